@@ -17,13 +17,12 @@ from supvisors.core.inputs import (
     LocalTick,
     ProcessChanged,
     ProcessListLoaded,
-    RulesRead,
     Started,
     SupervisordLeaving,
     Wake,
 )
+from supvisors.core.records import RulesRecord
 from supvisors.model import ExitFacts, ProcessInfo, ProcessState
-from supvisors.rules import SiteRules
 
 BOOT = "0123456789abcdef"
 
@@ -60,12 +59,24 @@ def lines(path: str) -> list[dict[str, object]]:
     ("input_", "fields"),
     [
         (
-            Started(),
-            {"fences": [], "desired": [], "told": {}, "absences": [], "roster": [], "table": None},
-        ),
-        (
-            RulesRead(SiteRules(), "d1"),
-            {"rules": {"file": "", "applications": {}}, "digest": "d1", "reload": ""},
+            Started(rules=RulesRecord(1, "x")),
+            {
+                "fences": [],
+                "desired": [],
+                "told": {},
+                "absences": [],
+                "roster": [],
+                "table": None,
+                "reports": [],
+                "rules": {
+                    "timestamp": 1,
+                    "data": "x",
+                    "digest": "",
+                    "file": "",
+                    "applied_ns": 0,
+                    "is_reload": False,
+                },
+            },
         ),
         (Wake(), {}),
         (AgentLeaving(), {"with_supervisord": False}),

@@ -61,7 +61,7 @@ ALLOWED = {
     "core.records": _core(""),
     "core.messages": _core("model core.records"),
     "core.reconciler": _core("model core.records"),
-    "core.rulebook": _core("model"),
+    "core.rulebook": _core("model core.records"),
     "core.inputs": _core("model core.records core.messages core.rulebook"),
     "core.outputs": _core("model core.records core.messages core.inputs"),
     "core.clock": _core(""),
@@ -75,7 +75,7 @@ ALLOWED = {
     ),
     "core.shared": _core("core.clock core.outbox core.state core.publication"),
     "core.storage": _core(_CORE_BASE),
-    "core.cluster": _core(f"{_CORE_BASE} core.storage"),
+    "core.cluster": _core(f"{_CORE_BASE} core.storage core.rulebook"),
     "core.orchestration": _core(
         f"{_CORE_BASE} core.view core.cluster core.storage core.reconciler core.rulebook "
         "core.plausibility"

@@ -161,7 +161,6 @@ def plea(verb: Any, *names: str, wait: bool = True, **wanted: Any) -> MasterRequ
         ),
         (SIGHT, "move_process", ["web:*", "beta", True], plea("move", "web:web_1", address="beta")),
         (CONFLICT, "keep_copy", ["web:*", "beta", True], plea("keep", "web:web_1", address="beta")),
-        (SIGHT, "reload_rules", [], plea("reload_rules", wait=False)),
         (
             SIGHT,
             "tail_process",
@@ -182,7 +181,7 @@ def test_a_command_asks_for_one_input(
     wait = perform(sight, name, params)
     assert isinstance(wait, Deferred)
     assert wait.order(5) == asked
-    gives_text = name in ("tail_process", "reload_rules")
+    gives_text = name == "tail_process"
     assert wait.answer("") == ("" if gives_text else True)
     assert wait.answer("a") == ("a" if gives_text else True)
 

@@ -166,7 +166,7 @@ class Member:
         if isinstance(part, Request):
             names: tuple[str, ...] = (NAME,) if part.verb == "drain" else (f"{group}:{name}",)
             names = (group,) if part.verb.endswith("application") else names
-            is_plain = part.verb in ("conciliate", "restart", "shutdown", "reload_rules")
+            is_plain = part.verb in ("conciliate", "restart", "shutdown", "apply_rules")
             strategy = "SENICIDE" if part.verb == "conciliate" else ""
             part = replace(part, strategy=strategy, by=f"{NAME}#1")
             return replace(part, names=() if is_plain else names)

@@ -51,7 +51,7 @@ from supvisors.core.messages import (
     Verb,
     Vote,
 )
-from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.core.records import Cause, CauseKind, DesiredState, RulesRecord
 from supvisors.model import (
     PID_STATES,
     ExitFacts,
@@ -192,6 +192,8 @@ def _request(verb: RequestVerb) -> st.SearchStrategy[Request]:
     """Return requests of a verb: of one, of some or of no names."""
     if verb == "add_address":
         return st.just(Request(verb, ("beta",), entry=RosterEntry("beta", 1, "beta", 65001)))
+    if verb == "apply_rules":
+        return st.just(Request(verb, rules=RulesRecord(data="x", digest="1d")))
     is_one = verb.endswith("application") or verb in ("drain", "undrain", "remove_address")
     if verb in ("promote", "demote"):
         return st.just(Request(verb, ("beta",)))
@@ -220,7 +222,7 @@ _requests = _request_verbs.flatmap(_request)
 
 def _call(verb: Verb) -> st.SearchStrategy[Call]:
     """Return calls of a verb: with a request where it is one, with a master where it needs one."""
-    is_led = verb in ("read_rules", "restart", "shutdown", "confirm", "renew")
+    is_led = verb in ("restart", "shutdown", "confirm", "renew")
     has_run = verb in ("start", "stop")
     votes = st.builds(Vote, _counts, _words, _words)
     return st.builds(

@@ -39,8 +39,10 @@ from supvisors.core.messages import (
     Heartbeat,
     HostLost,
     HostRecovered,
+    Request,
     Vote,
 )
+from supvisors.core.records import RulesRecord
 from supvisors.model import ExitFacts, ProcessInfo, ProcessState, SupvisorsState
 from tests.contract.strategies import envelopes
 from tests.fuzz.door import bend
@@ -76,7 +78,19 @@ LISTED = SnapshotReply(
 )
 NOT_YET = NothingYet(1, "b")
 ORDER = CallEnvelope(Call("1", "start", "g:n", "-v", Vote(3, "a", "vote"), "boot", 5, 6))
-READING = CallEnvelope(Call("1", "read_rules", "", "r", Vote(3, "a", "vote"), "boot", 5, 6))
+APPLYING = CallEnvelope(
+    Call(
+        "1",
+        "request",
+        "",
+        "",
+        None,
+        "boot",
+        5,
+        6,
+        request=Request("apply_rules", rules=RulesRecord()),
+    )
+)
 OUTCOME = CallResultEnvelope(CallResult("1", "FAILED", "why"))
 
 
@@ -186,8 +200,8 @@ EXIT_PATH = "body.record.ProcessChanged.exit"
         (ORDER, "body.call.beat", -1),
         (ORDER, "body.call.timeout_s", -1),
         (ORDER, "body.call.leader.epoch", -1),
-        (READING, "body.call.argument", ""),
-        (READING, "body.call.leader", None),
+        (APPLYING, "body.call.request.rules", None),
+        (APPLYING, "body.call.request.rules.applied_ns", -1),
         (OUTCOME, "body.answer.call_id", ""),
     ],
 )
@@ -251,7 +265,7 @@ def test_a_message_that_is_too_long() -> None:
 
 # --- versions --------------------------------------------------------------------------------
 
-ALL = [TICK, RECORD, ASK, RECORDS, LISTED, NOT_YET, ORDER, READING, OUTCOME]
+ALL = [TICK, RECORD, ASK, RECORDS, LISTED, NOT_YET, ORDER, APPLYING, OUTCOME]
 
 
 @pytest.mark.parametrize("version", [VERSION - 1, VERSION + 1])

@@ -62,7 +62,6 @@ DIGESTS: Final = Digests(
     "0123456789ab",
     tuple(f"option_{n} = its value" for n in range(8)),
     "0.1.0",
-    "",
 )
 
 #: Takes the name of a step and the step, which it calls once.

@@ -20,6 +20,8 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import CallResult, Heartbeat, Request, RequestVerb, Vote
 from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunLocal, SendCall
+from supvisors.core.records import RulesRecord
+from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Wanted, Why
 from supvisors.model import (
     BY_COMMAND,
@@ -95,6 +97,7 @@ class Managed(Stage):
         directors: Sequence[str] = (),
         started: Started | None = None,
     ) -> None:
+        self.books: dict[str, RuleBook] = {}
         ranked = {name.partition(":")[0]: ApplicationRule(1) for name in rules}
         book = FixedRules(rules, {**ranked, **(applications or {})})
         names = (*rules, *plain)
@@ -109,7 +112,14 @@ class Managed(Stage):
         beat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
         actors = {name: Peer(name, beat, self.taps[name]) for name in peers}
         options = CoreOptions(PeerLimits(), quorum, directors, policy or Policy())
-        core = Core((LOCAL, *peers), LOCAL, options, rules=book, incarnation="1")
+        core = Core(
+            (LOCAL, *peers),
+            LOCAL,
+            options,
+            rules=book,
+            parse_rules=lambda record: self.books[record.digest],
+            incarnation="1",
+        )
         super().__init__(core, actors)
         self.answers: dict[str, tuple[S, ...]] = {}
         self.refuses: dict[str, str] = {}
@@ -316,6 +326,12 @@ class Managed(Stage):
         wanted = Request(verb, names, strategy, argument, k, address=address)
         self.turn(MasterRequest(self._request, wanted, wait))
         return self._request
+
+    def apply_rules(self, rules: RuleBook) -> None:
+        """Store other rules, as `supvisors rules apply` does."""
+        digest = str(len(self.books))
+        self.books[digest] = rules
+        self.turn(MasterRequest(0, Request("apply_rules", rules=RulesRecord(digest=digest))))
 
     def wish(self, wanted: Wanted, *names: str) -> None:
         """Let an operator stop, disable or enable processes, or drain or undrain a host."""

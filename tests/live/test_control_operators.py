@@ -81,7 +81,7 @@ def changed_rules(hosts: Cluster, rules: Path) -> None:
 
 
 def broken_rules(hosts: Cluster, rules: Path) -> None:
-    """A file with a mistake is refused whole, by every host, and the rules before stay."""
+    """A file with a mistake is refused whole, and the rules before stay."""
     text = rules.read_text()
     line = next(i for i, each in enumerate(text.splitlines(), 1) if 'name="replay"' in each)
     broken = text.replace(">7</expected_loading>", ">seven</expected_loading>")
@@ -89,8 +89,6 @@ def broken_rules(hosts: Cluster, rules: Path) -> None:
     with pytest.raises(Fault) as refused:
         hosts.sites["gamma"].rpc().supvisors.reload_rules()
     said = refused.value.faultString
-    for name in hosts.names:
-        assert f"{name}: " in said
     assert f"{rules}, line {line}" in said or f"{rules}:{line}" in said, said
     assert "seven" in said
     assert loadings(hosts) == [7, 7, 7]

@@ -283,6 +283,7 @@ def test_every_method_is_tried(hosts: Cluster) -> None:
     # tests/live/test_one_host.py
     tried_here |= {"start_on_host", "stop_on_host", "restart_on_host", "plan_on_host"}
     tried_here |= {"move_process", "keep_copy"}
+    tried_here.add("apply_rules")  # tests/live/test_rules_apply.py
     tried_here.add("recover_quorum")  # tests/live/test_recovery.py
     # tests/live/test_fleet.py
     methods -= {

@@ -26,7 +26,6 @@ from supvisors.core.inputs import (
     LocalResult,
     LocalTick,
     ProcessListLoaded,
-    RulesRead,
     Started,
     SupervisordDied,
     TableSaved,
@@ -60,6 +59,7 @@ from supvisors.core.outputs import (
     PersistDesiredState,
     PersistFences,
     PersistReports,
+    PersistRules,
     Publish,
     ReadLease,
     ReadTableStream,
@@ -74,7 +74,7 @@ from supvisors.core.outputs import (
     WriteLease,
     WriteTableStream,
 )
-from supvisors.core.records import DesiredState
+from supvisors.core.records import NO_STORED_RULES, DesiredState
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessInfo, Topology
 from tests.checker.history import Configuration, Ending, FaultKind, History
@@ -92,8 +92,6 @@ WATCHDOG_S: Final = 15.0
 AGENT_START_S: Final = (0.1, 0.5)
 #: How long a supervisord may take to hear of an order, and the agent of its answer.
 LINK_S: Final = 0.02
-#: What stands in a rules file with a mistake.
-BROKEN_FILE: Final = "broken"
 #: How many process events the journal of a host holds.
 JOURNAL_EVENTS: Final = 100_000
 #: How often a core may want to be woken at one and the same time.
@@ -249,7 +247,6 @@ class Agent:
         connected: it was told its supervisord's list.
         said: its last beat, None before the first.
         attended: the supervisords whose witnesses it attends.
-        held: for which reload it has read the rules file last, and what was in it.
     """
 
     def __init__(self, host: Host, boot: str, net: Net, listener: Listener) -> None:
@@ -271,13 +268,13 @@ class Agent:
             incarnation=boot,
             digests=Digests(addresses=" ".join(setting.addresses), rules=host.rules_file),
             rules=setting.site.rules,
+            parse_rules=lambda _record: setting.site.rules,  # only the digest ever changes
             witness=host.secret,
         )
         self.pause = Pause(host.rng, host.scheduler)
         self.connected = False
         self.said: Heartbeat | None = None
         self.attended: tuple[AttendedWitness, ...] = ()
-        self.held = "", ""
         self._listener = listener
         self._woken_at: float | None = None
         self._wake_number = 0
@@ -341,7 +338,13 @@ class Agent:
                 self.bus.join(address)
             case AttendWitnesses(held):
                 self.attended = held
-            case PersistFences() | PersistDesiredState() | PersistAbsences() | PersistReports():
+            case (
+                PersistFences()
+                | PersistDesiredState()
+                | PersistAbsences()
+                | PersistReports()
+                | PersistRules()
+            ):
                 self.host.keep(output)
             case RunLocal() | InstructPlugin():
                 self.host.perform(self, output)
@@ -373,30 +376,6 @@ class Agent:
 
     def _saved(self, is_saved: bool) -> None:
         self.pause.arrival(lambda: self.turn(TableSaved(is_saved)))
-
-    def rule(self, order: RunLocal) -> None:
-        """Read the rules file and hold what is in it, or have in force what is held."""
-        if order.verb == "read_rules":
-            text = self.host.rules_file
-            self.held = order.argument, text
-            self.host.rules_read.append(self.held)
-            is_broken = text == BROKEN_FILE
-            self.turn(LocalResult(order.call_id, "FAILED" if is_broken else "", text, text))
-            return
-        number, text = self.held
-        if number != order.argument:  # another master had them read meanwhile
-            self.turn(
-                LocalResult(
-                    order.call_id,
-                    "FAILED",
-                    "this host cannot apply the new rules, because it has not read them. Hint: "
-                    "reload the rules again",
-                )
-            )
-            return
-        self.host.rules_taken.append(number)
-        self.turn(RulesRead(self.host.setting.site.rules, text, number))  # the same rules
-        self.turn(LocalResult(order.call_id))
 
     def _note(self, output: Publish | EventsBegin | EventGap) -> None:
         match output:
@@ -496,6 +475,7 @@ class Agent:
                 host.absences,
                 table=host.disk.cached,
                 reports=host.reports,
+                rules=host.stored_rules,
             )
         )
         self.tick()
@@ -538,7 +518,7 @@ class Host:
         secret: of the witness of its supervisord, '' where nobody plays witnesses.
         has_power: it runs, with or without a supervisord.
         rules_file: what stands in it, the digest of its meaning.
-        rules_read, rules_taken: what was read for which reload, and which ones came in force.
+        stored_rules: what its agent has saved.
     """
 
     def __init__(
@@ -572,8 +552,7 @@ class Host:
         self.abandoned = False
         self.secret, self.has_power = "", True
         self.rules_file = ""
-        self.rules_read: list[tuple[str, str]] = []
-        self.rules_taken: list[str] = []
+        self.stored_rules = NO_STORED_RULES
         self._up_s = float(rng.randrange(10, 100_000))
         self._cursor: tuple[str, int] | None = None
         self._pause = Pause(rng, scheduler)
@@ -599,6 +578,8 @@ class Host:
                 self.absences = absences
             case PersistReports(reports):
                 self.reports = reports
+            case PersistRules(record):
+                self.stored_rules = record
 
     # --- supervisord -----------------------------------------------------------------------
 
@@ -744,9 +725,6 @@ class Host:
             self.plugin_files.instructions = order.instructions
             if (supervisord := self.supervisord) is not None:
                 self._send(partial(supervisord.runs.instruct, order.instructions))
-            return
-        if order.verb in ("read_rules", "apply_rules"):
-            agent.later(self.rng.uniform(0.0, LINK_S), lambda: agent.rule(order))
             return
         life = self.supervisord
 

@@ -10,8 +10,10 @@ from typing import Final
 
 from supvisors import commands
 from supvisors.bus.memory import DeliveryRule
+from supvisors.commands.context import CheckedRules
 from supvisors.core.inputs import RequestId
 from supvisors.core.outputs import CompleteRequest
+from supvisors.core.records import RulesRecord
 from supvisors.model import ConciliationStrategy, StartingStrategy
 from tests.checker.history import Action, Command, History, Result, application_of
 from tests.checker.slots import APPLICATION_ACTIONS
@@ -161,7 +163,7 @@ class Operators:
         self._send(host, command, *self._method(command, target))
 
     def reload_rules(self, host: str) -> None:
-        """Reload the rules of all hosts."""
+        """Install the rules file of a host on all hosts."""
         self._send(host, None, "reload_rules")
 
     def responded(self, agent: Agent, response: CompleteRequest) -> None:
@@ -288,6 +290,20 @@ class Operators:
             call.command.answered_s = self._scheduler.now_s
 
 
+@dataclass(frozen=True)
+class _RulesFile:
+    """The rules file of a host. Its text stands for its digest, and the rules never change."""
+
+    host: Host
+
+    def check(self, text: bytes, file: str) -> CheckedRules:
+        record = RulesRecord(digest=text.decode(), file=file)
+        return CheckedRules(record, self.host.setting.site.rules, "", [], [])
+
+    def check_local_file(self) -> CheckedRules:
+        return self.check(self.host.rules_file.encode(), "rules.xml")
+
+
 def _context(agent: Agent) -> commands.CommandContext:
     setting = agent.host.setting
     policy = setting.site.policy
@@ -302,4 +318,5 @@ def _context(agent: Agent) -> commands.CommandContext:
         strategies=commands.Strategies(
             setting.limits.auto_fence, policy.starting, policy.conciliation
         ),
+        rules_checker=_RulesFile(agent.host),
     )

@@ -17,7 +17,6 @@ from supvisors.core.inputs import (
     PeerSnapshot,
     ProcessChanged,
     ProcessListLoaded,
-    RulesRead,
     SnapshotReceived,
     Started,
     StreamRecordReceived,
@@ -44,8 +43,6 @@ from supvisors.model import (
 
 def short(value: object) -> str:
     """Return an input, an output or a part of one as a few words."""
-    if isinstance(value, RulesRead):
-        return "RulesRead"
     if isinstance(value, PastReceived):
         return f"{value.address} tells {short(value.past)}"
     return _input(value) or _output(value) or _message(value) or _body(value) or repr(value)

@@ -1,30 +1,30 @@
-"""Rules files are changed and read anew while hosts, masters and networks fail: all or none."""
+"""Operators apply rules while hosts, masters and networks fail: all hosts end with the same."""
 
 from __future__ import annotations
 
-from collections import defaultdict
 from functools import partial
 from random import Random
 from typing import Final
 
 import pytest
 
-from supvisors.model import AddressState
+from supvisors.core.records import NO_STORED_RULES
 from tests.sim.baseline import expected_failures
-from tests.sim.host import BROKEN_FILE, Agent, Host
-from tests.sim.runs import run_world
+from tests.sim.host import Agent, Host
+from tests.sim.runs import WORLDS, run_world
 from tests.sim.world import World
 
 PAUSE_S: Final = 4.0
-#: How soon after an order the master ends: before it has decided, or when some have heard it.
+#: How soon after a command the master exits: before the commit, or when some hosts have the rules.
 DEATH_S: Final = 0.4
 
 
-class Rulers:
-    """Operators who change rules files, and have them read anew."""
+class RuleEditors:
+    """Operators who edit the rules file of one host, and reload it."""
 
     def __init__(self, world: World, seed: int) -> None:
-        self._world, self._rng = world, Random(f"rules of {seed}")
+        self._world = world
+        self._rng = Random(f"rules of {seed}")
         self._edits = 0
         at_s = 0.0
         while (at_s := at_s + self._rng.expovariate(1 / PAUSE_S)) < world.plan.heal_s:
@@ -33,13 +33,9 @@ class Rulers:
     def _act(self) -> None:
         hosts = list(self._world.hosts.values())
         self._edits += 1
-        for host in hosts:
-            host.rules_file = f"edit {self._edits}"
-        if self._rng.random() < 0.3:
-            self._rng.choice(hosts).rules_file = self._rng.choice([BROKEN_FILE, "another"])
-        agents = [host.agent for host in hosts if host.agent is not None]
-        if agents:
-            self._world.operators.reload_rules(self._rng.choice(agents).host.address)
+        edited = self._rng.choice([host for host in hosts if not host.setting.is_member])
+        edited.rules_file = f"edit {self._edits}"
+        self._world.operators.reload_rules(edited.address)
         for host in hosts:
             if not self._world.plan.gentle and _leads(host.agent) and self._rng.random() < 0.5:
                 delay_s = self._rng.uniform(0.0, DEATH_S)
@@ -54,51 +50,33 @@ def _leads(agent: Agent | None) -> bool:
     return agent is not None and agent.said is not None and agent.said.leads
 
 
-def ahead(world: World) -> list[str]:
-    """Return the reloads that came in force though not all had read the same rules."""
-    read: dict[str, set[str]] = defaultdict(set)
-    for host in world.hosts.values():
-        for number, text in host.rules_read:
-            read[number].add(text)
-    taken = {number for host in world.hosts.values() for number in host.rules_taken}
-    return [n for n in sorted(taken) if len(read[n]) != 1 or BROKEN_FILE in read[n]]
-
-
-def behind(world: World) -> list[str]:
-    """Return who has read rules and not taken them, and hears somebody who has."""
-    agents = [host.agent for host in world.hosts.values() if host.agent is not None]
-    found = []
-    for agent in agents:
-        number, _ = agent.held
-        if not number or number in agent.host.rules_taken:
-            continue
-        for other in agents:
-            sees = world.watch.state_of(agent, other.host.address)
-            is_taken = other.said is not None and other.said.digests.reload == number
-            if other is not agent and is_taken and sees is AddressState.RUNNING:
-                found.append(f"{agent.host.address} lacks {number} of {other.host.address}")
-    return found
-
-
 @pytest.mark.parametrize(
-    "seeds",
+    ("topology", "seeds"),
     [
-        pytest.param(range(1, 9, 2), id="few"),
-        pytest.param(range(9, 33, 2), id="many", marks=pytest.mark.long("soak")),
+        pytest.param("mesh", (1, 3), id="mesh"),
+        pytest.param("star", (5,), id="star"),
+        pytest.param("nats", (7,), id="nats"),
+        pytest.param("mesh", range(9, 21, 2), id="many-mesh", marks=pytest.mark.long("soak")),
+        pytest.param("star", range(21, 27, 2), id="many-star", marks=pytest.mark.long("soak")),
+        pytest.param("nats", range(27, 33, 2), id="many-nats", marks=pytest.mark.long("soak")),
     ],
 )
-def test_all_hosts_or_none_apply_a_reload(seeds: range) -> None:
-    applied, read = set(), set()
+def test_all_hosts_end_with_the_stored_rules(topology: str, seeds: range) -> None:
+    stored_count = 0
     for seed in seeds:
-        world = World(seed)
-        Rulers(world, seed)
+        world = WORLDS[topology](seed)
+        RuleEditors(world, seed)
         outcome = run_world(world)
         assert set(outcome.failures) == expected_failures("reload").get(str(seed), set()), (
             f"seed {seed}: {outcome}"
         )
-        assert [*ahead(world), *behind(world)] == [], f"seed {seed}"
-        for host in world.hosts.values():
-            applied |= {(seed, number) for number in host.rules_taken}
-            read |= {(seed, number) for number, _ in host.rules_read}
-    assert len(applied) > 5
-    assert len(read - applied) > 5
+        agents = [host.agent for host in world.hosts.values() if host.agent is not None]
+        for master in filter(_leads, agents):
+            stored = master.core.table.stored.get(NO_STORED_RULES.key)
+            if stored is None:
+                continue
+            stored_count += 1
+            digests = dict(master.view.rules)
+            assert len(set(digests.values())) == 1, f"seed {seed}: {digests}"
+            assert all(world.hosts[name].stored_rules == stored for name in digests), seed
+    assert stored_count

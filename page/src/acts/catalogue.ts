@@ -145,8 +145,7 @@ export function siteActs(): Act[] {
     {
       label: "Reload rules",
       command: "reload_rules",
-      follows:
-        "Every host reloads its rules file. The new rules take effect on all hosts or on none.",
+      follows: "The rules file of this host is installed on all hosts.",
     },
     {
       label: "Restart cluster",

@@ -57,6 +57,7 @@ class AdmissionServices:
         order: gives the core an order, and the caller its outcome.
         entry, keys: as `NewcomerDesk` has them.
         clock_s: returns the POSIX time.
+        stored_rules: returns the text of the stored rules, or None if there are none.
     """
 
     settings: Callable[[], Settings]
@@ -65,6 +66,7 @@ class AdmissionServices:
     entry: Callable[[str, str, int, str], RosterEntry]
     keys: Callable[[], Keys | None]
     clock_s: Callable[[], float]
+    stored_rules: Callable[[], bytes | None]
 
 
 @dataclass(slots=True)
@@ -275,7 +277,8 @@ class Admission:
             held = {**keys.peers, settings.local.name: keys.public}
             names = [e.name for e in roster if not e.removed and e.name != name and e.name in held]
             told = {n: tuple(filter(None, (held[n], keys.coming.get(n)))) for n in names}
-        return Welcome("", roster, told, options, _rules(settings.rules_file))
+        rules = self._services.stored_rules() or _rules(settings.rules_file)
+        return Welcome("", roster, told, options, rules)
 
 
 def _rules(file: str | None) -> bytes | None:

@@ -33,6 +33,7 @@ from supvisors.agent.newcomer import NewcomerDesk
 from supvisors.agent.orphan_keeper import OrphanKeeper, OrphanWitness
 from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.peers import PeerBus
+from supvisors.agent.rules_source import RulesSource
 from supvisors.agent.startup import (
     StartupError,
     keys_in,
@@ -84,6 +85,7 @@ from supvisors.core.outputs import (
     LogEntry,
     Output,
     Persist,
+    PersistRules,
     RosterChanged,
     RunLocal,
     SaveTable,
@@ -188,7 +190,11 @@ class Agent:
         started = self._registers.load(self._events.told)
         self._turn(
             dataclasses.replace(
-                started, roster=self._roster, table=table, directors=self._saved_directors
+                started,
+                roster=self._roster,
+                table=table,
+                rules=self._rules.stored,
+                directors=self._saved_directors,
             )
         )
         if self._early_link is not None:
@@ -209,13 +215,11 @@ class Agent:
         settings, self._roster = read_roster(settings, hello, self._registers, self._log)
         self._settings_in_use, name = settings, settings.local.name
         self._start_guard()
-        rules = self._read_rules()
+        rules = self._open_rules(settings, hello)
         measure = LocalStatistics(name, settings.statistics, self._local_infos).read
         self._actions = LocalActions(
             self._link,
             self._turn,
-            rules,
-            self._read_rules,
             measure,
             HostUpkeep(hello).perform,
             lambda host_count: check_director(self._settings_in_use, host_count, self._log),
@@ -229,6 +233,7 @@ class Agent:
             self._commands.defer,
             keys is not None,
             self._log,
+            stored_rules=self._rules.stored_text,
         )
         make_room(settings, hello, self._context, keys)
         incarnation = secrets.token_hex(8)
@@ -240,6 +245,7 @@ class Agent:
             incarnation=incarnation,
             digests=dataclasses.replace(_digests(settings), rules=rules.digest),
             rules=rules,
+            parse_rules=self._rules.parse,
             witness=witnesses.secret,
         )
         self._events = events = await open_events(settings, hello, keys, self._log)
@@ -265,13 +271,20 @@ class Agent:
             self._perform,
             self._desk.has_door,
             self._desk.changed,
-            lambda: self._actions.rules,
+            lambda: self._core.rules,
         )
         self._outlet = Outlet(services)
         if settings.topology is not Topology.MESH:
             from supvisors.agent.relay_outlet import RelayOutlet  # a mesh starts without it
 
             self._outlet = RelayOutlet(settings, services, self._peers, store, self._log)
+
+    def _open_rules(self, settings: Settings, hello: HelloFrame) -> SiteRules:
+        """Load the stored rules, and return those of the local file."""
+        stored = self._registers.load_rules()
+        file_rules = read_rules(settings, hello, self._log, is_needed=not stored.timestamp)
+        self._rules = RulesSource(lambda: self._settings_in_use, file_rules, stored)
+        return file_rules
 
     def _open_table(self, settings: Settings) -> None:
         def done(is_saved: bool) -> None:
@@ -290,9 +303,6 @@ class Agent:
             "exception": error,
         }
         self._loop.call_soon_threadsafe(self._loop.call_exception_handler, context)
-
-    def _read_rules(self) -> SiteRules:
-        return read_rules(self._settings_in_use, self._hello, self._log)
 
     async def close(self) -> None:
         """Let the last messages leave and close everything."""
@@ -332,7 +342,7 @@ class Agent:
                 if output.level != "debug":
                     self._desk.changed()
             case _ if isinstance(output, Persist):
-                self._registers.keep(output)
+                self._persist(output)
             case SaveTable(saved):
                 assert self._table is not None, "the core saves only if it has a disk"
                 self._table.save(saved)
@@ -353,6 +363,11 @@ class Agent:
             self._take_roster(changed)
         else:
             self._take_directors(changed)
+
+    def _persist(self, output: Persist) -> None:
+        self._registers.keep(output)
+        if isinstance(output, PersistRules):
+            self._rules.take(output.record)
 
     def _take_roster(self, changed: RosterChanged) -> None:
         self._registers.keep(changed)
@@ -463,6 +478,7 @@ class Agent:
         view = self._core.view()
         warnings = (*self._outlet.warnings(), *view.warnings, *self._troubles())
         warnings = (*warnings, *self._peers.warnings(view), *self._newcomers.warnings())
+        warnings = (*warnings, *self._rules.host_warnings())
         return dataclasses.replace(view, warnings=warnings, notes=tuple(self._peers.engine.notes()))
 
     def _troubles(self) -> tuple[str, ...]:
@@ -471,6 +487,7 @@ class Agent:
         return (
             *found,
             *(self._table.warnings() if self._table is not None else ()),
+            *self._rules.file_warnings(),
             *self._guard.warnings(),
             *self._role_warnings(),
             *self._log.warnings(),
@@ -489,7 +506,7 @@ class Agent:
             self._core.infos,
             self._why,
             self._core.snapshot,
-            self._actions.rules,
+            self._core.rules,
             self._events.history.since,
             commands.Strategies(
                 settings.auto_fence,
@@ -500,6 +517,7 @@ class Agent:
             self._events.stream,
             self._outlet.cluster(),
             newcomers=self._newcomers,
+            rules_checker=self._rules,
         )
 
     def _why(self, namespec: str) -> Why | None:

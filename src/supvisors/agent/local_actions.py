@@ -18,10 +18,9 @@ from supvisors.agent.startup import StartupError
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
-from supvisors.core.inputs import Input, LocalResult, RulesRead
+from supvisors.core.inputs import Input, LocalResult
 from supvisors.core.messages import UpkeepVerb
 from supvisors.core.outputs import RunLocal
-from supvisors.rules import SiteRules
 
 NS_PER_S: Final = 1_000_000_000
 
@@ -38,22 +37,16 @@ class LocalActions:
     Args:
         supervisord: performs the verbs.
         turn: takes what the core is to be told.
-        read_rules: reads the rules file anew; raises `StartupError` with every mistake in it.
         measure: returns statistics as JSON; raises `StartupError` where there are none.
         check_director: checks that this host could direct so many hosts, and returns its public
             key; raises `StartupError` if it could not.
         upkeep: performs an `UpkeepVerb` with its argument, given a way to supervisord.
-
-    Attributes:
-        rules: those in force.
     """
 
     def __init__(
         self,
         supervisord: Supervisord,
         turn: Callable[[Input], None],
-        rules: SiteRules,
-        read_rules: Callable[[], SiteRules],
         measure: Callable[[str], Awaitable[str]],
         upkeep: Callable[[str, str, Callable[..., Awaitable[DoneFrame]]], Awaitable[DoneFrame]],
         check_director: Callable[[int], Awaitable[str]],
@@ -62,9 +55,6 @@ class LocalActions:
         self._measure, self._upkeep = measure, upkeep
         self._supervisord = supervisord
         self._turn = turn
-        self._read_rules = read_rules
-        self._staged: tuple[str, SiteRules] | None = None
-        self.rules = rules
         self._tasks: set[asyncio.Task[None]] = set()
 
     def hand_over(self, stand_in: Supervisord) -> None:
@@ -78,9 +68,6 @@ class LocalActions:
         task.add_done_callback(self._end)
 
     async def _perform(self, action: RunLocal) -> None:
-        if action.verb in ("read_rules", "apply_rules"):
-            self._turn(self._rule(action))
-            return
         if action.verb in ("statistics", "check_director"):
             self._turn(await self._examine(action))
             return
@@ -108,26 +95,6 @@ class LocalActions:
             return LocalResult(action.call_id, result=await self._measure(action.argument))
         except StartupError as refusal:
             return LocalResult(action.call_id, "FAILED", str(refusal))
-
-    def _rule(self, action: RunLocal) -> LocalResult:
-        """Read the rules file for a reload, or apply the rules that were read for it."""
-        if action.verb == "apply_rules":
-            if self._staged is None or self._staged[0] != action.argument:
-                return LocalResult(
-                    action.call_id,
-                    "FAILED",
-                    "this host cannot apply the new rules, because it has not read them. Hint: "
-                    "reload the rules again",
-                )
-            (number, self.rules), self._staged = self._staged, None
-            self._turn(RulesRead(self.rules, self.rules.digest, number))
-            return LocalResult(action.call_id)
-        try:
-            rules = self._read_rules()
-        except StartupError as refusal:
-            return LocalResult(action.call_id, "FAILED", f"invalid rules: {refusal}")
-        self._staged = action.argument, rules
-        return LocalResult(action.call_id, result=rules.digest)
 
     def _end(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)

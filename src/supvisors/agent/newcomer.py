@@ -46,7 +46,10 @@ class NewcomerDesk:
         has_keys: bool,
         log: Log,
         clock_s: Callable[[], float] = time.time,
+        *,
+        stored_rules: Callable[[], bytes | None] = lambda: None,
     ) -> None:
+        self._stored_rules = stored_rules
         self._settings, self._roster, self._order = settings, roster, order
         self._has_keys, self._log, self._clock_s = has_keys, log, clock_s
         self._admission: Admission | None = None
@@ -70,7 +73,13 @@ class NewcomerDesk:
             from supvisors.agent.admission import Admission, AdmissionServices
 
             used = AdmissionServices(
-                self._settings, self._roster, self._order, self.entry, self._keys, self._clock_s
+                self._settings,
+                self._roster,
+                self._order,
+                self.entry,
+                self._keys,
+                self._clock_s,
+                self._stored_rules,
             )
             self._admission = Admission(used, self._has_keys, self._log)
         return self._admission.invite(minutes)

@@ -109,8 +109,11 @@ def read_roster(
     return with_roster(settings, roster), roster
 
 
-def read_rules(settings: Settings, hello: HelloFrame, log: Log) -> SiteRules:
-    """Return the rules in force, none without a file; what to look at goes to the log.
+def read_rules(settings: Settings, hello: HelloFrame, log: Log, *, is_needed: bool) -> SiteRules:
+    """Return the rules of the local file, or none without a file. Warnings go to the log.
+
+    Args:
+        is_needed: this host has no stored rules. Otherwise an invalid file is only a warning.
 
     Raises:
         StartupError: with every mistake.
@@ -120,7 +123,10 @@ def read_rules(settings: Settings, hello: HelloFrame, log: Log) -> SiteRules:
     try:
         rules, warnings = load_rules(settings.rules_file, settings.rule_names, _where(hello))
     except ConfigError as error:
-        raise _startup_error(error.mistakes) from error
+        if is_needed:
+            raise _startup_error(error.mistakes) from error
+        rules = SiteRules()
+        warnings = error.mistakes
     for warning in warnings:
         log.write("warn", "rules file warning", [("message", warning)])
     return rules

@@ -396,6 +396,20 @@ class CheckBody(TypedDict):
     findings: list[FindingBody]
 
 
+class RulesBody(TypedDict):
+    """New rules, and how they differ from the previous ones.
+
+    `hosts` is empty for a dry run. Otherwise each host is `applied`, `pending` (it has not
+    confirmed the rules yet) or `away` (it is not RUNNING, and gets them when it returns).
+    """
+
+    digest: str
+    previous_digest: str
+    changes: list[str]
+    warnings: list[str]
+    hosts: dict[str, str]
+
+
 class RereadBody(TypedDict):
     """The groups that an update would change. `notes` lists changes that need a manual step."""
 

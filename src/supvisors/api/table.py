@@ -44,6 +44,7 @@ class CommandSpec:
         route: method and path below `PREFIX`; '' for a command of supervisord's unix socket alone.
         result: its type; None for a command that only says that it is done.
         only_begins: it answers before its work is done, and has no `wait`.
+        takes_file: a parameter is the content of a file, so the request may be large.
     """
 
     name: str
@@ -53,6 +54,7 @@ class CommandSpec:
     parameters: tuple[Parameter, ...] = ()
     result: Any = None
     only_begins: bool = False
+    takes_file: bool = False
 
     @property
     def method(self) -> str:
@@ -119,6 +121,9 @@ _KEY = Parameter(
 )
 _MINUTES = Parameter("minutes", int, "How many minutes the invitation is valid.", 60)
 _DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configuration`.")
+_TEXT = Parameter("text", str, "The content of a rules file.")
+_RULES_FILE = Parameter("file", str, "The name of that file, for error messages.", "")
+_DRY_RUN = Parameter("dry_run", bool, "Only return what would change.", default=False)
 _HOOK = Parameter("name", str, "The name of a hook.")
 _ROLE = Parameter(
     "role", str, "The role of the browser session, which sets its permissions.", "operate"
@@ -160,8 +165,10 @@ _ROWS: Final = (
                 "Create an invitation with which one new host can join the cluster.",
                 (_MINUTES,), str),
     CommandSpec("reload_rules", _ADMIN, "POST /rules/reload",
-                "Reload the rules file on all hosts. If one host rejects it, none applies it.",
-                (), str),
+                "Install this host's rules file on all hosts.", (), str),
+    CommandSpec("apply_rules", _ADMIN, "POST /rules/apply",
+                "Validate the text of a rules file, and install it on all hosts.",
+                (_TEXT, _RULES_FILE, _DRY_RUN), results.RulesBody, takes_file=True),
     CommandSpec("restart", _ADMIN, "POST /site/restart",
                 "Stop all applications in stop order, then restart every supervisord.",
                 only_begins=True),

@@ -30,6 +30,7 @@ from supvisors.core.messages import (
     HostLost,
     HostRecovered,
     HostSets,
+    LargeCall,
     Past,
     PastWanted,
     Request,
@@ -45,6 +46,7 @@ from supvisors.core.records import (
     Assignment,
     DesiredState,
     DirectorRecord,
+    RulesRecord,
     TableRecord,
     VoterRecord,
 )
@@ -187,10 +189,9 @@ def check_call(call: Call) -> None:
         raise InvalidValueError("a restart or shutdown of supervisord must come from the master")
     if call.verb in ("confirm", "renew") and call.leader is None:
         raise InvalidValueError("a call about a lease must come from the master")
-    if call.verb == "read_rules" and (call.leader is None or not call.argument):
-        raise InvalidValueError("a rules reload must come from the master and have an ID")
     if call.request is not None:
         _check_request(call.request)
+        _check_documents(call.request)
     for record in call.desired:
         check_desired(record)
     _check_run_command(call)
@@ -238,6 +239,13 @@ def _check_request(request: Request) -> None:
             raise InvalidValueError("the host list entry does not match the host to add")
 
 
+def _check_documents(request: Request) -> None:
+    if (request.verb == "apply_rules") != (request.rules is not None):
+        raise InvalidValueError("an 'apply_rules' request must carry rules, and others must not")
+    if request.rules is not None:
+        _check_table_record(request.rules)
+
+
 def _check_entry(entry: RosterEntry) -> None:
     """Refuse what no operator can write; names become those of files, and of subjects."""
     count(entry.slot, entry.stamp)
@@ -268,6 +276,7 @@ def check_hosts(hosts: HostSets | None) -> None:
     """Refuse sets of hosts that no agent writes."""
     if hosts is not None:
         masks(hosts.lost, hosts.silent)
+        count(hosts.rules_timestamp)
 
 
 def check_list(peer_list: PeerSnapshot) -> None:
@@ -282,6 +291,8 @@ def check_list(peer_list: PeerSnapshot) -> None:
     for change in peer_list.recent:
         check_record(change)
     count(peer_list.timestamp)
+    if peer_list.rules is not None:
+        _check_table_record(peer_list.rules)
     for location in peer_list.locations:
         word("the program or host of a location", location.namespec, location.address)
         count(location.stopped_at)
@@ -347,6 +358,9 @@ def check_past(past: Past) -> None:
 
 def check_table_message(message: TableMessage, wall_ns: int) -> None:
     """Reject a table message that no agent sends. `wall_ns` is the current POSIX time."""
+    if isinstance(message, LargeCall):
+        check_call(message.call)
+        return
     epoch = message.promise if isinstance(message, TableState) else message.epoch
     if epoch is not None:
         _check_vote(epoch)
@@ -386,6 +400,9 @@ def _check_table_record(record: TableRecord) -> None:
             count(record.timestamp)
         case DirectorRecord():
             _check_directors(record)
+        case RulesRecord():
+            count(record.timestamp, record.applied_ns)
+            text(record.digest, record.file)
         case VoterRecord():
             word("the list of voters", *([host for host, _ in record.voters] or [""]))
 

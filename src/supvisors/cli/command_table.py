@@ -35,7 +35,7 @@ GROUPS: Final = {
         "demo": CommandRow("demo.demo", "Run a temporary demo cluster on this machine."),
         "init": CommandRow("commands.init", "Set up Supvisors on the first host of a cluster."),
         "check": CommandRow("commands.check", "Check a supervisord.conf for errors."),
-        "rules": CommandRow("commands.rules", "Show, check or reload the rules of applications."),
+        "rules": CommandRow("commands.rules", "Show, check or change the rules of applications."),
         "version": CommandRow("commands.version", "Show the installed version of Supvisors."),
     },
     "Monitor": {

@@ -25,6 +25,7 @@ from supvisors.commands import (
     remote,
     roster,
     rules_info,
+    rules_update,
     upkeep,
     what_if,
 )
@@ -133,7 +134,8 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "add_address": roster.add_address,
     "remove_address": roster.remove_address,
     "invite": roster.invite,
-    "reload_rules": administration.reload_rules,
+    "reload_rules": rules_update.reload_rules,
+    "apply_rules": rules_update.apply_rules,
     "tail_process": remote.tail_process,
     "read_output": remote.read_output,
     "get_host_statistics": remote.host_statistics,

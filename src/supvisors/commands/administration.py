@@ -1,4 +1,4 @@
-"""Commands for those who look after hosts, programs and rules.
+"""Commands for those who look after hosts and programs.
 
 Must not touch: what follows from a wish: the core decides that.
 Tests: tests/commands/test_commands.py, tests/commands/test_control.py.
@@ -41,19 +41,6 @@ def disable(context: CommandContext, named: str) -> Deferred:
             f"{named} is already disabled. Hint: run 'supvisors enable {named}' to undo that",
         )
     return Deferred(lambda request: MasterRequest(request, Request("disable", enabled)))
-
-
-# --- rules ---------------------------------------------------------------------------------
-
-
-def reload_rules(context: CommandContext) -> Deferred:
-    """Have the rules files in force as they are now, on all addresses or on none.
-
-    The answer is a line for each.
-    """
-    lookup.check_master(context.view)
-    wanted = Request("reload_rules")
-    return Deferred(lambda request: MasterRequest(request, wanted, wait=False), str)
 
 
 # --- addresses -----------------------------------------------------------------------------

@@ -21,6 +21,7 @@ from supvisors.core.inputs import (
     RequestId,
 )
 from supvisors.core.messages import RosterEntry
+from supvisors.core.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Why
@@ -66,6 +67,31 @@ class Newcomers(Protocol):
         """Return the line of a new invitation."""
 
 
+@dataclass(frozen=True, slots=True)
+class CheckedRules:
+    """A valid rules file.
+
+    Attributes:
+        previous_digest: of the active rules, with which `changes` compares it.
+    """
+
+    record: RulesRecord
+    rules: RuleBook
+    previous_digest: str
+    changes: list[str]
+    warnings: list[str]
+
+
+class RulesChecker(Protocol):
+    """Validates rules files. Both methods raise `CommandRejectedError` for an invalid one."""
+
+    def check(self, text: bytes, file: str) -> CheckedRules:
+        """Validate the content of a rules file."""
+
+    def check_local_file(self) -> CheckedRules | None:
+        """Validate this host's `rules_file`; return None if the option is not set."""
+
+
 @dataclass(frozen=True)
 class CommandContext:
     """All that a command sees, at one instant.
@@ -92,6 +118,7 @@ class CommandContext:
     stream: str = ""
     cluster: Mapping[str, object] | None = None
     newcomers: Newcomers | None = None
+    rules_checker: RulesChecker | None = None
 
     @cached_property
     def view(self) -> ClusterView:

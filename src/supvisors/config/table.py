@@ -265,7 +265,8 @@ OPTIONS: Final = (
         "XML file with the rules for applications.",
         details=(
             "The [rules](rules.md) define which applications Supvisors manages, where they run "
-            "and what happens when they fail. Use the same rules on every host."
+            "and what happens when they fail. Use the same file on every host, or install "
+            "the rules with `supvisors rules apply`, which overrides this file."
         ),
     ),
     Option(

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final, TypeGuard
 
 from supvisors.core.clock import Clock
+from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator, Mastership
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.cluster.peer_rpc import MANY_CALLS
@@ -46,7 +47,6 @@ from supvisors.core.inputs import (
     ProcessListLoaded,
     RecoverQuorum,
     RemoteQuery,
-    RulesRead,
     SetAbsence,
     SetFence,
     SnapshotReceived,
@@ -61,14 +61,22 @@ from supvisors.core.inputs import (
     Wake,
     WitnessReport,
 )
-from supvisors.core.messages import CallResult, Digests, HostLost, HostSets, Request
+from supvisors.core.messages import (
+    Call,
+    CallResult,
+    Digests,
+    HostLost,
+    HostSets,
+    LargeCall,
+    Request,
+)
 from supvisors.core.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import Output, Publish
 from supvisors.core.publication import StatusPublisher
 from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.report import SelfReport
-from supvisors.core.rulebook import NO_RULES, RuleBook
+from supvisors.core.rulebook import NO_RULES, RuleBook, RulesParser
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
@@ -129,6 +137,7 @@ class Core:
     Args:
         names: of the address list.
         local: the one of them whose agent this is.
+        rules: those of the local rules file, which apply unless the cluster has stored rules.
         incarnation: identity of this life of the agent.
         digests: of the options and rules that must be the same everywhere.
         witness: the secret by which our supervisord proves that it lives, '' when it has none.
@@ -141,6 +150,7 @@ class Core:
         options: CoreOptions = USUAL_OPTIONS,
         *,
         rules: RuleBook = NO_RULES,
+        parse_rules: RulesParser = lambda _record: None,
         incarnation: str = "",
         digests: Digests = NO_DIGESTS,
         witness: str = "",
@@ -157,8 +167,10 @@ class Core:
             Roster(local, digests, options.changed_digests, options.digests_without_directors),
             self._host_lost,
         )
+        self._processes = processes
+        self._rules = ActiveRules(shared, coordinator.table, digests.rules, parse_rules)
         self._orchestrator = orchestrator = Orchestrator(
-            shared, coordinator, options.policy, digests.rules, witness
+            shared, coordinator, options.policy, self._rules, witness
         )
         self._sequencer = EventSequencer(
             shared, lambda: coordinator.membership.judges, has_stream=coordinator.lease is not None
@@ -176,7 +188,11 @@ class Core:
             shared, coordinator, self._tap, orchestrator, witness, options.endpoint
         )
         is_member = coordinator.directors.is_member
-        self._member = MemberState(shared, coordinator, orchestrator.desired) if is_member else None
+        self._member = (
+            MemberState(shared, coordinator, orchestrator.desired, self._rules)
+            if is_member
+            else None
+        )
         self._turn = Turn(
             shared, coordinator, self._sequencer, orchestrator, self._tap, self._report
         )
@@ -280,9 +296,6 @@ class Core:
                 self._order(input_)
             case DirectCommand() | MasterRequest() | RemoteQuery():
                 self._orchestrator.take(input_)
-            case RulesRead():
-                self._report.take_rules(input_)
-                self._orchestrator.take(input_)
             case LocalTick():
                 self._tick(input_)
             case _ if isinstance(input_, _FromOutside):
@@ -322,6 +335,11 @@ class Core:
     def is_partial(self) -> bool:
         """Whether the statuses lack the reports of hosts that may be running programs."""
         return self._member is not None or self._coordinator.is_starting
+
+    @property
+    def rules(self) -> RuleBook:
+        """The active rules."""
+        return self._processes.rules
 
     @property
     def may_exit(self) -> bool:
@@ -393,6 +411,7 @@ class Core:
         if self._coordinator.topology is Topology.HUB:
             self._membership.link(HubLink(is_up=False))
         self._membership.start(started.fences)
+        self._rules.load(started.rules)
         self._orchestrator.desired.load(started.desired)
         if self._member is not None:
             self._member.load_table(started.table)
@@ -516,8 +535,16 @@ class Core:
             self._membership.drop(fact.address, "the sender is not in address_list")
 
     def _take_table_message(self, peer: Address, received: TableMessageReceived) -> None:
-        if self._coordinator.directors.may_send(received) and peer.state not in SHUT_OUT:
+        if not self._coordinator.directors.may_send(received) or peer.state in SHUT_OUT:
+            return
+        if isinstance(received.message, LargeCall):
+            self._take_call(peer, received.message.call)
+        else:
             self._coordinator.store.receive(peer, received.message)
+
+    def _take_call(self, peer: Address, call: Call) -> None:
+        if self._coordinator.calls.accept(peer, call, self._coordinator.leadership.obeys):
+            self._orchestrator.serve(call)
 
     def _hear_peer(self, fact: BusFact) -> None:
         peer = self._addresses.peer(fact.address)
@@ -539,10 +566,7 @@ class Core:
             case LinkCut():
                 self._membership.step(peer, AddressTrigger.LINK_CUT)
             case CallReceived():
-                if self._coordinator.calls.accept(
-                    peer, fact.call, self._coordinator.leadership.obeys
-                ):
-                    self._orchestrator.serve(fact.call)
+                self._take_call(peer, fact.call)
             case CallResultReceived():
                 self._coordinator.calls.answered(peer, fact.answer)
             case _:

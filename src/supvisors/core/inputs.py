@@ -32,8 +32,7 @@ from supvisors.core.messages import (
     TableMessage,
     UpkeepVerb,
 )
-from supvisors.core.records import DesiredState, DirectorRecord
-from supvisors.core.rulebook import RuleBook
+from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, RulesRecord
 from supvisors.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
 from supvisors.runs import ProgramReport
 
@@ -53,6 +52,7 @@ class Started:
         table: the assignment table on the local disk, or None if nothing can be saved.
         reports: the last process lists of other hosts that were saved.
         directors: the record that was saved, whose names the core was made with; otherwise None.
+        rules: the stored rules that were saved.
     """
 
     fences: tuple[Fence, ...] = ()
@@ -63,6 +63,7 @@ class Started:
     table: SavedTable | None = None
     reports: tuple[HostLost, ...] = ()
     directors: DirectorRecord | None = None
+    rules: RulesRecord = NO_STORED_RULES
 
 
 @dataclass(frozen=True, slots=True)
@@ -260,6 +261,7 @@ class PeerSnapshot:
         locations: for a member, those of its programs that are assigned to other hosts.
         timestamp: for a member, the highest one that the responding agent knows.
         reports, leaving, reports_seq: as in `ProcessListLoaded`.
+        rules: for a member, the master's stored rules if the member has others.
     """
 
     tap_boot: str
@@ -277,6 +279,7 @@ class PeerSnapshot:
     reports: tuple[ProgramReport, ...] = ()
     leaving: Literal["shutdown", "reload"] | None = None
     reports_seq: int = 0
+    rules: RulesRecord | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -548,19 +551,6 @@ class RemoteQuery:
 
 
 @dataclass(frozen=True, slots=True)
-class RulesRead:
-    """The rules file was read anew: these are in force from now on.
-
-    Attributes:
-        reload: identity of the reload that put them in force.
-    """
-
-    rules: RuleBook
-    digest: str
-    reload: str = ""
-
-
-@dataclass(frozen=True, slots=True)
 class LocalResult:
     """The local supervisord has taken, or refused, what `RunLocal` asked for.
 
@@ -598,7 +588,6 @@ OperatorInput = (
     | DirectCommand
     | MasterRequest
     | RemoteQuery
-    | RulesRead
 )
 Endings = SupervisordDied | AgentLeaving
 Input = (

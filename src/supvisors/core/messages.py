@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, fields
 from operator import attrgetter
 from typing import Final, Literal
 
-from supvisors.core.records import Cause, DesiredState, DirectorRecord, TableRecord
+from supvisors.core.records import Cause, DesiredState, DirectorRecord, RulesRecord, TableRecord
 from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
@@ -140,8 +140,6 @@ class Digests:
         options: what `settings` is the hash of, as `option = value`, so that a difference has a
             name; empty of an agent that does not tell.
         version: of Supvisors.
-        reload: identity of the reload by which the rules came in force, '' when the agent began
-            with them.
     """
 
     addresses: str = ""
@@ -149,7 +147,6 @@ class Digests:
     rules: str = ""
     options: tuple[str, ...] = ()
     version: str = ""
-    reload: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -316,12 +313,14 @@ class HostSets:
         lost, silent: of `PeerSnapshot.lost`, and of `PeerSnapshot.silent`.
         roster: the asker wants the roster too.
         member: the requester is this member, and needs only the records of its programs.
+        rules_timestamp: of the member's stored rules, which are sent only if they differ.
     """
 
     lost: str = ""
     silent: str = ""
     roster: bool = False
     member: str = ""
+    rules_timestamp: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -394,7 +393,7 @@ RequestVerb = Literal[
     "shutdown",
     "promote",
     "demote",
-    "reload_rules",
+    "apply_rules",
     "add_address",
     "remove_address",
 ]
@@ -413,6 +412,7 @@ class Request:
         entry: of `add_address`, its host, its port and its key.
         address: the host to which a start, stop, restart, move or keep applies, or '' for any.
         operator: the name that the operator gave, if any.
+        rules: for `apply_rules`, the new rules without their timestamp.
     """
 
     verb: RequestVerb
@@ -424,6 +424,12 @@ class Request:
     entry: RosterEntry | None = None
     address: str = ""
     operator: str = ""
+    rules: RulesRecord | None = None
+
+    @property
+    def is_large(self) -> bool:
+        """Whether it may exceed the size limit of a call, so that it travels as a `LargeCall`."""
+        return self.rules is not None
 
 
 # --- the assignment table --------------------------------------------------------------------
@@ -515,7 +521,14 @@ class TableUpdate:
     batch: Batch
 
 
-TableMessage = TableProbe | TableState | TableFetch | TableUpdate
+@dataclass(frozen=True, slots=True)
+class LargeCall:
+    """A call that travels like a table message: compressed, in parts, and only from directors."""
+
+    call: Call
+
+
+TableMessage = TableProbe | TableState | TableFetch | TableUpdate | LargeCall
 
 
 # --- what happened before --------------------------------------------------------------------
@@ -582,8 +595,8 @@ class Past:
 #: The verbs by which an operator looks after one host.
 UpkeepVerb = Literal["reread", "update", "progress", "versions", "check"]
 #: What a supervisord can be made to do by an agent: the processes, the whole, and the end of
-#: an output of a process. What an agent can be made to do: read its rules anew and hold them, take
-#: a request as the master, merge desired state, measure its host.
+#: an output of a process. What an agent can be made to do: take a request as the master,
+#: merge desired state, measure its host.
 #: For `confirm` and `renew`, see `core/orchestration/host_leases.py`.
 Verb = Literal[
     "start",
@@ -592,7 +605,6 @@ Verb = Literal[
     "restart",
     "shutdown",
     "tail",
-    "read_rules",
     "request",
     "desired",
     "statistics",
@@ -610,7 +622,7 @@ class Call:
     Attributes:
         call_id: unique over all agents and their lives.
         namespec: of the process.
-        argument: of the verb: extra arguments of a start; for which reload rules are read.
+        argument: of the verb: extra arguments of a start.
         leader: the mastership by which it is ordered, None for an operator's order.
         agent_boot: identity of the agent that is asked; its successor does not do it.
         beat: number of the last beat that was heard of that agent, which dates the call on
@@ -644,8 +656,7 @@ class CallResult:
     Attributes:
         fault: name of the fault among Supervisor's `Faults`, '' when it was done.
         text: why not.
-        result: what was asked for, with the verb `tail`; the digest of the rules that were read;
-            what became of a reload.
+        result: what was asked for, with the verb `tail`.
         not_yet: nothing was done, since the agents do not know each other well enough yet.
         unheard: no answer came in time, so that whether it was done is unknown.
         before, after: a long result travels in parts; so many characters stand around this one.

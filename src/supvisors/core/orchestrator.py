@@ -11,14 +11,14 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from supvisors.core import refusals
+from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
-from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RulesRead
+from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery
 from supvisors.core.messages import Call, Ending, Request, Vote
 from supvisors.core.operators.forwarding import RequestForwarder
-from supvisors.core.operators.rules_reload import RulesReload
 from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.orchestration.desired_exchange import DesiredExchange
 from supvisors.core.orchestration.host_leases import HostLeases
@@ -36,7 +36,7 @@ from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.orchestration.system_stop import SystemStop
 from supvisors.core.orchestration.views import Views
 from supvisors.core.reconciler.model import Application, Cluster
-from supvisors.core.records import ClusterRecord, DesiredState, Key, slot_key
+from supvisors.core.records import ClusterRecord, DesiredState, Key, RulesRecord, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.history import remember
@@ -85,7 +85,7 @@ class Orchestrator:
         shared: Shared,
         coordinator: Coordinator,
         policy: Policy,
-        rules_digest: str,
+        rules: ActiveRules,
         probe_secret: str,
     ) -> None:
         self._shared = shared
@@ -93,6 +93,7 @@ class Orchestrator:
         self._table = coordinator.table
         self._leadership = coordinator.leadership
         self._is_member = coordinator.directors.is_member
+        self.rules = rules
         self.desired = DesiredStates(shared, self._table, policy.extra_args)
         self._exchange = DesiredExchange(shared, coordinator, self.desired, self._table)
         self._instructions = HostInstructions(shared, coordinator, self.desired)
@@ -106,14 +107,13 @@ class Orchestrator:
         self._sender = CommandSender(shared, coordinator, self.desired)
         self.views = Views(shared, self.desired, self.slots, self.reconciler)
         self._requests = Requests(shared, self.desired, self.slots, self.reconciler)
-        self._reload = RulesReload(shared, coordinator.calls, self._leadership, rules_digest)
         self._forwarder = RequestForwarder(
             shared,
             coordinator,
             desired=self.desired,
             requests=self._requests,
             waiting=WaitingRequests(shared, coordinator, self.desired, self.slots, self.reconciler),
-            reload=self._reload,
+            rules=rules,
             execute=self._execute,
         )
         self._system_stop = SystemStop(shared, coordinator.calls, self._own_epoch)
@@ -133,7 +133,7 @@ class Orchestrator:
         """When `advance` is due, or None for never."""
         if self.has_work:
             return self._shared.clock.now
-        dues_s = (self._reload.due_s, self.reconciler.due_s, self._sender.due_s)
+        dues_s = (self.reconciler.due_s, self._sender.due_s)
         return min((at_s for at_s in dues_s if at_s is not None), default=None)
 
     @property
@@ -143,8 +143,8 @@ class Orchestrator:
 
     # --- operators and peers ---------------------------------------------------------------
 
-    def take(self, asked: DirectCommand | MasterRequest | RemoteQuery | RulesRead) -> None:
-        """Take an operator's request, or new rules."""
+    def take(self, asked: DirectCommand | MasterRequest | RemoteQuery) -> None:
+        """Take an operator's request."""
         match asked:
             case DirectCommand():
                 self._forwarder.start_here(asked)
@@ -153,13 +153,6 @@ class Orchestrator:
                 self._forwarder.forward(asked)
             case RemoteQuery():
                 self._forwarder.query(asked)
-            case RulesRead():
-                self._reload.put_in_force(asked)
-                reports = self._shared.reports
-                for host in self._shared.addresses.names:  # more programs may be managed now
-                    self._exchange.take_reports((name, host) for name in reports.of_host(host))
-                if not self._is_member:
-                    self.reconciler.mark_all()
 
     def serve(self, call: Call) -> None:
         """Serve an accepted call of a peer."""
@@ -196,10 +189,12 @@ class Orchestrator:
             self.reconciler.application(name, sorted(keys[name]), extra) for name in sorted(keys)
         ]
 
-    def _execute(self, request: Request) -> list[DesiredState]:
+    def _execute(self, request: Request) -> Sequence[DesiredState | RulesRecord]:
         """Carry out a request as the master, and return the records that it has written."""
         self._reconcile()
         self._check_can_execute(request)
+        if request.rules is not None:
+            return [self._store_rules(request.rules)]
         records = []
         if request.verb == "restart" or request.verb == "shutdown":
             self.ending = Ending(request.verb, cause_of(request, self.desired.new_timestamp()))
@@ -223,6 +218,15 @@ class Orchestrator:
             records = self.translate(request)
             self.desired.write(records)
         return records
+
+    def _store_rules(self, rules: RulesRecord) -> RulesRecord:
+        if not self._table.is_writable:
+            raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
+        latest = self._table.get(rules.key)
+        previous = latest.timestamp if isinstance(latest, RulesRecord) else 0
+        record = replace(rules, timestamp=max(previous + 1, self._shared.clock.wall_ns))
+        self._table.write(record)
+        return record
 
     def _check_can_execute(self, request: Request) -> None:
         if request.verb in MASTERLESS:
@@ -276,7 +280,19 @@ class Orchestrator:
         if process.rule.expected_loading and not self._is_member:
             self.reconciler.update_load(address.name)
 
+    def _follow_rules(self) -> None:
+        self.rules.follow_table()
+        if not self.rules.take_change():
+            return
+        self.desired.version += 1  # members fetch the rules together with the desired state
+        reports = self._shared.reports
+        for host in self._shared.addresses.names:  # more programs may be managed now
+            self._exchange.take_reports((name, host) for name in reports.of_host(host))
+        if not self._is_member:
+            self.reconciler.mark_all()
+
     def _collect_changes(self) -> None:
+        self._follow_rules()
         for address, namespec in self._shared.processes.take_listed():
             if not self._is_member:
                 self.slots.forget_candidates(namespec)
@@ -355,7 +371,6 @@ class Orchestrator:
             may_act: no other master has been met that may stay in our place.
             stays: our supervisord is neither shutting down nor reloading.
         """
-        self._reload.advance()
         self._follow_leadership(state)
         self._collect_changes()
         self._exchange.advance(is_tick=is_tick)

@@ -27,7 +27,7 @@ from supvisors.core.messages import (
     Verb,
     Version,
 )
-from supvisors.core.records import DesiredState, DirectorRecord
+from supvisors.core.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.model import Body, ProcessFacts
 from supvisors.runs import Instructions, RunCommand
 
@@ -111,6 +111,13 @@ class PersistDesiredState:
     """Save the desired state that the table lacks, before anything that follows is performed."""
 
     records: tuple[DesiredState, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PersistRules:
+    """Save the stored rules, so that the next agent begins with them."""
+
+    record: RulesRecord
 
 
 @dataclass(frozen=True, slots=True)
@@ -320,12 +327,11 @@ class RunLocal:
     """Have the local supervisord, or this agent, do something; answered by `LocalResult`.
 
     Attributes:
-        verb: one of those of calls; `apply_rules` has those in force that were read for a reload.
         run: as in `Call`.
     """
 
     call_id: str
-    verb: Verb | Literal["apply_rules"]
+    verb: Verb
     namespec: str
     argument: str
     cause: str = ""
@@ -359,7 +365,14 @@ class CompleteRequest:
 
 
 EventOutput = Publish | PublishRemoval | EventsBegin | EventGap
-Persist = PersistFences | PersistDesiredState | PersistAbsences | PersistReports | PersistRoster
+Persist = (
+    PersistFences
+    | PersistDesiredState
+    | PersistAbsences
+    | PersistReports
+    | PersistRoster
+    | PersistRules
+)
 BusOutput = (
     SendHeartbeat
     | AppendRecord

@@ -22,6 +22,7 @@ from supvisors.core.records import (
     Assignment,
     DesiredState,
     DirectorRecord,
+    RulesRecord,
     TableRecord,
 )
 from supvisors.runs import ProgramReport, Run, RunCommand
@@ -86,7 +87,9 @@ def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
         return is_stamp(record.stamp, wall_ns)
     if isinstance(record, ApplicationRecord):
         return is_stamp(record.round, wall_ns)
-    return not isinstance(record, DesiredState | Assignment) or is_stamp(record.timestamp, wall_ns)
+    if isinstance(record, DesiredState | Assignment | RulesRecord):
+        return is_stamp(record.timestamp, wall_ns)
+    return True
 
 
 def are_plausible(

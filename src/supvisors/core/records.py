@@ -10,7 +10,7 @@ knows. They are compared only with each other, never with the current time.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
@@ -292,6 +292,34 @@ class ClusterRecord:
 
 
 @dataclass(frozen=True, slots=True)
+class RulesRecord:
+    """The rules that an operator has stored for all hosts. They override the local rules files.
+
+    Attributes:
+        timestamp: identifies this version. The master sets it; 0 means that no rules are stored.
+        data: the rules file, compressed with zlib and encoded as base64.
+        digest: of the rules in `data`.
+        file: the name of that file, for messages.
+        applied_ns: when the command was given, in POSIX ns, to compare with the times of files.
+        is_reload: the file is a host's `rules_file`, so the files of the other hosts should match.
+    """
+
+    timestamp: int = 0
+    data: str = field(default="", repr=False)
+    digest: str = ""
+    file: str = ""
+    applied_ns: int = 0
+    is_reload: bool = False
+
+    @property
+    def key(self) -> Key:
+        return "rules", "", ""
+
+
+NO_STORED_RULES: Final = RulesRecord()
+
+
+@dataclass(frozen=True, slots=True)
 class VoterRecord:
     """The hosts that count for the quorum. Only the store writes it.
 
@@ -364,6 +392,7 @@ TableRecord = (
     | ApplicationRecord
     | HostRecord
     | ClusterRecord
+    | RulesRecord
     | VoterRecord
     | DirectorRecord
 )

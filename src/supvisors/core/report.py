@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.diagnosis import diagnose, why_no_master
 from supvisors.core.ingest.local_tap import LocalTap
-from supvisors.core.inputs import PeerSnapshot, RulesRead
+from supvisors.core.inputs import PeerSnapshot
 from supvisors.core.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
 from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.shared import Shared
@@ -83,17 +83,14 @@ class SelfReport:
         self._sets = PeerSets()
         self._named, self._names = (0, 0, 0, 0), _NO_NAMES
 
-    def take_rules(self, read: RulesRead) -> None:
-        """Report from now on that these rules are in force."""
-        self._digests = replace(self.digests, rules=read.digest, reload=read.reload)
-        self._short_digests = replace(self._digests, options=())
-
     @property
     def digests(self) -> Digests:
         """Those of the addresses, the options and the rules that are in force here."""
-        if (compared := self._roster.digests) is not self._compared:
-            ours, self._compared = self._digests, compared
-            self._digests = replace(compared, rules=ours.rules, reload=ours.reload)
+        compared = self._roster.digests
+        rules = self._orchestrator.rules.digest
+        if compared is not self._compared or rules != self._digests.rules:
+            self._compared = compared
+            self._digests = replace(compared, rules=rules)
             self._short_digests = replace(self._digests, options=())
         return self._digests
 
@@ -182,7 +179,7 @@ class SelfReport:
         if not is_ours and not is_heard:
             return None
         if had is not None and had.member:
-            return self._for_member(had.member, had.roster) if is_ours else None
+            return self._for_member(had) if is_ours else None
         has_roster = had is not None and had.roster
         # the desired state counts only in the snapshot of a director
         has_desired = self._directors.may(address) and self._directors.may(self._local.name)
@@ -203,26 +200,30 @@ class SelfReport:
             reports_seq=known.stream.reports_seq,
         )
 
-    def _for_member(self, name: str, wants_roster: bool) -> PeerSnapshot | None:
+    def _for_member(self, had: HostSets) -> PeerSnapshot | None:
         """Return what a member is answered, None until its processes are known here.
 
         The numbers say how new the answer is: the member's last record that was heard here, and the
         version of the desired state.
         """
-        member = self._addresses.peer(name)
+        member = self._addresses.peer(had.member)
         if member is None or member.state is not AddressState.RUNNING or member.stream.boot is None:
             return None
         desired = self._orchestrator.desired
         records, locations = desired.for_member(member)
+        rules = self._orchestrator.rules.stored
+        if rules.timestamp < had.rules_timestamp and not self._coordinator.table.is_writable:
+            return None  # a new master may have outdated rules until it has loaded the table
         return PeerSnapshot(
             member.stream.boot,
             member.stream.seq,
             (),
             desired=records,
             tap_number=desired.version,
-            roster=self._roster.all() if wants_roster and self._directors.may(name) else (),
+            roster=self._roster.all() if had.roster and self._directors.may(had.member) else (),
             locations=locations,
             timestamp=desired.timestamp,
+            rules=rules if rules.timestamp != had.rules_timestamp else None,
         )
 
     def _page(

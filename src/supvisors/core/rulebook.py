@@ -7,9 +7,10 @@ Tests: tests/core/test_rulebook.py.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
+from supvisors.core.records import RulesRecord
 from supvisors.model import ApplicationRule, ProcessRule
 
 _NO_APPLICATION_RULE: Final = ApplicationRule()
@@ -47,3 +48,13 @@ class _NoRules:
 
 
 NO_RULES: Final[RuleBook] = _NoRules()
+#: Returns the rules of a record, or None if they are invalid. It must be a pure function.
+RulesParser = Callable[[RulesRecord], RuleBook | None]
+
+
+def is_automatic(rules: RuleBook, application: str, name: str) -> bool:
+    """Return whether the rules start a process without an operator's command."""
+    return (
+        rules.application(application).start_sequence > 0
+        and rules.process(application, name).start_sequence > 0
+    )

@@ -13,6 +13,7 @@ import hashlib
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final
 
 from supvisors.model import ApplicationRule, ProcessRule
@@ -74,7 +75,7 @@ class ManagedApplication:
         return max(fitting, key=lambda program: program.weight, default=None)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class SiteRules:
     """All rules of a file; without one nothing is managed."""
 
@@ -95,7 +96,14 @@ class SiteRules:
         program = managed.program_of(name)
         return managed.otherwise if program is None else program.rule
 
-    @property
+    @cached_property
+    def host_names(self) -> frozenset[str]:
+        """The hosts that the rules of programs name."""
+        rules = (each.rule for managed in self.applications.values() for each in managed.programs)
+        lists = (rule.addresses for rule in rules if isinstance(rule.addresses, tuple))
+        return frozenset(name for names in lists for name in names)
+
+    @cached_property
     def digest(self) -> str:
         """Hash of what the rules mean, '' without a file.
 

@@ -18,7 +18,7 @@ from typing import Any, Final, Generic, Literal, TypeVar
 import msgspec
 
 from supvisors.core.messages import Absence, Checkpoint, Fence, HostLost, LastKnown, RosterEntry
-from supvisors.core.records import DesiredState, DirectorRecord
+from supvisors.core.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.runs import Instructions
 from supvisors.shared.files import UnreadableFileError, read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
@@ -54,6 +54,7 @@ Register = TypeVar(
     HostLost,
     LastKnown,
     DirectorRecord,
+    RulesRecord,
 )
 
 #: Of the files; there are only additions.
@@ -140,6 +141,12 @@ DIRECTORS: Final = RegisterKind(
     DirectorRecord,
     "this host uses the 'directors' option until it gets the current list from a director",
     "Wait until this host has reached a director, then check 'supvisors status'",
+)
+RULES: Final = RegisterKind(
+    "rules",
+    RulesRecord,
+    "this host uses its own rules file until it gets the stored rules from the master",
+    "Wait until this host has reached the master, then check 'supvisors status'",
 )
 INSTRUCTIONS: Final = RegisterKind(
     "instructions",

@@ -20,10 +20,11 @@ from supvisors.core.outputs import (
     PersistFences,
     PersistReports,
     PersistRoster,
+    PersistRules,
     RosterChanged,
 )
 from supvisors.core.plausibility import are_plausible
-from supvisors.core.records import DesiredState, DirectorRecord
+from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, RulesRecord
 from supvisors.runs import Instructions
 from supvisors.state.background_save import RegisterSaver
 from supvisors.state.intents_import import to_desired_state
@@ -36,6 +37,7 @@ from supvisors.state.register_file import (
     INTENTS,
     REPORTS,
     ROSTER,
+    RULES,
 )
 from supvisors.system.log import Log
 
@@ -58,6 +60,7 @@ class Registers:
         self._roster = RegisterSaver(state_dir, ROSTER, log)
         self._directors = RegisterSaver(state_dir, DIRECTORS, log)
         self._has_disk = state_dir is not None
+        self._rules = RegisterSaver(state_dir, RULES, log)
         #: No command waits for these files, so they are not among `_savers`.
         self._instructions = RegisterSaver(state_dir, INSTRUCTIONS, log)
         self._reports = RegisterSaver(state_dir, REPORTS, log)
@@ -68,6 +71,7 @@ class Registers:
             self._absences,
             self._roster,
             self._directors,
+            self._rules,
         )
 
     def load_roster(self) -> tuple[RosterEntry, ...]:
@@ -86,6 +90,10 @@ class Registers:
     def is_role_saved(self) -> bool:
         """Whether the next agent of this host will find the current directors and roster."""
         return self._has_disk and self._directors.is_saved and self._roster.is_saved
+
+    def load_rules(self) -> RulesRecord:
+        """Return the stored rules that were saved, or `NO_STORED_RULES`."""
+        return next(iter(self._rules.load()), NO_STORED_RULES)
 
     def load(self, told: Mapping[str, Sequence[tuple[str, int]]]) -> Started:
         """Return the first input of the core, with what was kept.
@@ -130,6 +138,8 @@ class Registers:
                 self._absences.save(absences)
             case DirectorsChanged(record):
                 self._directors.save((record,))
+            case PersistRules(record):
+                self._rules.save((record,))
             case PersistReports(reports):
                 self._reports.save(reports, waits=False)
             case RosterChanged(entries) | PersistRoster(entries):

@@ -13,6 +13,7 @@ import msgspec
 
 from supvisors.core.messages import (
     Batch,
+    LargeCall,
     SavedTable,
     TableFetch,
     TableMessage,
@@ -59,6 +60,7 @@ class _Message(msgspec.Struct, omit_defaults=True):
     state: TableState | None = None
     fetch: TableFetch | None = None
     update: tuple[Vote, _Batch] | None = None
+    call: LargeCall | None = None
 
 
 def encode_batch(batch: Batch) -> bytes:
@@ -91,6 +93,8 @@ def encode_message(message: TableMessage) -> bytes:
             return _pack(_Message(state=message))
         case TableFetch():
             return _pack(_Message(fetch=message))
+        case LargeCall():
+            return _pack(_Message(call=message))
         case TableUpdate(epoch, batch):
             return _pack(_Message(update=(epoch, _form_of(batch))))
 
@@ -100,7 +104,7 @@ def decode_message(data: bytes, json_bytes_max: int = JSON_BYTES_MAX) -> TableMe
     form = _unpack(data, _Message, json_bytes_max)
     if form.update is not None:
         return TableUpdate(form.update[0], _batch_of(form.update[1]))
-    message = form.probe or form.state or form.fetch
+    message = form.probe or form.state or form.fetch or form.call
     if message is None:
         raise TableFormatError("the message is of no known type")
     return message

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from supvisors.shared.plain_text import in_xml
+
 
 class UsageError(Exception):
     """The words of a command are not those that it takes."""
@@ -34,6 +36,17 @@ def _strategy(text: str) -> str | int:
     return int(text) if text.isdigit() else text
 
 
+def _content(path: str) -> str:
+    try:
+        with open(path, encoding="utf-8") as file:
+            text = file.read()
+    except (OSError, ValueError) as error:
+        raise UsageError(f"cannot read {path} ({error})") from error
+    if in_xml(text) != text:
+        raise UsageError(f"{path} contains control characters")
+    return text
+
+
 FLAGS = {
     "wait": Flag("--nowait", value=True),
     "strategy": Flag("--strategy=STRATEGY", "", _strategy),
@@ -49,8 +62,10 @@ FLAGS = {
     "role": Flag("--role=ROLE", "operate", str),
     "user": Flag("--user=NAME", "local", str),
     "seconds": Flag("--seconds=NUMBER", 8 * 3600, int),
+    "name": Flag("--name=NAME", "", str),
+    "dry_run": Flag("--dry-run", value=False),
 }
-READ = {"conciliation_strategy": _strategy}
+READ = {"conciliation_strategy": _strategy, "path": _content}
 #: Words that may be left out, and what holds then; the rest of the line are the arguments.
 OPTIONAL = {"arguments": "", "channel": "stdout", "conciliation_strategy": ""}
 
@@ -76,7 +91,7 @@ def read(params: str, line: str) -> tuple[str, list[object]]:
     names = params.split()
     flags, line = _read_flags([name for name in names if name in FLAGS], line)
     words = _read_words([name for name in names if name not in FLAGS], line)
-    about = str(next(iter(words.values()), ""))
+    about = "" if "path" in words else str(next(iter(words.values()), ""))
     return about, [{**flags, **words}[name] for name in names]
 
 

@@ -253,7 +253,10 @@ COMMANDS = {
         done="the reachable directors are taking over",
     ),
     "sreload_rules": Command(
-        "reload_rules", "Reload the rules file on all hosts.", done="rules reloaded"
+        "reload_rules", "Install this host's rules file on all hosts.", done="rules reloaded"
+    ),
+    "sapply_rules": Command(
+        "apply_rules", "Install a rules file on all hosts.", "path name dry_run"
     ),
     "srestart": Command(
         "restart",

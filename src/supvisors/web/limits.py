@@ -16,6 +16,8 @@ URL_BYTES_MAX: Final = 4 * 1024
 HEADER_BYTES_MAX: Final = 16 * 1024
 #: Of a request, and of a message on a WebSocket.
 BODY_BYTES_MAX: Final = 64 * 1024
+#: For the commands that take a file, which only admins may call. It fits the control socket.
+FILE_BODY_BYTES_MAX: Final = 3 * 1024 * 1024
 #: For the TLS handshake, for the header, and for the first message on a WebSocket.
 HEADER_TIMEOUT_S: Final = 5
 BODY_TIMEOUT_S: Final = 10

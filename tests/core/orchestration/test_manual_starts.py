@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.bus.validation import NUMBER_MAX
-from supvisors.core.inputs import MasterRequest, ReportsChanged, RulesRead
+from supvisors.core.inputs import MasterRequest, ReportsChanged
 from supvisors.core.messages import Request
 from supvisors.core.outputs import InstructPlugin
 from supvisors.core.records import Assignment, DesiredState, slot_key
@@ -163,7 +163,7 @@ def test_a_manual_start_counts_once_new_rules_manage_its_program(is_stopped: boo
         it.wish("stopped", TOOL)
         assert it.obey() == [f"stop {TOOL} at beta"]
     rule = ProcessRule(running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS)
-    it.turn(RulesRead(FixedRules({TOOL: rule}, {"free": ApplicationRule()}), "", ""))
+    it.apply_rules(FixedRules({TOOL: rule}, {"free": ApplicationRule()}))
     assert it.live(2) == []
     assert (DesiredState(TOOL).key in it.core.table.stored) != is_stopped
     it.lose("beta")

@@ -13,6 +13,7 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
+from supvisors.cli.commands.rules_apply import apply_rules
 from supvisors.cli.commands.rules_check import check_rules
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import until_reader_leaves
@@ -26,6 +27,7 @@ from supvisors.cli.show.tables import Body, open_console, print_table
 
 rules = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 rules.command("check")(check_rules)
+rules.command("apply")(apply_rules)
 
 #: What a rule has by default is not told.
 _DEFAULTS: Final = {
@@ -43,19 +45,18 @@ _DEFAULTS: Final = {
 
 @rules.callback()
 def _rules(ctx: typer.Context) -> None:
-    """Show, check or reload the rules of applications."""
+    """Show, check or change the rules of applications."""
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
 
 
 @rules.command("reload")
 def reload_rules(as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Reload the rules file on all hosts.
+    """Install this host's rules_file on all hosts.
 
-    Copy the new file to every host first. If a host's file has an error or differs from the others,
-    or if a host does not respond, no host changes its rules and the command reports the reason.
-    Hosts that are not RUNNING are skipped and listed. To find errors in advance, run
-    'supvisors rules check FILE'.
+    This is a shortcut for 'supvisors rules apply' with the file that the option rules_file names.
+    It asks for no confirmation. If the file has an error, no host changes its rules. On a console
+    (a member that may send commands), the file of a director is used.
     """
     result = server.call(conf, "reload_rules")
     confirm("reload_rules", result, str(result), as_json)

@@ -24,7 +24,7 @@ _HEAD: Final = """\
        Otherwise every supervisord starts its own copy, and Supvisors reports a conflict.
     2. Run 'supvisors cluster update'. It stops the programs whose sections you changed.
     3. Add an <application> element below, or remove the comment markers around one.
-    4. Copy this file to all hosts, then run 'supvisors rules reload' and 'supvisors start NAME'.
+    4. Run 'supvisors rules reload', which sends this file to all hosts, and 'supvisors start NAME'.
 
   'supvisors check' lists the programs named here that would not fail over, and why.
 -->

@@ -14,6 +14,7 @@ import typer
 from supvisors.cli.errors import CommandError
 
 YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
+DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Only show what would change.")]
 
 
 def ask_user(what: str) -> None:

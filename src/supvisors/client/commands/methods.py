@@ -66,8 +66,14 @@ class CommandMethods:
         return cast(str, await self._call("invite", minutes))
 
     async def reload_rules(self) -> str:
-        """Reload the rules file on all hosts. If one host rejects it, none applies it."""
+        """Install this host's rules file on all hosts."""
         return cast(str, await self._call("reload_rules"))
+
+    async def apply_rules(
+        self, text: str, *, file: str = "", dry_run: bool = False
+    ) -> results.RulesBody:
+        """Validate the text of a rules file, and install it on all hosts."""
+        return cast(results.RulesBody, await self._call("apply_rules", text, file, dry_run))
 
     async def restart(self) -> None:
         """Stop all applications in stop order, then restart every supervisord."""

@@ -125,7 +125,7 @@ class Directors:
                     return replace(input_, beat=_of_itself(address, beat))
             case SnapshotReceived(address=address, peer_list=said) if not self.may(address):
                 said = replace(said, lost=(), silent=(), left_out=None, roster=())
-                said = replace(said, desired=(), locations=(), timestamp=0)
+                said = replace(said, desired=(), locations=(), timestamp=0, rules=None)
                 return replace(input_, peer_list=said)
             case PastReceived(address=address, past=past) if not self._tells_of(
                 address, past.address

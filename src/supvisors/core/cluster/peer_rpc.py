@@ -18,8 +18,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.core.messages import Call, CallResult, Request, Verb, Vote
-from supvisors.core.outputs import RunLocal, SendCall, SendCallResult
+from supvisors.core.messages import Call, CallResult, LargeCall, Request, Verb, Vote
+from supvisors.core.outputs import RunLocal, SendCall, SendCallResult, SendTableMessage
 from supvisors.core.records import DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -192,7 +192,13 @@ class PeerCalls:
             run=run,
         )
         pending.again_s = first_s
-        self._outbox.emit(SendCall(address.name, pending.call))
+        self._send(address, pending.call)
+
+    def _send(self, address: Address, call: Call) -> None:
+        if call.request is not None and call.request.is_large:
+            self._outbox.emit(SendTableMessage(address.name, LargeCall(call)))
+        else:
+            self._outbox.emit(SendCall(address.name, call))
 
     def tell(self, address: Address, records: tuple[DesiredState, ...]) -> None:
         """Send desired state to a peer once, without waiting for a response."""
@@ -271,7 +277,7 @@ class PeerCalls:
             )
             pending.is_refused = False
             self._pending[again] = pending
-        self._outbox.emit(SendCall(address.name, pending.call))
+        self._send(address, pending.call)
 
     # --- what we are asked -----------------------------------------------------------------
 

@@ -1,4 +1,4 @@
-"""How a member gets the desired state and the locations of its programs.
+"""How a member gets the stored rules, the desired state and the locations of its programs.
 
 A member follows no stream and holds no table. It fetches from the master whenever the version in
 the master's heartbeat has risen, or its own list of programs has changed.
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.inputs import SnapshotReceived
@@ -31,7 +32,9 @@ _NO_TABLE: Final = SavedTable(is_lost=True)
 class MemberState:
     """Fetches from the master what concerns this host's programs."""
 
-    def __init__(self, shared: Shared, coordinator: Coordinator, desired: DesiredStates) -> None:
+    def __init__(
+        self, shared: Shared, coordinator: Coordinator, desired: DesiredStates, rules: ActiveRules
+    ) -> None:
         self._local = shared.addresses.local
         self._clock = shared.clock
         self._outbox = shared.outbox
@@ -42,6 +45,7 @@ class MemberState:
         self._director_changes = coordinator.director_changes
         self._desired = desired
         self._must_discard = False
+        self._rules = rules
         #: The master's agent and its version, of the last complete response and the last request.
         self._received = _NOTHING
         self._requested = _NOTHING
@@ -87,7 +91,7 @@ class MemberState:
         if not is_current and not is_awaited:
             self._requested = wanted
             self._requested_s = self._clock.now
-            had = HostSets(member=self._local.name)
+            had = HostSets(member=self._local.name, rules_timestamp=self._rules.stored.timestamp)
             self._outbox.emit(FetchStream(master.name, master.incarnation, True, None, had))
 
     def take(self, response: SnapshotReceived) -> None:
@@ -96,6 +100,8 @@ class MemberState:
         if snapshot.roster:  # only a promoted member asks for it
             self._director_changes.take_roster(response)
             return
+        if snapshot.rules is not None:
+            self._rules.replace(snapshot.rules)
         desired = self._desired
         desired.merge(snapshot.desired)
         desired.raise_timestamp(snapshot.timestamp)

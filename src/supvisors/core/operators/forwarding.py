@@ -6,11 +6,13 @@ committed, and the agent at which the operator asked then waits for the result.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Final
 
 from supvisors.core import refusals
+from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, TIMEOUT_S
@@ -18,7 +20,6 @@ from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, Req
 from supvisors.core.messages import Call, CallResult, Request
 from supvisors.core.operators.direct_commands import DirectCommands
 from supvisors.core.operators.role_changes import RoleChanges
-from supvisors.core.operators.rules_reload import RulesReload
 from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.orchestration.explain import describe
 from supvisors.core.orchestration.requests import (
@@ -28,19 +29,34 @@ from supvisors.core.orchestration.requests import (
     cause_of,
 )
 from supvisors.core.outputs import CompleteRequest, RunLocal
-from supvisors.core.records import DesiredState
+from supvisors.core.records import DesiredState, RulesRecord
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
 from supvisors.model import AddressState, ExtraArgs
 
+#: How long a command waits for the running hosts to report the rules that it has stored.
+CONFIRM_RULES_S: Final = 5.0
+
 _Done = Callable[[CallResult], None]
+_Written = Sequence[DesiredState | RulesRecord]
 
 
 @dataclass(frozen=True, slots=True)
 class _Uncommitted:
     """A request that this agent has executed as the master, and whose records are uncommitted."""
 
-    records: list[DesiredState]
+    records: _Written
     done: _Done
+    deadline_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class _Unconfirmed:
+    """A request whose rules are stored, with the hosts that may not have activated them yet."""
+
+    request: RequestId
+    rules: RulesRecord
+    hosts: list[Address]
     deadline_s: float
 
 
@@ -60,8 +76,8 @@ class RequestForwarder:
         desired: DesiredStates,
         requests: Requests,
         waiting: WaitingRequests,
-        reload: RulesReload,
-        execute: Callable[[Request], list[DesiredState]],
+        rules: ActiveRules,
+        execute: Callable[[Request], _Written],
     ) -> None:
         self._clock = shared.clock
         self._addresses = shared.addresses
@@ -74,29 +90,54 @@ class RequestForwarder:
         self._desired = desired
         self._requests = requests
         self._waiting = waiting
-        self._reload = reload
+        self._rules = rules
         self._execute = execute
         self._direct = DirectCommands(shared, coordinator.calls, desired)
         self._roles = RoleChanges(shared, coordinator, self._ask_master)
         self._uncommitted: list[_Uncommitted] = []
+        self._unconfirmed: list[_Unconfirmed] = []
 
     def respond(self) -> None:
         """Send the responses that are due. Called after every input."""
         for each in list(self._uncommitted):
-            if all(map(self._desired.is_stored, each.records)):
+            if all(map(self._is_stored, each.records)):
                 timestamp = min((record.timestamp for record in each.records), default=0)
                 result = CallResult("", result=str(timestamp))
             elif self._clock.now >= each.deadline_s:
-                why = self._table.problem or "the master has changed. Hint: check 'supvisors plans'"
-                text = f"the command takes effect when it is stored, which is still pending: {why}"
-                result = CallResult("", "FAILED", text)
+                result = CallResult("", "FAILED", self._why_uncommitted(each.records))
             else:
                 continue
             self._uncommitted.remove(each)
             each.done(result)
+        for waiting in list(self._unconfirmed):
+            while waiting.hosts and self._has_confirmed(waiting.hosts[-1], waiting.rules):
+                waiting.hosts.pop()
+            if not waiting.hosts or self._clock.now >= waiting.deadline_s:
+                self._unconfirmed.remove(waiting)
+                self._respond(waiting.request, CallResult(""))
         self._direct.respond()
         self._roles.respond()
         self._waiting.respond()
+
+    def _is_stored(self, record: DesiredState | RulesRecord) -> bool:
+        if isinstance(record, DesiredState):
+            return self._desired.is_stored(record)
+        # A master that has stepped down keeps its last batch, although that may be discarded.
+        return self._table.is_writable and self._rules.stored.timestamp >= record.timestamp
+
+    def _why_uncommitted(self, records: _Written) -> str:
+        if any(isinstance(record, RulesRecord) for record in records):
+            why = self._table.problem or "the master has changed. Hint: run the command again"
+            return f"the new rules may or may not take effect, because they are not stored: {why}"
+        why = self._table.problem or "the master has changed. Hint: check 'supvisors plans'"
+        return f"the command takes effect when it is stored, which is still pending: {why}"
+
+    def _has_confirmed(self, host: Address, rules: RulesRecord) -> bool:
+        if host is self._local:
+            return self._rules.stored.timestamp >= rules.timestamp
+        if host.state is not AddressState.RUNNING or host.beat is None:
+            return True
+        return host.beat.digests.rules == rules.digest
 
     # --- at the operator's host ------------------------------------------------------------
 
@@ -123,8 +164,6 @@ class RequestForwarder:
             self._respond(asked.request, CallResult("", "FAILED", text))
         elif request.verb in ("promote", "demote"):
             self._roles.begin(request, partial(self._respond, asked.request))
-        elif request.verb == "reload_rules":
-            self._reload.order(request, master, partial(self._respond, asked.request))
         else:
             drained = request.names[0] if request.verb == "drain" else ""
             applications = self._waiting.applications_on(drained)
@@ -148,6 +187,12 @@ class RequestForwarder:
             self._restart_duplicates(asked, request)
         elif answer.fault or not asked.wait or not timestamp:
             self._respond(asked.request, replace(answer, result=""))
+        elif request.rules is not None:
+            rules = replace(request.rules, timestamp=timestamp)
+            deadline_s = self._clock.now + CONFIRM_RULES_S
+            self._unconfirmed.append(
+                _Unconfirmed(asked.request, rules, list(self._addresses), deadline_s)
+            )
         else:
             self._waiting.add(asked.request, request, timestamp, applications)
 
@@ -251,9 +296,6 @@ class RequestForwarder:
                 self._start(call)
             case "request":
                 self._take_request(call)
-            case "read_rules":
-                self._reload.hold(call.argument)
-                self._run(call, call.argument)
             case _:
                 self._run(call, call.argument)
 
@@ -262,8 +304,6 @@ class RequestForwarder:
         if not self._leadership.leads:
             text = f"{self._local.name} is not the master. Hint: try again"
             self._calls.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
-        elif call.request.verb == "reload_rules":
-            self._reload.lead(call.call_id, call.request)
         else:
             self._take_as_master(
                 call.request, lambda result: self._calls.done(replace(result, call_id=call.call_id))
@@ -275,7 +315,7 @@ class RequestForwarder:
         except RequestRejectedError as error:
             done(CallResult("", error.fault, str(error)))
 
-    def _await_commit(self, records: list[DesiredState], done: _Done) -> None:
+    def _await_commit(self, records: _Written, done: _Done) -> None:
         # The response must arrive before the caller gives up.
         self._uncommitted.append(_Uncommitted(records, done, self._clock.now + TIMEOUT_S / 2))
 

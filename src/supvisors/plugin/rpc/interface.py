@@ -591,11 +591,21 @@ class SupvisorsRPCInterface:
         return self._control("recover_quorum", ())
 
     def reload_rules(self) -> Any:
-        """Reload the rules file on all hosts, or on none if one of them rejects it.
+        """Install this host's rules file on all hosts.
 
         @return string result  The outcome, with one line for each host.
         """
-        return self._control("reload_rules", ())
+        return self._control("reload_rules", (), wait=True)
+
+    def apply_rules(self, text: Any, file: Any = "", dry_run: Any = False) -> Any:
+        """Validate the text of a rules file, and install it on all hosts.
+
+        @param string text  The content of a rules file.
+        @param string file  The name of that file, for error messages.
+        @param boolean dry_run  Only return what would change.
+        @return struct result  The digest, the changes, warnings, and the outcome for each host.
+        """
+        return self._control("apply_rules", (text, file, dry_run), wait=True)
 
     def read_output(
         self,

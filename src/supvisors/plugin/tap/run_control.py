@@ -52,8 +52,8 @@ _REJECTIONS: Final = {
         "check that the master reaches a majority of the directors"
     ),
     Rejection.OTHER_RULES: (
-        "the master and this host have different self_fence rules for {0}. Hint: copy the rules "
-        "file to all hosts and run 'supvisors rules reload'"
+        "the master and this host have different self_fence rules for {0}. Hint: if this lasts, "
+        "run 'supvisors rules apply FILE'"
     ),
 }
 

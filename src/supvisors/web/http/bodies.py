@@ -38,16 +38,16 @@ def query_of(request: Request) -> dict[str, list[str]]:
     return parse_qs(request.scope["query_string"].decode("latin-1"), keep_blank_values=True)
 
 
-async def read_object(request: Request) -> dict[str, Any]:
+async def read_object(request: Request, bytes_max: int = limits.BODY_BYTES_MAX) -> dict[str, Any]:
     """Return the JSON object of a request, an empty one for no body; raise `HttpError`."""
     if request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
         text = f"a POST requires 'Content-Type: {JSON}'; with curl, use --json '{{}}'"
         raise HttpError("UNSUPPORTED_MEDIA_TYPE", text)
-    _check_size(int(request.headers.get("content-length", 0)))
+    _check_size(int(request.headers.get("content-length", 0)), bytes_max)
     body = bytearray()
     async for chunk in request.stream():
         body += chunk
-        _check_size(len(body))
+        _check_size(len(body), bytes_max)
     return parse_object(body.decode(errors="surrogateescape") or "{}")
 
 
@@ -99,9 +99,9 @@ def incorrect(text: str) -> HttpError:
     return HttpError("INCORRECT_PARAMETERS", text)
 
 
-def _check_size(size: int) -> None:
-    if size > limits.BODY_BYTES_MAX:
-        text = f"the request body exceeds the limit of {limits.BODY_BYTES_MAX} bytes"
+def _check_size(size: int, bytes_max: int) -> None:
+    if size > bytes_max:
+        text = f"the request body exceeds the limit of {bytes_max} bytes"
         raise HttpError("CONTENT_TOO_LARGE", text)
 
 

@@ -20,6 +20,7 @@ from starlette.types import ASGIApp
 
 from supvisors.api.desk import as_json
 from supvisors.api.table import ROUTED, CommandSpec
+from supvisors.web import limits
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.ring import MessageRing
 from supvisors.web.feed.selection import Query, flag
@@ -66,7 +67,8 @@ class RestRoutes:
         return found
 
     async def _post(self, spec: CommandSpec, request: Request) -> ASGIApp:
-        values = _values(spec, request, await bodies.read_object(request))
+        bytes_max = limits.FILE_BODY_BYTES_MAX if spec.takes_file else limits.BODY_BYTES_MAX
+        values = _values(spec, request, await bodies.read_object(request, bytes_max))
         if query := bodies.query_of(request):
             raise bodies.incorrect(
                 f"parameter '{next(iter(query))}' is in the URL; a POST takes its parameters in "

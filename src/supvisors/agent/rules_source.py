@@ -1,0 +1,163 @@
+"""Converts between rules files and stored rules, and notices a local file that has no effect."""
+
+from __future__ import annotations
+
+import base64
+import os
+import time
+import zlib
+from collections.abc import Callable, Iterator
+
+from supvisors.commands import CommandRejectedError
+from supvisors.commands.context import CheckedRules
+from supvisors.config import ConfigError, Settings
+from supvisors.core.records import NO_STORED_RULES, RulesRecord
+from supvisors.model import Topology
+from supvisors.rules import SiteRules, parse_rules
+from supvisors.rules.changes import changes
+from supvisors.rules.table import BYTES_MAX
+
+
+def text_of(record: RulesRecord) -> bytes:
+    """Return the content of the file from which stored rules were made, or b'' if it is damaged."""
+    try:
+        return zlib.decompressobj().decompress(base64.b64decode(record.data), BYTES_MAX + 1)
+    except (zlib.error, ValueError):
+        return b""
+
+
+class RulesSource:
+    """The rules of this agent as files and texts.
+
+    Args:
+        settings: returns the current settings, whose hosts follow the roster.
+        file_rules: the rules that the agent has read from its file at start-up.
+        stored: the stored rules that the previous agent has saved. The attribute follows the core.
+    """
+
+    def __init__(
+        self, settings: Callable[[], Settings], file_rules: SiteRules, stored: RulesRecord
+    ) -> None:
+        self._settings = settings
+        self._file_rules = file_rules
+        self.stored = stored
+        self._edited_after_ns = stored.applied_ns
+        self._parsed: tuple[RulesRecord, SiteRules | None] = (NO_STORED_RULES, None)
+        #: The inode and change time of the local file, and its digest or None if it is invalid.
+        self._file_digest: tuple[tuple[int, int] | None, str | None] = (None, None)
+
+    def take(self, stored: RulesRecord) -> None:
+        """Take note that the core has activated other stored rules."""
+        self.stored = stored
+        # The local clock may be behind that of the host on which the rules were applied.
+        self._edited_after_ns = min(stored.applied_ns, time.time_ns())
+
+    def parse(self, record: RulesRecord) -> SiteRules | None:
+        """Return the rules of a record, or None if they are invalid."""
+        if record.data != self._parsed[0].data:
+            self._parsed = record, _parse_or_none(text_of(record), record.file)
+        return self._parsed[1]
+
+    def stored_text(self) -> bytes | None:
+        """Return the text of the stored rules, or None if there are none."""
+        return text_of(self.stored) if self.stored.timestamp else None
+
+    def _active(self) -> SiteRules:
+        return (self.parse(self.stored) if self.stored.timestamp else None) or self._file_rules
+
+    def _host_names(self) -> list[str]:
+        settings = self._settings()
+        return [*(entry.name for entry in settings.addresses), *settings.removed]
+
+    # --- for commands ----------------------------------------------------------------------
+
+    def check(self, text: bytes, file: str, *, is_reload: bool = False) -> CheckedRules:
+        """Validate a rules file against the roster, and compare it with the active rules."""
+        try:
+            rules, warnings = parse_rules(text, file, self._host_names())
+        except ConfigError as error:
+            problem = f"the rules were not changed, because they are invalid: {error}"
+            raise CommandRejectedError("INCORRECT_PARAMETERS", problem) from error
+        data = base64.b64encode(zlib.compress(text)).decode()
+        record = RulesRecord(0, data, rules.digest, file, time.time_ns(), is_reload)
+        active = self._active()
+        return CheckedRules(
+            record, rules, active.digest, list(changes(active, rules)), list(map(str, warnings))
+        )
+
+    def check_local_file(self) -> CheckedRules | None:
+        """Do the same for this host's `rules_file`; return None if the option is not set."""
+        settings = self._settings()
+        file = settings.rules_file
+        if file is None:
+            return None
+        host = settings.local.name
+        try:
+            changed_ns = os.stat(file).st_ctime_ns
+            text = _read(file)
+        except OSError as error:
+            problem = (
+                f"the rules were not changed, because {host} cannot read {file} "
+                f"({error.strerror}). Hint: check the path, and that the agent's user can read it"
+            )
+            raise CommandRejectedError("FAILED", problem) from error
+        checked = self.check(text, file, is_reload=True)
+        if checked.record.digest != checked.previous_digest and changed_ns < self._edited_after_ns:
+            problem = (
+                f"the rules were not changed, because {file} on {host} is older than the active "
+                f"rules. Hint: to go back to that file, run 'supvisors rules apply {file}' there"
+            )
+            raise CommandRejectedError("FAILED", problem)
+        return checked
+
+    # --- warnings --------------------------------------------------------------------------
+
+    def file_warnings(self) -> Iterator[str]:
+        """Yield a warning if a user may wrongly expect the local rules file to be active."""
+        file = self._settings().rules_file
+        stored = self.stored
+        if file is None or not stored.timestamp:
+            return
+        try:
+            status = os.stat(file)
+            # After `rules apply`, the old files on all hosts are known to be outdated.
+            if not stored.is_reload and status.st_ctime_ns < self._edited_after_ns:
+                return
+            version = status.st_ino, status.st_ctime_ns
+            if version != self._file_digest[0]:
+                rules = _parse_or_none(_read(file), file)
+                self._file_digest = version, rules.digest if rules is not None else None
+        except OSError:
+            return  # deleting the file is a valid way to use only the stored rules
+        if self._file_digest[1] != stored.digest:
+            yield (
+                f"the rules file {file} is not in use, and differs from the rules that the cluster "
+                f"has stored. Hint: run 'supvisors rules apply {file}' to use it on all hosts, or "
+                "update or delete the file"
+            )
+
+    def host_warnings(self) -> Iterator[str]:
+        """Yield a warning about unknown host names, which cannot fail a start-up in NATS mode."""
+        settings = self._settings()
+        if settings.topology is not Topology.HUB or settings.is_member:
+            return
+        unknown = sorted(self._active().host_names.difference(self._host_names()))
+        if unknown:
+            more = f" and {len(unknown) - 10} more" if len(unknown) > 10 else ""
+            yield (
+                f"the rules name hosts that have not joined the cluster: {', '.join(unknown[:10])}"
+                f"{more}. Hint: start these hosts, or correct the names and run 'supvisors rules "
+                "apply FILE'"
+            )
+
+
+def _read(file: str) -> bytes:
+    with open(file, "rb") as stream:
+        return stream.read(BYTES_MAX + 1)
+
+
+def _parse_or_none(text: bytes, file: str) -> SiteRules | None:
+    try:
+        return parse_rules(text, file, None)[0]
+    except ConfigError:
+        return None

@@ -1,0 +1,87 @@
+"""`supvisors rules apply`: installs a rules file on all hosts."""
+
+from __future__ import annotations
+
+import os
+from typing import Annotated, Any, Final
+
+import typer
+
+from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.errors import CommandError
+from supvisors.cli.remote import all_hosts, server
+from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
+from supvisors.config import ConfigError
+from supvisors.rules import parse_rules
+from supvisors.rules.table import BYTES_MAX
+from supvisors.shared.plain_text import in_xml, printable
+
+_OUTCOMES: Final = {
+    "applied": "applied on {hosts}",
+    "pending": "not confirmed yet by {hosts}. Hint: check with 'supvisors status'",
+    "away": "not RUNNING, and updated on return: {hosts}",
+}
+
+
+def apply_rules(
+    file: Annotated[
+        str, typer.Argument(metavar="FILE", show_default=False, help="The rules file to install.")
+    ],
+    dry_run: DryRunOption = False,
+    yes: YesOption = False,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Install a rules file on all hosts.
+
+    The command validates the file, shows how it differs from the active rules, and asks for
+    confirmation. The cluster then stores the rules, and uses them instead of each host's
+    rules_file. Hosts that join or return later get them too. Running programs keep running.
+    """
+    text = _read(file)
+    name = os.path.abspath(file)
+    where = server.find_server(conf)
+    if as_json and not (yes or dry_run):
+        raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
+    if dry_run or not as_json:
+        preview = server.ask(where, "apply_rules", text, name, True)
+        confirm("apply_rules", preview, _preview(preview), as_json)
+    if dry_run:
+        return
+    if not yes:
+        ask_user("All hosts will use these rules.")
+    result = server.ask(where, "apply_rules", text, name, False)
+    confirm("apply_rules", result, _outcome(result), as_json)
+
+
+def _read(file: str) -> str:
+    """Return the text of a rules file, after the checks that need no cluster."""
+    try:
+        with open(file, "rb") as stream:
+            data = stream.read(BYTES_MAX + 1)
+        parse_rules(data, file, None)
+    except OSError as error:
+        raise CommandError(
+            f"cannot read {file} ({error.strerror})", "give the path of a rules file"
+        ) from error
+    except ConfigError as error:
+        problem = f"the rules were not changed, because they are invalid: {error}"
+        raise CommandError(problem) from error
+    return in_xml(data.decode())  # a comment may have characters that XML-RPC cannot carry
+
+
+def _preview(body: Any) -> str:
+    lines = [*body["changes"]] or ["no rule changes"]
+    lines += (f"warning: {warning}" for warning in body["warnings"])
+    lines.append(f"digest: {body['previous_digest'] or 'none'} -> {body['digest']}")
+    return "\n".join(map(printable, lines))
+
+
+def _outcome(body: Any) -> str:
+    lines = []
+    for outcome, text in _OUTCOMES.items():
+        if hosts := [name for name, each in body["hosts"].items() if each == outcome]:
+            lines.append(printable(text.format(hosts=all_hosts.names(hosts))))
+    return "\n".join(lines)

@@ -1,0 +1,85 @@
+"""Decides which rules are active on this host: the stored rules, or else the local rules file.
+
+The stored rules are one record of the table, so one commit changes them for the whole cluster, and
+a new master has them before it acts. Members fetch the record from the master.
+"""
+
+from __future__ import annotations
+
+from supvisors.core.outputs import PersistRules
+from supvisors.core.records import NO_STORED_RULES, RulesRecord
+from supvisors.core.rulebook import RuleBook, RulesParser
+from supvisors.core.shared import Shared
+from supvisors.core.storage.table import Table
+
+
+class ActiveRules:
+    """Keeps the rules of the process table up to date.
+
+    Args:
+        file_digest: of the rules that the agent has read from its file, with which the core begins.
+
+    Attributes:
+        stored: the stored rules, or `NO_STORED_RULES` while the local file applies.
+        digest: of the active rules.
+    """
+
+    def __init__(self, shared: Shared, table: Table, file_digest: str, parse: RulesParser) -> None:
+        self._addresses = shared.addresses
+        self._publisher = shared.publisher
+        self._outbox = shared.outbox
+        self._table = table
+        self._file_rules = shared.processes.rules
+        self._file_digest = file_digest
+        self._parse = parse
+        self._is_changed = False
+        self.stored = NO_STORED_RULES
+        self.digest = file_digest
+
+    def load(self, saved: RulesRecord) -> None:
+        """Activate the stored rules that the previous agent has saved, if there are any."""
+        if saved.timestamp:
+            self._activate(saved)
+
+    def follow_table(self) -> None:
+        """Activate the rules of the table, unless this host's copy of the table is outdated."""
+        table = self._table
+        record = table.stored.get(NO_STORED_RULES.key, NO_STORED_RULES)
+        assert isinstance(record, RulesRecord), "the key determines the type"
+        if table.is_writable and self.stored.timestamp and not record.timestamp:
+            if table.is_committed(record.key):
+                table.write(self.stored)  # all copies of the table were lost
+        elif table.is_current or record.timestamp > self.stored.timestamp:
+            self.replace(record)
+
+    def replace(self, record: RulesRecord) -> None:
+        """Activate and save the master's stored rules; `NO_STORED_RULES` selects the local file."""
+        if record.timestamp == self.stored.timestamp:
+            return
+        self._outbox.emit(PersistRules(record))
+        if self._activate(record):
+            self._outbox.note("new rules applied", ("digest", self.digest or None))
+        else:
+            self._outbox.note("cannot read the stored rules", ("file", record.file), level="warn")
+
+    def take_change(self) -> bool:
+        """Return whether other rules were activated since the last call."""
+        is_changed = self._is_changed
+        self._is_changed = False
+        return is_changed
+
+    def rules_of(self, record: RulesRecord) -> RuleBook | None:
+        """Return the rules of a record, or None if this version of Supvisors cannot read them."""
+        return self._parse(record) if record.timestamp else self._file_rules
+
+    def _activate(self, record: RulesRecord) -> bool:
+        self.stored = record
+        self._is_changed = True
+        rules = self.rules_of(record)
+        if rules is None:
+            return False  # the previous digest remains, so every host warns about the difference
+        self.digest = record.digest if record.timestamp else self._file_digest
+        self._publisher.reread(rules)
+        for address in self._addresses:
+            self._publisher.loading(address)
+        return True

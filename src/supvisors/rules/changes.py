@@ -1,0 +1,66 @@
+"""Describes the differences between two sets of rules, in the terms of the rules file."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator
+from enum import Enum
+
+from supvisors.model import AddressMarker, ApplicationRule, ExtraArgs, ProcessRule
+from supvisors.rules.book import ManagedApplication, SiteRules
+
+_Rule = ApplicationRule | ProcessRule
+
+
+def changes(old: SiteRules, new: SiteRules) -> Iterator[str]:
+    """Yield one line for each application and program that is added, removed or changed."""
+    for name in sorted({*old.applications, *new.applications}):
+        before = old.applications.get(name)
+        after = new.applications.get(name)
+        if after is None:
+            yield f"- application {name}"
+            continue
+        yield from _change(f"application {name}", before.rule if before else None, after.rule)
+        old_programs = _programs(before) if before is not None else {}
+        new_programs = _programs(after)
+        for label in sorted(old_programs | new_programs):
+            if label in new_programs:
+                yield from _change(label, old_programs.get(label), new_programs[label])
+            else:
+                yield f"- {label}"
+
+
+def _programs(application: ManagedApplication) -> dict[str, ProcessRule]:
+    return {
+        f"{'pattern' if each.is_pattern else 'program'} {application.name}:{each.text}": each.rule
+        for each in application.programs
+    }
+
+
+def _change(label: str, before: _Rule | None, after: _Rule) -> Iterator[str]:
+    old = _elements(before or type(after)())
+    new = _elements(after)
+    names = [name for name in new if old[name] != new[name]]
+    if before is None:
+        values = ", ".join(f"{name} {new[name]}" for name in names)
+        yield f"+ {label}: {values}" if values else f"+ {label}"
+    elif names:
+        yield f"~ {label}: " + ", ".join(f"{name} {old[name]} -> {new[name]}" for name in names)
+
+
+def _elements(rule: _Rule) -> dict[str, str]:
+    elements = {field.name: _text(getattr(rule, field.name)) for field in dataclasses.fields(rule)}
+    if isinstance(rule, ProcessRule):
+        del elements["single"]
+        elements["instances"] = "one" if rule.single else "each"
+    return elements
+
+
+def _text(value: object) -> str:
+    if value is None:
+        return "default"
+    if isinstance(value, tuple):
+        return ",".join(value)
+    if isinstance(value, AddressMarker | ExtraArgs):
+        return str(value.value)
+    return value.name if isinstance(value, Enum) else str(value).lower()

@@ -1,0 +1,195 @@
+"""`supvisors rules apply` installs one version of the rules on all hosts, in every topology."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final
+from xmlrpc.client import Fault
+
+import pytest
+
+from tests.live.cluster import EVERY_S, QUICK, Cluster, cluster
+from tests.live.harness import wait_for
+from tests.live.hub import on_hub, servers
+from tests.live.managed import pid_of, programs, wait_copies
+
+pytestmark = pytest.mark.slow
+
+RADIO: Final = "station:radio"
+RULES: Final = """<root>
+  <application name="station">
+    <start_sequence>1</start_sequence>
+    <program name="radio">
+      <addresses>{host}</addresses>
+      <start_sequence>1</start_sequence>
+      <expected_loading>{loading}</expected_loading>
+    </program>
+  </application>
+  <!-- {comment} -->
+</root>
+"""
+DIRECTORS: Final = ("alpha", "beta", "gamma")
+
+
+def rules(loading: object, host: str = "beta", comment: str = "") -> str:
+    return RULES.format(loading=loading, host=host, comment=comment)
+
+
+def run(hosts: Cluster, name: str, *words: object) -> subprocess.CompletedProcess[str]:
+    """Run the command line on a host."""
+    command = [sys.executable, "-m", "supvisors.cli", *map(str, words)]
+    return subprocess.run(
+        [*command, "-c", str(hosts.sites[name].conf)],
+        capture_output=True,
+        stdin=subprocess.DEVNULL,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+
+
+def loading(hosts: Cluster, name: str) -> int | None:
+    """Return the radio's loading in the rules of a host; a member would ask a director."""
+    try:
+        return int(
+            hosts.sites[name].rpc().supvisors.get_process_rules(RADIO)[0]["expected_loading"]
+        )
+    except Fault:
+        return None
+
+
+def wait_digest(hosts: Cluster, digest: str, *names: str) -> None:
+    """Wait until these hosts, or all, report a digest in their heartbeats."""
+    expected = dict.fromkeys(names or hosts.names, digest)
+
+    def is_reported() -> bool:
+        try:
+            return bool(hosts.status(next(iter(expected)))["rules"] == expected)
+        except Fault:
+            return False
+
+    wait_for(is_reported, hosts.logs, every_s=EVERY_S)
+
+
+def warnings(hosts: Cluster, name: str) -> str:
+    return "\n".join(hosts.status(name)["warnings"])
+
+
+@contextmanager
+def in_topology(
+    directory: Path, topology: str, written: str, options: str = ""
+) -> Iterator[Cluster]:
+    """Make three directors and, except in a mesh, the member `far`. None is started yet."""
+    directors = ", ".join(DIRECTORS)
+    with servers(directory, 1, started=topology == "nats") as hub:
+        lines = {
+            "mesh": "",
+            "star": f"cluster = star\ndirectors = {directors}",
+            "nats": on_hub(hub, directors),
+        }
+        names = DIRECTORS if topology == "mesh" else (*DIRECTORS, "far")
+        options = f"{QUICK}\n{lines[topology]}\nstate_dir = %(here)s/state\n{options}"
+        with cluster(directory, names=names, options=options, programs=written) as hosts:
+            yield hosts
+
+
+def apply_large_file(hosts: Cluster, asker: str) -> Any:
+    """Preview and apply the first rules with the command line, and return the result."""
+    file = hosts.directory / "new.xml"
+    # Random text does not compress, so these rules exceed every limit on a single message.
+    file.write_text(rules(1, asker, base64.b64encode(os.urandom(750_000)).decode()))
+    preview = run(hosts, asker, "rules", "apply", file, "--dry-run")
+    assert f"+ program {RADIO}: " in preview.stdout, preview.stderr
+    assert f"start automatically: {RADIO}" in preview.stdout
+    assert run(hosts, asker, "rules", "apply", file).returncode == 2  # nobody can confirm
+    assert set(hosts.status(asker)["rules"].values()) == {""}
+    done = run(hosts, asker, "rules", "apply", file, "--yes", "--json")
+    assert done.returncode == 0, done.stderr
+    first = json.loads(done.stdout)["result"]
+    assert first["hosts"] == dict.fromkeys(hosts.names, "applied")
+    return first
+
+
+@pytest.mark.long("live-long")
+@pytest.mark.parametrize("topology", ["mesh", "star", "nats"])
+def test_applied_rules_reach_every_host_and_survive_failures(tmp_path: Path, topology: str) -> None:
+    with in_topology(tmp_path, topology, programs({"station": ("radio",)})) as hosts:
+        hosts.start()
+        master = hosts.status("alpha")["master"]
+        asker, other = (name for name in DIRECTORS if name != master)
+
+        first = apply_large_file(hosts, asker)
+        wait_copies(hosts, RADIO, [asker])
+        pid = pid_of(hosts, RADIO, asker)
+
+        api = hosts.sites[asker].rpc().supvisors
+        with pytest.raises(Fault, match="bta is not a host of this cluster"):
+            api.apply_rules(rules(2, "bta"))
+        if "far" in hosts.names:
+            with pytest.raises(Fault, match="far is not allowed"):
+                hosts.sites["far"].rpc().supvisors.apply_rules(rules(2))
+        wait_digest(hosts, first["digest"])
+
+        # One host misses a change. It returns after the master has failed.
+        away = "far" if "far" in hosts.names else other
+        hosts.kill_host(away)
+        hosts.wait_address(away, "SILENT", asker)
+        second = api.apply_rules(rules(2, asker))
+        assert second["hosts"][away] == "away"
+        assert second["changes"] == [f"~ program {RADIO}: expected_loading 1 -> 2"]
+        hosts.kill_host(master)
+        hosts.start(away)
+        wait_digest(hosts, second["digest"], *hosts.others(master))
+        hosts.start(master)
+
+        for name in hosts.names:
+            hosts.signal_agent(name, signal.SIGKILL)
+        wait_for(lambda: all(loading(hosts, name) == 2 for name in hosts.names), hosts.logs)
+        wait_digest(hosts, second["digest"])
+        wait_copies(hosts, RADIO, [asker])
+        assert pid_of(hosts, RADIO, asker) == pid
+
+
+def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
+    options = f"{QUICK}\nrules_file = %(here)s/rules.xml\nstate_dir = %(here)s/state"
+    written = programs({"station": ("radio",)})
+    with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=written) as hosts:
+        files = {name: tmp_path / name / "rules.xml" for name in hosts.names}
+        for file in files.values():
+            file.write_text(rules(1))
+        hosts.start()
+        beta = hosts.sites["beta"].rpc().supvisors
+
+        # The old files are outdated on purpose, and a reload must not bring them back.
+        beta.apply_rules(rules(2))
+        assert "not in use" not in warnings(hosts, "beta")
+        with pytest.raises(Fault, match="older than the active rules"):
+            beta.reload_rules()
+
+        # An invalid edit changes nothing, and does not keep the agent from starting.
+        files["beta"].write_text(rules("three"))
+        with pytest.raises(Fault, match="three"):
+            beta.reload_rules()
+        hosts.sites["beta"].ctl("restart", "supvisors")
+        hosts.wait_operation()
+        assert loading(hosts, "beta") == 2
+        wait_for(lambda: f"{files['beta']} is not in use" in warnings(hosts, "alpha"), hosts.logs)
+
+        # After a reload, the files of all hosts are expected to match.
+        files["beta"].write_text(rules(3))
+        assert [line.split(" (")[0] for line in beta.reload_rules().splitlines()] == [
+            "alpha: applied",
+            "beta: applied",
+        ]
+        assert [loading(hosts, name) for name in hosts.names] == [3, 3]
+        assert f"{files['alpha']} is not in use" in warnings(hosts, "alpha")
+        files["alpha"].unlink()
+        wait_for(lambda: "not in use" not in warnings(hosts, "alpha"), hosts.logs)

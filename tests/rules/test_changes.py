@@ -1,0 +1,31 @@
+"""The differences between two rules files, as `supvisors rules apply` shows them."""
+
+from __future__ import annotations
+
+from supvisors.rules import SiteRules, parse_rules
+from supvisors.rules.changes import changes
+
+
+def parsed(body: str) -> SiteRules:
+    return parse_rules(f"<root>{body}</root>".encode(), "rules.xml", None)[0]
+
+
+def test_lists_added_removed_and_changed_rules() -> None:
+    old = parsed(
+        '<application name="old"/><application name="shop"><program name="gone"/>'
+        '<program name="db"><addresses>a,b</addresses></program><program name="same"/>'
+        "</application>"
+    )
+    new = parsed(
+        '<application name="shop"><start_sequence>2</start_sequence><program name="same"/>'
+        '<program name="db"><instances>each</instances></program><program pattern="web"/>'
+        "</application>"
+    )
+    assert list(changes(old, new)) == [
+        "- application old",
+        "~ application shop: start_sequence 0 -> 2",
+        "+ pattern shop:web",
+        "~ program shop:db: addresses a,b -> *, instances one -> each",
+        "- program shop:gone",
+    ]
+    assert list(changes(new, new)) == []
