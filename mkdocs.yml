@@ -35,6 +35,7 @@ nav:
       - docs/command-line.md
       - docs/operations.md
       - docs/many-hosts.md
+      - docs/replacing-hosts.md
       - docs/large-clusters.md
       - docs/changing-topology.md
       - docs/nats.md
@@ -73,6 +74,7 @@ nav:
       - docs/internals/reconciler.md
       - docs/internals/semantics.md
       - docs/internals/storage.md
+      - docs/internals/identity.md
       - docs/internals/agent-protocol.md
       - docs/internals/supervisor.md
       - docs/internals/door.md

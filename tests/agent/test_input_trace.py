@@ -68,6 +68,7 @@ def lines(path: str) -> list[dict[str, object]]:
                 "roster": [],
                 "table": None,
                 "reports": [],
+                "directors": None,
                 "rules": {
                     "timestamp": 1,
                     "data": "x",
@@ -87,6 +88,7 @@ def lines(path: str) -> list[dict[str, object]]:
                 "remote_ms": 5,
                 "local_ms": 6,
                 "troubles": [],
+                "machine": None,
             },
         ),
         (

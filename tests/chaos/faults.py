@@ -46,6 +46,7 @@ class Kind(StrEnum):
     TEMP_FILES_CLEANED = "temp-files-cleaned"  # and its agent is restarted afterwards
     PORT_TAKEN = "port-taken"  # another process listens on `event_port` when its agent starts
     LATE_ADDRESS = "late-address"  # after a power cut, it boots without its IP address
+    CLONED = "cloned"  # a copy of its disk boots elsewhere, and its own agent is then restarted
 
 
 NETWORK_KINDS: Final = frozenset(
@@ -58,6 +59,8 @@ NETWORK_KINDS: Final = frozenset(
         Kind.JITTER,
     }
 )
+#: The faults that need more than one host.
+PEER_KINDS: Final = NETWORK_KINDS | {Kind.CLONED}
 SERVER_KINDS: Final = NETWORK_KINDS | {Kind.POWER_CUT, Kind.FROZEN}
 
 
@@ -91,7 +94,7 @@ def host_faults(
 ) -> list[PlannedFault]:
     """Return the faults of the hosts in a storm, ordered by time."""
     rng = random.Random(f"{seed}/{storm}")
-    possible = [kind for kind in kinds if len(hosts) > 1 or kind not in NETWORK_KINDS]
+    possible = [kind for kind in kinds if len(hosts) > 1 or kind not in PEER_KINDS]
     if not possible:
         return []
     faults = []

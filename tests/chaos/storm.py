@@ -117,8 +117,9 @@ class Runner:
         """Run the phases of a storm, up to the first one that ends with a failure."""
         with self.testbed.hostile_member(storm.seed + storm.number):
             try:
-                self._inject(storm)
-            except AssertionError as error:  # a host did not come back after its fault
+                with self.testbed.clone(storm.faults):
+                    self._inject(storm)
+            except AssertionError as error:  # a host did not come back, or a clone got in
                 verdict = self.check()
                 verdict.findings.append(Finding(Check.MEMBERSHIP, str(error)))
                 return verdict

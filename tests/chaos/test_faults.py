@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.chaos.faults import NETWORK_KINDS, Kind, host_faults
+from tests.chaos.faults import PEER_KINDS, Kind, host_faults
 
 HOSTS = ("alpha", "beta", "gamma", "delta", "epsilon")
 
@@ -29,9 +29,9 @@ def test_a_second_fault_of_a_host_overlaps_the_first() -> None:
     assert all(second.at_s <= first.at_s + first.duration_s for first, second in pairs)
 
 
-def test_a_single_host_gets_every_fault_except_network_faults() -> None:
+def test_a_single_host_gets_every_fault_except_those_that_need_peers() -> None:
     kinds = {fault.kind for seed in range(200) for fault in host_faults(seed, 0, HOSTS[:1])}
-    assert kinds == set(Kind) - NETWORK_KINDS
+    assert kinds == set(Kind) - PEER_KINDS
 
 
 def test_only_the_selected_kinds_of_fault_are_generated() -> None:

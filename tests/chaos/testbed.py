@@ -24,10 +24,12 @@ from tests.chaos.faults import NETWORK_KINDS, Kind, PlannedFault
 from tests.chaos.host import ROOT, UNAVAILABLE, Host, freeze, send
 from tests.chaos.operators import Operators
 from tests.chaos.processes import ProcessMonitor
+from tests.chaos.program import LOG_NAME
 from tests.chaos.runs import add_runs
 from tests.chaos.workload import CONCILIATION, configuration
 from tests.checker.history import Fault, FaultKind, History, HostLoss
 from tests.disks import Disk, mounted_disk
+from tests.live.clones import CLONE, booted_clone, wait_for_rejection
 from tests.live.cluster import Cluster, pause
 from tests.live.harness import wait_for
 from tests.live.nethub import SERVERS, are_routed, net_servers
@@ -214,6 +216,24 @@ class Testbed:
             finally:
                 process.kill()
 
+    @contextmanager
+    def clone(self, faults: Sequence[PlannedFault]) -> Iterator[None]:
+        """Run a clone of the first host that has the fault CLONED, if there is one.
+
+        It boots before the other faults begin, because it could rightly succeed an original that is
+        unreachable at that time.
+        """
+        name = next((fault.host for fault in faults if fault.kind is Kind.CLONED), None)
+        if name is None:
+            yield
+            return
+        directory = self.directory / CLONE
+        shutil.rmtree(directory, ignore_errors=True)  # of an earlier storm
+        with booted_clone(self.hosts[name].site, self.net, directory) as clone:
+            wait_for_rejection(clone, self.net.ip(name), self.net.ip(CLONE))
+            yield
+        assert not (directory / LOG_NAME).exists(), f"a program was started on the clone of {name}"
+
     def _sees_hostile_member(self) -> bool:
         supvisors = self.hosts[self.layout.hosts[0]].site.rpc().supvisors
         return supvisors.get_address_info(HOSTILE)["statename"] in ("CHECKING", "RUNNING")
@@ -245,6 +265,7 @@ class Testbed:
             Kind.DISK_FULL: lambda duration_s: host.fill_disk(self._disks[host.name], duration_s),
             Kind.TEMP_FILES_CLEANED: host.clean_temporary_files,
             Kind.PORT_TAKEN: lambda duration_s: host.take_port(self.net, duration_s),
+            Kind.CLONED: host.stop_agent,  # `clone` has started the clone
             Kind.LATE_ADDRESS: lambda duration_s: host.delay_address(self.net, duration_s),
         }
         injectors[fault.kind](fault.duration_s)
@@ -330,6 +351,7 @@ def testbed_in_namespaces(directory: Path, layout: Layout) -> Iterator[Testbed]:
     """Boot a cluster in which each host has its own network namespace, and remove it afterwards."""
     members = (*layout.hosts, HOSTILE) if layout.is_hostile else layout.hosts
     guests = SERVERS if layout.engine is Engine.NATS else members[len(layout.hosts) :]
+    guests = (*guests, CLONE)
     keys = directory / "keys"
     keys.mkdir()
     make_keys(keys, members)

@@ -102,7 +102,7 @@ def completed(*words: str) -> list[str]:
         (["rules", "show", "-c", "CONF", "c"], ["cron", "cron:cron"]),
         (["conciliate", "S"], ["SENICIDE", "STOP"]),
         (["start", "--strategy", "L"], ["LESS_LOADED"]),
-        (["site", "re"], ["remove", "reread", "restart", "recover"]),
+        (["site", "re"], ["remove", "replace", "reread", "restart", "recover"]),
     ],
 )
 def test_names_are_completed(words: list[str], expected: list[str], tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from supvisors.bus.codec import (
     CallEnvelope,
     CallResultEnvelope,
+    ClaimEnvelope,
     Envelope,
     HeartbeatEnvelope,
     NothingYet,
@@ -20,6 +21,7 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
     TablePart,
+    VerdictEnvelope,
 )
 from supvisors.bus.validation import CODE_MAX, NUMBER_MAX, PUBLISHED_MAX
 from supvisors.core.inputs import (
@@ -42,6 +44,9 @@ from supvisors.core.messages import (
     HostLost,
     HostRecovered,
     Location,
+    NameClaim,
+    NameDecision,
+    NameVerdict,
     Past,
     PastEvent,
     PastWanted,
@@ -51,7 +56,7 @@ from supvisors.core.messages import (
     Verb,
     Vote,
 )
-from supvisors.core.records import Cause, CauseKind, DesiredState, RulesRecord
+from supvisors.core.records import Cause, CauseKind, DesiredState, Machine, RulesRecord
 from supvisors.model import (
     PID_STATES,
     ExitFacts,
@@ -161,6 +166,10 @@ _causes = st.builds(
 _endings = st.builds(
     Ending, st.sampled_from(["restart", "shutdown"]), st.builds(Cause, _counts, request=_words)
 )
+_machines = st.builds(
+    Machine, _words, st.sampled_from(["", "10.0.0.1", "fd00::1"]), st.just(65001), st.just("aa:01")
+)
+_decisions = st.sampled_from(get_args(NameDecision))
 _beats = st.builds(
     Heartbeat,
     number=_counts,
@@ -179,6 +188,7 @@ _beats = st.builds(
     ending=st.none() | _endings,
     table_batch=_counts,
     lease_s=st.integers(0, SELF_FENCE_MAX_S),
+    machine=st.none() | _machines,
 )
 
 
@@ -195,7 +205,7 @@ def _request(verb: RequestVerb) -> st.SearchStrategy[Request]:
     if verb == "apply_rules":
         return st.just(Request(verb, rules=RulesRecord(data="x", digest="1d")))
     is_one = verb.endswith("application") or verb in ("drain", "undrain", "remove_address")
-    if verb in ("promote", "demote"):
+    if verb in ("promote", "demote", "replace_address"):
         return st.just(Request(verb, ("beta",)))
     needs_host = verb in ("move", "keep")
     is_many = needs_host or "process" in verb or verb in ("rolling_restart", "enable", "disable")
@@ -303,6 +313,8 @@ def envelopes() -> st.SearchStrategy[Envelope]:
         st.builds(CallEnvelope, _calls),
         st.builds(TablePart, _counts, st.integers(0, 2), st.just(3), st.binary(max_size=8)),
         st.builds(PastRequest, st.builds(PastWanted, _counts, _words, _words, _counts)),
+        st.builds(ClaimEnvelope, st.builds(NameClaim, _machines, st.booleans())),
+        st.builds(VerdictEnvelope, st.builds(NameVerdict, _decisions, _machines, _machines)),
         st.builds(PastReply, _pasts()),
         st.builds(CallResultEnvelope, st.builds(CallResult, _words, _texts, _texts, _texts)),
     )

@@ -279,6 +279,7 @@ def test_every_method_is_tried(hosts: Cluster) -> None:
         "get_hooks test_hook open_session get_statistics_history get_warnings get_board".split()
     )
     tried_here |= {"promote", "demote"}  # tests/live/test_director_changes.py
+    tried_here |= {"replace_address"}  # tests/live/test_clones.py
     tried_here |= {"add_address", "remove_address", "invite"}  # tests/live/test_site_roster.py
     # tests/live/test_one_host.py
     tried_here |= {"start_on_host", "stop_on_host", "restart_on_host", "plan_on_host"}

@@ -1,4 +1,4 @@
-"""One chaos storm for each fault of a host's disk, temporary files, port and address."""
+"""One chaos storm for each fault of a host's disk, files, port and address, and for a clone."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from tests.chaos.testbed import Layout
 @pytest.mark.needs("netns", "mount")
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
-    "kind", [Kind.DISK_FULL, Kind.TEMP_FILES_CLEANED, Kind.PORT_TAKEN, Kind.LATE_ADDRESS]
+    "kind",
+    [Kind.DISK_FULL, Kind.TEMP_FILES_CLEANED, Kind.PORT_TAKEN, Kind.LATE_ADDRESS, Kind.CLONED],
 )
 def test_the_cluster_recovers_from_a_host_fault_without_an_operator(kind: Kind) -> None:
     # Without its IP address, beta cannot pass a command on to the other hosts.

@@ -60,6 +60,7 @@ from supvisors.core.outputs import (
     PersistFences,
     PersistReports,
     PersistRules,
+    ProbeHolders,
     Publish,
     ReadLease,
     ReadTableStream,
@@ -69,12 +70,13 @@ from supvisors.core.outputs import (
     SendCall,
     SendCallResult,
     SendHeartbeat,
+    SendNameMessage,
     SendTableMessage,
     TableStreamOutput,
     WriteLease,
     WriteTableStream,
 )
-from supvisors.core.records import NO_STORED_RULES, DesiredState
+from supvisors.core.records import NO_STORED_RULES, DesiredState, Machine
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessInfo, Topology
 from tests.checker.history import Configuration, Ending, FaultKind, History
@@ -141,6 +143,7 @@ class Setting:
         make_core: the core of its agents, which a test of the simulator bends.
         servers: of its hub, None without one.
         clock_rate: the seconds that its monotonic clock counts in a true one.
+        ip: the IP address with which it boots first, or '' if it reports no `Machine`.
     """
 
     address: str
@@ -152,6 +155,7 @@ class Setting:
     directors: tuple[str, ...] = ()
     servers: Servers | None = None
     clock_rate: float = 1.0
+    ip: str = ""
 
     @property
     def interest(self) -> Interest:
@@ -275,6 +279,7 @@ class Agent:
         self.connected = False
         self.said: Heartbeat | None = None
         self.attended: tuple[AttendedWitness, ...] = ()
+        self.probed_holders: tuple[AttendedWitness, ...] = ()
         self._listener = listener
         self._woken_at: float | None = None
         self._wake_number = 0
@@ -290,6 +295,7 @@ class Agent:
             self._recall,
             interest=setting.interest,
             directors=setting.directors,
+            names=self.core.own_name,
         )
         self.bus = net.attach(host.address, peers, local)
         self._servers = setting.servers
@@ -368,6 +374,10 @@ class Agent:
                 self.bus.cut(address)
             case SendTableMessage(address, message):
                 self.bus.send_table(address, message)
+            case SendNameMessage(address, name_message):
+                self.bus.send_name_message(address, name_message)
+            case ProbeHolders(holders):
+                self.probed_holders = holders
             case SaveTable(saved):
                 self.host.disk.write(saved, self._saved)
             case ReadTableStream() | WriteTableStream():
@@ -486,7 +496,7 @@ class Agent:
     def tick(self) -> None:
         """Beat, and again after a period."""
         ms = self.host.wall_ns // 1_000_000
-        self.turn(LocalTick(self.host.address, ms, ms))
+        self.turn(LocalTick(self.host.address, ms, ms, machine=self.host.machine))
         self.later(self.host.setting.limits.tick_period_s, self.tick)
 
     def leave(self, *, with_supervisord: bool = False) -> None:
@@ -551,11 +561,18 @@ class Host:
         self.known_keys: set[tuple[str, str]] = set()
         self.abandoned = False
         self.secret, self.has_power = "", True
+        self.ip = setting.ip
+        self.hardware = setting.ip.replace(".", ":")
         self.rules_file = ""
         self.stored_rules = NO_STORED_RULES
         self._up_s = float(rng.randrange(10, 100_000))
         self._cursor: tuple[str, int] | None = None
         self._pause = Pause(rng, scheduler)
+
+    @property
+    def machine(self) -> Machine | None:
+        """What its agent reports about it."""
+        return Machine(self.secret, self.ip, 65001, self.hardware) if self.ip else None
 
     @property
     def monotonic_s(self) -> float:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from random import Random
 from typing import Final
 
-from supvisors.core.inputs import WitnessReport
+from supvisors.core.inputs import HolderResponded, WitnessReport
 from supvisors.core.outputs import AttendedWitness
 from tests.sim.host import Agent, Host
 from tests.sim.scheduler import Scheduler
@@ -41,25 +41,34 @@ class Witnessing:
         self._rng, self._scheduler = rng, scheduler
         self._is_cut, self._hosts = is_cut, hosts
         self._looks = 0
+        #: further machines, which use the names of hosts
+        self.clones: list[Host] = []
 
     def look(self) -> None:
         """Tell each agent what has become of the supervisords that it attends."""
         self._looks += 1
-        for host in self._hosts.values():
+        for host in (*self._hosts.values(), *self.clones):
             agent = host.agent
             if agent is not None and not agent.pause.frozen:
                 for attended in agent.attended:
                     self._attend(agent, attended)
+                for holder in agent.probed_holders:
+                    self._attend(agent, holder, is_holder=True)
 
-    def _attend(self, agent: Agent, attended: AttendedWitness) -> None:
+    def _attend(self, agent: Agent, attended: AttendedWitness, *, is_holder: bool = False) -> None:
         here, there = agent.host.address, attended.address
         if self._is_cut(here, there) or self._is_cut(there, here):
             return
-        answer = self._answer(self._hosts[there], attended)
+        machines = (self._hosts[there], *self.clones)
+        host = next((each for each in machines if attended.ip in ("", each.ip)), None)
+        answer = self._answer(host, attended) if host is not None else None
         if answer is None or (answer.answer == "lives" and self._looks % LOOKS):
             return
+        if is_holder and answer.answer != "lives":
+            return
+        result = HolderResponded(there) if is_holder else answer
         delay_s = self._rng.uniform(0.0, DELAY_S)
-        self._scheduler.schedule(delay_s, lambda: agent.pause.arrival(lambda: agent.turn(answer)))
+        self._scheduler.schedule(delay_s, lambda: agent.pause.arrival(lambda: agent.turn(result)))
 
     def _answer(self, host: Host, attended: AttendedWitness) -> WitnessReport | None:
         life = host.supervisord

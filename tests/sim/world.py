@@ -12,7 +12,7 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.bus.memory import DeliveryRule, Network
+from supvisors.bus.memory import DeliveryRule
 from supvisors.core import Core
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.inputs import Input, RecoverQuorum, SetFence
@@ -22,6 +22,7 @@ from supvisors.model import AddressState, AddressStatus, Topology
 from tests.checker import history as recorded
 from tests.checker.check import check
 from tests.checker.report import Report
+from tests.sim.clones import FIRST_CLONE_SEED, CloneNetwork, Clones
 from tests.sim.deaths import SHUT_OUT
 from tests.sim.durability import Durability
 from tests.sim.equivalence import check_equivalence, is_reconciled
@@ -71,6 +72,8 @@ class World:
         make_core: the class of the cores, which mutation tests replace.
         plans: generates the faults.
         site: the programs and rules; None for random ones.
+        has_machines: hosts report their machines, so that a test can start clones. From seed
+            `FIRST_CLONE_SEED` on they always do, and a clone may start at random.
 
     Attributes:
         history: the input of the checker.
@@ -91,12 +94,15 @@ class World:
         make_core: type[Core] = Core,
         plans: Callable[[Random], Plan] = in_mesh,
         site: Site | None = None,
+        *,
+        has_machines: bool = False,
     ) -> None:
         self._rng = Random(seed)
         self.plan: Plan = plans(self._rng)
         names = tuple(self.plan.lists)
-        is_busy = not self.plan.has_incidents
-        self.site = site or random_site(Random(f"site of {seed}"), names, is_busy=is_busy)
+        self.site = site or random_site(
+            Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents
+        )
         if self.plan.hushed:  # nobody leads where too few agents are
             self.site = replace(self.site, quorum=None)
         self._only = only
@@ -121,14 +127,17 @@ class World:
         )
         self.watch = self._make_watch()
         self.durability = Durability(self.hosts)
-        network = Network(self.scheduler.schedule, law)
+        network = CloneNetwork(self.scheduler.schedule, law)
         network.wall_ms = lambda address: self.hosts[address].wall_ns // 1_000_000
         for name, addresses in self.plan.lists.items():
             setting = self._placed(Setting(name, addresses, self.plan.limits, self.site, make_core))
+            if has_machines or seed >= FIRST_CLONE_SEED:
+                setting = replace(setting, ip=f"10.0.0.{len(self.hosts) + 1}")
             self.hosts[name] = Host(setting, self.scheduler, self._rng, network, self, self.history)
             self.hosts[name].secret = "secret"
             self.history.clock_offsets.append((0.0, self.hosts[name].skew_s))
         self.witnesses = Witnessing(self._rng, self.scheduler, self.weather.is_cut, self.hosts)
+        self.clones = Clones(seed, self.scheduler, network, self.hosts, self.witnesses, self.plan)
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(
@@ -174,6 +183,7 @@ class World:
         self._every(LOOK_S, self.witnesses.look)
         if self.site.command_interval_s:
             self.scheduler.schedule(self._pause_s, self._operate)
+        self._every(SAMPLE_S, self.clones.sample)
         self._play()
         self._heal()
         self._converge()

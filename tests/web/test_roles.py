@@ -15,7 +15,7 @@ from tests.web.harness import PROGRAMS, Answer, Caller, Host
 ADMIN = set("fence unfence absent restart shutdown reload_rules test_hook".split())
 ADMIN |= {"apply_rules"}
 ADMIN |= {"add_address", "remove_address", "invite", "recover_quorum"}
-ADMIN |= {"promote", "demote"}
+ADMIN |= {"promote", "demote", "replace_address"}
 ADMIN |= {"check_configuration", "reread_configuration", "update_groups", "get_update"}
 VIEW = {"tail_process", "read_output", "get_hooks"}
 PUBLIC = {"sign_in", "get_openapi", "get_health", "get_readiness"}

@@ -32,6 +32,7 @@ from supvisors.agent.local_actions import LocalActions
 from supvisors.agent.newcomer import NewcomerDesk
 from supvisors.agent.orphan_keeper import OrphanKeeper, OrphanWitness
 from supvisors.agent.outlet import Outlet, OutletServices
+from supvisors.agent.own_machine import OwnMachine
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.rules_source import RulesSource
 from supvisors.agent.startup import (
@@ -65,6 +66,7 @@ from supvisors.core.inputs import (
     AgentLeaving,
     BusFact,
     ExtraArgsChanged,
+    HolderResponded,
     HubLink,
     Input,
     LocalTick,
@@ -167,6 +169,7 @@ class Agent:
             self._link.close()
             raise
         self._link.serves()
+        self._machine = OwnMachine(self._peers.witnesses.secret, self._settings_in_use)
         self._runs_as_member = self._settings_in_use.is_member
         self._open_table(self._settings_in_use)
         self._loop.add_signal_handler(signal.SIGTERM, self._told_to_end)
@@ -258,6 +261,7 @@ class Agent:
             self._from_hub,
             interest_of(settings),
             settings.directors,
+            self._core.own_name,
         )
         engine, store = await open_engine(
             settings, hello, lambda: make_engine(settings, self._context, keys, agent, self._log)
@@ -444,7 +448,8 @@ class Agent:
         if self._state_lock is not None:
             self._state_lock.refresh_in_background()
         self._log.retry()
-        self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles()))
+        machine = self._machine.describe(settings)
+        self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles(), machine))
         count = None if settings.is_member else len(settings.addresses)
         delay_s = until_next_tick_s(settings.tick_period_s, time.time(), count)
         self._loop.call_later(delay_s, self._tick)
@@ -460,7 +465,7 @@ class Agent:
             if self._core.may_exit:
                 self._leave()
 
-    def _from_bus(self, fact: BusFact | WitnessReport) -> None:
+    def _from_bus(self, fact: BusFact | WitnessReport | HolderResponded) -> None:
         if self._is_started:  # what comes before is told again at the next beat
             self._turn(fact)
 
@@ -476,7 +481,9 @@ class Agent:
 
     def _view(self) -> ClusterView:
         view = self._core.view()
-        warnings = (*self._outlet.warnings(), *view.warnings, *self._troubles())
+        # A suspended member does not use the directors, which is no fault of the network.
+        relay_warnings = () if self._core.own_name.is_suspended else self._outlet.warnings()
+        warnings = (*relay_warnings, *view.warnings, *self._troubles())
         warnings = (*warnings, *self._peers.warnings(view), *self._newcomers.warnings())
         warnings = (*warnings, *self._rules.host_warnings())
         return dataclasses.replace(view, warnings=warnings, notes=tuple(self._peers.engine.notes()))

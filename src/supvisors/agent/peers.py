@@ -14,6 +14,7 @@ from supvisors.bus import LocalAgent
 from supvisors.bus.codec import VERSION_MISMATCH
 from supvisors.bus.engine import Engine, EventStore
 from supvisors.bus.recent import RecentCounts
+from supvisors.bus.session import SUSPENDED
 from supvisors.core import ClusterView
 from supvisors.core.inputs import PastReceived
 from supvisors.core.messages import Past, PastWanted
@@ -26,12 +27,14 @@ from supvisors.core.outputs import (
     FetchPast,
     FetchStream,
     LeaseOutput,
+    ProbeHolders,
     ReadTableStream,
     RestoreLink,
     RosterChanged,
     SendCall,
     SendCallResult,
     SendHeartbeat,
+    SendNameMessage,
     SendTableMessage,
     TableStreamOutput,
     WriteTableStream,
@@ -44,6 +47,7 @@ _USUAL: Final = frozenset(
         "the sender is isolated",
         "unconfirmed agent restart",
         "duplicate",
+        SUSPENDED,
         "late response",
         "late heartbeat",
         "sent before the agent restarted",
@@ -82,7 +86,13 @@ class PeerBus:
         self._reading = asyncio.Semaphore(READERS_MAX)
 
     def perform(
-        self, output: BusOutput | LeaseOutput | TableStreamOutput | AttendWitnesses | RosterChanged
+        self,
+        output: BusOutput
+        | LeaseOutput
+        | TableStreamOutput
+        | AttendWitnesses
+        | ProbeHolders
+        | RosterChanged,
     ) -> None:
         """Do what the core asks of the bus and of the witnesses."""
         match output:
@@ -106,13 +116,24 @@ class PeerBus:
                 self._arrange(output)
 
     def _arrange(
-        self, output: CutLink | RestoreLink | LeaseOutput | AttendWitnesses | RosterChanged
+        self,
+        output: CutLink
+        | RestoreLink
+        | SendNameMessage
+        | LeaseOutput
+        | AttendWitnesses
+        | ProbeHolders
+        | RosterChanged,
     ) -> None:
         match output:
             case CutLink(address):
                 self._bus.cut(address)
             case RestoreLink(address):
                 self._bus.join(address)
+            case SendNameMessage(address, message):
+                self._bus.send_name_message(address, message)
+            case ProbeHolders(holders):
+                self.witnesses.probe_holders(holders)
             case AttendWitnesses():
                 self.witnesses.attend(output)
             case RosterChanged(changed=changed):

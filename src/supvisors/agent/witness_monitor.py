@@ -17,6 +17,7 @@ import hmac
 import math
 import secrets
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Final, Literal, Protocol
 
 import msgspec
@@ -25,7 +26,7 @@ from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.bus.endpoint import Endpoint, Resolver
 from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry, Settings
-from supvisors.core.inputs import WitnessReport
+from supvisors.core.inputs import HolderResponded, WitnessReport
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
 from supvisors.shared.witness import WitnessPlace, proof, request_proof
@@ -174,11 +175,18 @@ class WitnessAttendant:
         self._connecting: asyncio.Task[None] | None = None
         self._retry: asyncio.TimerHandle | None = None
         self._proven_ip = ""
+        #: another process listens at the reported IP address, so the next attempt uses the name
+        self._skips_reported_ip = False
         self._lookup_error = ""
         self._refusals = self._tries = self._pause_ticks = 0
         self._is_told_gone = self._has_agent = False
         self._reloads_until_s = self._stand_in_until_s = 0.0
         self._unreached_since_s = self._loop.time()
+
+    @property
+    def entry(self) -> AddressEntry:
+        """Where the roster says that the peer is."""
+        return AddressEntry(self._address, self._host, self._port - WITNESS_PORT_OFFSET)
 
     def move(self, entry: AddressEntry) -> None:
         """Ask at another host or port from now on, if the entry says so."""
@@ -190,7 +198,8 @@ class WitnessAttendant:
 
     def attend(self, attended: AttendedWitness) -> None:
         """Hold a connection, and ask on it if the core wants to know."""
-        if attended.secret != self._attended.secret:  # another life of that supervisord
+        if replace(attended, ask=self._attended.ask) != self._attended:  # restarted, or moved
+            self._skips_reported_ip = False
             self.close()
             self._proven_ip, self._is_told_gone, self._reloads_until_s = "", False, 0.0
             self._unreached_since_s = self._loop.time()
@@ -227,16 +236,16 @@ class WitnessAttendant:
         """Return what an operator should look at, '' when nothing is wrong."""
         if self._attended.ask or self._loop.time() < self._unreached_since_s + UNREACHED_S:
             return ""  # the core tells of a host that is not heard
-        if self._lookup_error:
+        if self._lookup_error and not self._attended.ip:
             return (
                 f"cannot probe whether {self._address} is alive (retrying automatically): its host "
                 f"name {self._host} does not resolve ({self._lookup_error}). Hint: add the name to "
                 "DNS or /etc/hosts"
             )
         return (
-            f"cannot reach port {self._port} of {self._address} (liveness probe). Hint: open the "
-            "port in that host's firewall. Otherwise, if only its agent stops, the whole host is "
-            "mistaken for a lost host"
+            f"cannot reach port {self._probe_port} of {self._address} (liveness probe). Hint: open "
+            "the port in that host's firewall. Otherwise, if only its agent stops, the whole host "
+            "is mistaken for a lost host"
         )
 
     # --- the connection --------------------------------------------------------------------
@@ -247,9 +256,8 @@ class WitnessAttendant:
 
     async def _open(self) -> None:
         try:
-            for ip in [self._proven_ip] if self._proven_ip else await self._look_up():
-                if await self._opened(ip):
-                    return
+            if await (self._opened(self._proven_ip) if self._proven_ip else self._search()):
+                return
             self._proven_ip, self._tries = "", self._tries + 1
             self._pause_ticks = min(PAUSE_TICKS_MAX, (self._tries - 1) ** 2)
             self._silent()
@@ -258,6 +266,21 @@ class WitnessAttendant:
         finally:
             if self._connecting is asyncio.current_task():  # else it was closed meanwhile
                 self._connecting = None
+
+    async def _search(self) -> bool:
+        """Connect to the IP address that the peer has reported, or else to its host name.
+
+        The name may not resolve, or may resolve to a clone. The IP address may be behind NAT.
+        """
+        reported = "" if self._skips_reported_ip else self._attended.ip
+        self._skips_reported_ip = bool(reported) and await self._opened(reported)
+        if self._skips_reported_ip:
+            self._lookup_error = ""
+            return True
+        for ip in await self._look_up():
+            if ip != reported and await self._opened(ip):
+                return True
+        return False
 
     async def _look_up(self) -> Sequence[str]:
         found: asyncio.Future[Sequence[str] | OSError] = self._loop.create_future()
@@ -282,7 +305,7 @@ class WitnessAttendant:
         )
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                await self._loop.create_connection(lambda: line, ip, self._port)
+                await self._loop.create_connection(lambda: line, ip, self._probe_port)
         except ConnectionRefusedError:
             if self._proven_ip:
                 raise
@@ -294,6 +317,10 @@ class WitnessAttendant:
         else:
             self._line = line
         return True
+
+    @property
+    def _probe_port(self) -> int:
+        return self._attended.port + WITNESS_PORT_OFFSET if self._attended.port else self._port
 
     def _refused(self) -> None:
         self._refusals += 1
@@ -317,6 +344,7 @@ class WitnessAttendant:
 
     def _heard(self, answer: WitnessAnswer, ip: str) -> None:
         self._proven_ip, self._refusals, self._tries, self._pause_ticks = ip, 0, 0, 0
+        self._skips_reported_ip = False
         self._unreached_since_s = math.inf
         self._reloads_until_s = self._loop.time() + RELOAD_S if answer.reloads else 0.0
         agent, why = _FATES.get(answer.agent, "runs"), " ".join(answer.why.split())
@@ -355,7 +383,7 @@ class WitnessMonitor:
         settings: Settings,
         secret: str,
         tap: WitnessTap,
-        take: Callable[[WitnessReport], None],
+        take: Callable[[WitnessReport | HolderResponded], None],
         log: Log,
     ) -> None:
         self.secret = secret or secrets.token_hex(SECRET_BYTES)
@@ -370,6 +398,7 @@ class WitnessMonitor:
             if entry.name != settings.local.name
         }
         self._attended: list[WitnessAttendant] = []
+        self._holders: dict[str, WitnessAttendant] = {}
         #: a host without peers needs no port: nobody asks
         self._is_asked = bool(self._peers or settings.servers)
         loop = asyncio.get_running_loop()
@@ -403,6 +432,21 @@ class WitnessMonitor:
         for attendant, attended in zip(self._attended, output.held, strict=True):
             attendant.attend(attended)
 
+    def probe_holders(self, holders: Sequence[AttendedWitness]) -> None:
+        """Probe these holders of names and no others. One of them may hold our own name."""
+        for name in self._holders.keys() - {holder.address for holder in holders}:
+            self._holders.pop(name).close()
+        for holder in holders:
+            name = holder.address
+            if name not in self._holders:
+                entry = self._peers[name].entry if name in self._peers else self._local
+                self._holders[name] = WitnessAttendant(entry, self._resolver, self._take_holder)
+            self._holders[name].attend(holder)
+
+    def _take_holder(self, report: WitnessReport) -> None:
+        if report.answer == "lives":
+            self._take(HolderResponded(report.address))
+
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
         found = [line for attendant in self._attended if (line := attendant.warning())]
@@ -416,13 +460,13 @@ class WitnessMonitor:
         """Let go of everything; our supervisord goes on answering."""
         for task in filter(None, (*self._tasks, self._handing)):
             task.cancel()
-        for attendant in self._peers.values():
+        for attendant in (*self._peers.values(), *self._holders.values()):
             attendant.close()
 
     async def _look(self) -> None:
         while True:
             await asyncio.sleep(self._tick_s)
-            for attendant in self._attended:
+            for attendant in (*self._attended, *self._holders.values()):
                 attendant.look()
 
     def place(self) -> WitnessPlace:

@@ -212,6 +212,8 @@ _ROWS: Final = (
                 (_ADDRESS, _HOST, _PORT, _KEY)),
     CommandSpec("remove_address", _ADMIN, "POST /addresses/{name}/remove",
                 "Remove a host from the cluster.", (_ADDRESS,)),
+    CommandSpec("replace_address", _ADMIN, "POST /addresses/{name}/replace",
+                "Let another machine take the name of a host that is dead.", (_ADDRESS,)),
     # --- the upkeep of a host
     CommandSpec("get_versions", _WATCH, "GET /addresses/{name}/versions",
                 "Return the installed and running versions on a host, and what needs a restart.",

@@ -37,10 +37,12 @@ from supvisors.core.messages import (
     CallResult,
     Heartbeat,
     HostSets,
+    NameMessage,
     Past,
     PastWanted,
     TableMessage,
 )
+from supvisors.core.records import Machine
 
 
 class StoreError(Exception):
@@ -74,6 +76,34 @@ class Recall(Protocol):
 
     def __call__(self, wanted: PastWanted, answer: Callable[[Past], None]) -> None:
         """Have `answer` called with what is held of it: on the loop, at once or later, or never."""
+
+
+class NameGuard(Protocol):
+    """The agent's decisions about machines that use the same name."""
+
+    @property
+    def machine(self) -> Machine | None:
+        """This machine, or None while it is not known."""
+
+    @property
+    def is_suspended(self) -> bool:
+        """Whether our name belongs to another machine, so that only verdicts are delivered."""
+
+    def admits(self, name: str, machine: Machine, /) -> bool:
+        """Return whether the heartbeats of a machine count as those of the peer with this name."""
+
+
+@dataclass(frozen=True, slots=True)
+class _NoGuard:
+    machine: Machine | None = None
+    is_suspended: bool = False
+
+    def admits(self, _name: str, _machine: Machine, /) -> bool:
+        return True
+
+
+#: Admits every machine.
+NO_GUARD: NameGuard = _NoGuard()
 
 
 def recall_nothing(wanted: PastWanted, answer: Callable[[Past], None]) -> None:
@@ -120,6 +150,7 @@ class LocalAgent:
     take_hub: Callable[[HubFact], None] = _ignore
     interest: Interest = Interest.ALL
     directors: Sequence[str] = ()
+    names: NameGuard = NO_GUARD
 
 
 class Bus(Protocol):
@@ -177,6 +208,13 @@ class Bus(Protocol):
 
     def send_table(self, address: str | None, message: TableMessage) -> None:
         """Deliver a message of any length or lose it. None addresses all peers except members."""
+
+    def send_name_message(self, address: str, message: NameMessage) -> None:
+        """Deliver a claim or a verdict, or lose it.
+
+        A verdict also goes to the connection from which the claim came, because the claimant need
+        not be the machine that the transport connects to.
+        """
 
     def request(self, address: str, request: bytes, answered: Answered) -> None:
         """Bring JSON to the `serve` of a peer; `answered` is called once, or never."""

@@ -23,6 +23,7 @@ from supvisors.bus.validation import (
     check_call,
     check_hosts,
     check_list,
+    check_name_message,
     check_past,
     check_record,
     check_wanted,
@@ -45,6 +46,8 @@ from supvisors.core.messages import (
     HostLost,
     HostRecovered,
     HostSets,
+    NameClaim,
+    NameVerdict,
     Past,
     PastWanted,
 )
@@ -174,6 +177,18 @@ class CallResultEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="out
     answer: CallAnswer
 
 
+class ClaimEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="claim"):
+    """A claim to the name of the sender."""
+
+    claim: NameClaim
+
+
+class VerdictEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="verdict"):
+    """A director's verdict on a claim to the name of the receiver."""
+
+    verdict: NameVerdict
+
+
 class PastRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="past wanted"):
     """A request for process events that the asker has missed."""
 
@@ -214,7 +229,7 @@ class TablePart(msgspec.Struct, frozen=True, tag_field="kind", tag="table"):
 
 
 Answer = RecordsReply | SnapshotReply | NothingYet
-Directed = CallEnvelope | CallResultEnvelope
+Directed = CallEnvelope | CallResultEnvelope | ClaimEnvelope | VerdictEnvelope
 Envelope = (
     HeartbeatEnvelope
     | RecordEnvelope
@@ -282,6 +297,8 @@ _Form = (
     | NothingYet
     | CallEnvelope
     | CallResultEnvelope
+    | ClaimEnvelope
+    | VerdictEnvelope
     | PastRequest
     | PastReply
     | RelayRequest
@@ -442,6 +459,9 @@ def _opened(form: _Form) -> Envelope:
             return form
         case CallResultEnvelope(answer):
             word("the call ID", answer.call_id)
+            return form
+        case ClaimEnvelope(message) | VerdictEnvelope(message):
+            check_name_message(message)
             return form
         case PastRequest(wanted):
             check_wanted(wanted)

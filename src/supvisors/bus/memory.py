@@ -27,7 +27,16 @@ from supvisors.bus.codec import (
 )
 from supvisors.bus.session import BusSession
 from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted, TableMessage
+from supvisors.core.messages import (
+    Call,
+    CallResult,
+    Heartbeat,
+    HostSets,
+    NameMessage,
+    NameVerdict,
+    PastWanted,
+    TableMessage,
+)
 
 Schedule = Callable[[float, Callable[[], None]], None]
 DeliveryRule = Callable[[str, str], Sequence[float]]
@@ -102,7 +111,13 @@ class Network:
     ) -> MemoryTransport:
         """Return the end of a new agent; that of its predecessor was closed."""
         session = BusSession(
-            address, agent.incarnation, peers, agent.lists, codec, directors=agent.directors
+            address,
+            agent.incarnation,
+            peers,
+            agent.lists,
+            codec,
+            directors=agent.directors,
+            names=agent.names,
         )
         bus = MemoryTransport(self, session, peers, agent)
         self.plug(address, bus)
@@ -222,6 +237,14 @@ class MemoryTransport:
                 self._tell(data)
             elif not self._is_closed and not self._session.is_cut(address):
                 self._network.ask(self._session.address, address, data)
+
+    def send_name_message(self, address: str, message: NameMessage) -> None:
+        if self._is_closed or self._session.is_cut(address):
+            return
+        data = self._session.name_message(message)
+        self._network.ask(self._session.address, address, data)
+        if isinstance(message, NameVerdict):
+            self._reply(address, data)
 
     def request(self, address: str, request: bytes, answered: Answered) -> None:
         if not self._is_closed and not self._session.is_cut(address):

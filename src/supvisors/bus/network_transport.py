@@ -20,6 +20,7 @@ from supvisors.bus.codec import (
     VERSION_MISMATCH,
     CallEnvelope,
     CallResultEnvelope,
+    ClaimEnvelope,
     Codec,
     Directed,
     PastRequest,
@@ -30,7 +31,16 @@ from supvisors.bus.flood_limit import FloodLimit
 from supvisors.bus.session import BusSession
 from supvisors.bus.stream import INBOX_RECORDS_MAX, MEMBER_RECORDS_MAX
 from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted, TableMessage
+from supvisors.core.messages import (
+    Call,
+    CallResult,
+    Heartbeat,
+    HostSets,
+    NameMessage,
+    NameVerdict,
+    PastWanted,
+    TableMessage,
+)
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 
@@ -72,8 +82,11 @@ class NetworkTransport(ABC):
             self._dropped,
             kept,
             agent.directors,
+            agent.names,
         )
         self._flood_limit = FloodLimit()
+        #: by peer, the connection of its latest claim, until the verdict is sent
+        self._claim_replies: dict[str, Callable[[bytes], None]] = {}
         self._is_closed = False
 
     @property
@@ -149,6 +162,12 @@ class NetworkTransport(ABC):
             else:
                 self._send(address, data)
 
+    def send_name_message(self, address: str, message: NameMessage) -> None:
+        data = self._session.name_message(message)
+        self._send(address, data)
+        if isinstance(message, NameVerdict) and address in self._claim_replies:
+            self._claim_replies.pop(address)(data)
+
     def request(self, address: str, request: bytes, answered: Answered) -> None:
         self._send(address, self._session.request(address, request, answered))
 
@@ -197,6 +216,8 @@ class NetworkTransport(ABC):
     def _asked(self, peer: str, data: bytes, reply: Callable[[bytes], None]) -> None:
         session, agent = self._session, self._agent
         envelope = session.open(peer, data, wall_clock_ms())
+        if isinstance(envelope, ClaimEnvelope):
+            self._claim_replies[peer] = reply
         if isinstance(envelope, Directed):
             self._tell(peer, [session.take_directed(peer, envelope)])
         elif isinstance(envelope, TablePart):

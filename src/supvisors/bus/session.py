@@ -15,7 +15,7 @@ from types import MappingProxyType
 
 import msgspec
 
-from supvisors.bus import Answered, PeerLists
+from supvisors.bus import NO_GUARD, Answered, NameGuard, PeerLists
 from supvisors.bus.allowance import Allowance
 from supvisors.bus.authors import is_own
 from supvisors.bus.codec import (
@@ -25,6 +25,7 @@ from supvisors.bus.codec import (
     BusVersionError,
     CallEnvelope,
     CallResultEnvelope,
+    ClaimEnvelope,
     Codec,
     Directed,
     Envelope,
@@ -40,6 +41,7 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
     TablePart,
+    VerdictEnvelope,
 )
 from supvisors.bus.stream import INBOX_RECORDS_MAX, StreamInbox, StreamOutbox
 from supvisors.bus.table_channel import TableChannel
@@ -49,6 +51,7 @@ from supvisors.core.inputs import (
     CallResultReceived,
     GroupRemoved,
     GroupsReset,
+    NameMessageReceived,
     PastReceived,
     ProcessChanged,
     ReportsChanged,
@@ -59,6 +62,8 @@ from supvisors.core.messages import (
     HostLost,
     HostRecovered,
     HostSets,
+    NameClaim,
+    NameMessage,
     Past,
     PastWanted,
     TableMessage,
@@ -75,6 +80,8 @@ from supvisors.core.records import DesiredState
 
 #: Who sent it is not one of our peers.
 UNKNOWN = ""
+#: The reason under which a machine counts the messages for the holder of its name.
+SUSPENDED = "this host's name belongs to another machine"
 #: What the first bytes of a beat have, and of no other envelope. Beats are taken whatever else a
 #: peer says: it lives. The rest is not even read when a peer has said too much.
 _BEAT_MARK = b'"kind":"tick"'
@@ -98,7 +105,7 @@ class BusSession:
         codec: what we speak.
         noticed: told peer, reason and total of each message that is dropped.
         kept: how many records of each peer a third host can fetch here.
-        directors: as in `LocalAgent`.
+        directors, names: as in `LocalAgent`.
     """
 
     def __init__(
@@ -111,11 +118,13 @@ class BusSession:
         noticed: Callable[[str, str, int], None] = _no_line,
         kept: int = INBOX_RECORDS_MAX,
         directors: Sequence[str] = (),
+        names: NameGuard = NO_GUARD,
     ) -> None:
         assert address not in peers, f"{address} is its own peer"
         self.address = address
         self.codec = codec or Codec()
         self._lists = lists
+        self._names = names
         self._noticed, self._kept = noticed, kept
         self._outbox = StreamOutbox(boot)
         self._inboxes = {peer: StreamInbox(peer, partial(self.drop, peer), kept) for peer in peers}
@@ -184,7 +193,9 @@ class BusSession:
             local_ms: date of its arrival, in POSIX ms.
         """
         self._version_errors.pop(peer, None)
-        if not _is_plausible(envelope, local_ms * 1_000_000):
+        if self._names.is_suspended and not isinstance(envelope, VerdictEnvelope):
+            self.drop(peer, SUSPENDED)
+        elif not _is_plausible(envelope, local_ms * 1_000_000):
             self.drop(peer, "a counter or timestamp is too far in the future")
         elif not is_own(peer, envelope):
             self.drop(
@@ -258,6 +269,12 @@ class BusSession:
         """Return a table message as envelopes of at most `bytes_max` bytes."""
         return [self.codec.encode(part) for part in self._table.split(message, bytes_max)]
 
+    def name_message(self, message: NameMessage) -> bytes:
+        """Return a claim or a verdict as an envelope."""
+        if isinstance(message, NameClaim):
+            return self.codec.encode(ClaimEnvelope(message))
+        return self.codec.encode(VerdictEnvelope(message))
+
     def ask_past(self, wanted: PastWanted) -> bytes:
         """Return the request for events of the past."""
         return self.codec.encode(PastRequest(wanted))
@@ -290,6 +307,8 @@ class BusSession:
         inbox = self._inboxes[peer]
         match envelope:
             case HeartbeatEnvelope(boot, seq, sent_ms, beat):
+                if beat.machine is not None and not self._names.admits(peer, beat.machine):
+                    return [NameMessageReceived(peer, NameClaim(beat.machine))]
                 return inbox.tick(boot, seq, sent_ms, beat, local_ms)
             case TablePart():
                 return self.take_table_part(peer, envelope, local_ms)
@@ -329,11 +348,15 @@ class BusSession:
                 return CallReceived(peer, call)
             case CallResultEnvelope(answer):
                 return CallResultReceived(peer, answer)
+            case ClaimEnvelope(message) | VerdictEnvelope(message):
+                return NameMessageReceived(peer, message)
 
     def take_reply(self, peer: str, envelope: Envelope) -> list[BusFact]:
         """Take an answer of a peer that we hear; return the facts."""
         if isinstance(envelope, PastReply):
             return [PastReceived(peer, envelope.past)]
+        if isinstance(envelope, VerdictEnvelope):
+            return [self.take_directed(peer, envelope)]
         if isinstance(envelope, RelayReply):
             self._take_relayed(peer, envelope)
             return []

@@ -31,6 +31,8 @@ from supvisors.core.messages import (
     HostRecovered,
     HostSets,
     LargeCall,
+    NameClaim,
+    NameMessage,
     Past,
     PastWanted,
     Request,
@@ -46,6 +48,8 @@ from supvisors.core.records import (
     Assignment,
     DesiredState,
     DirectorRecord,
+    HostRecord,
+    Machine,
     RulesRecord,
     TableRecord,
     VoterRecord,
@@ -82,6 +86,8 @@ PEER_TEXT_LENGTH_MAX: Final = 4 * TEXT_LENGTH_MAX
 _MASK: Final = re.compile(r"[0-9]{1,5}(,[0-9]{1,5}){0,7}|x[0-9a-f]{1,25000}")
 #: The name of an address or a host, as `config/addresslist.py` takes them.
 ADDRESS_NAME: Final = re.compile(r"\w[\w.-]{0,252}|[0-9a-f:.]*:[0-9a-f:.]{1,43}")
+#: An IP address or a MAC address, or '' for none.
+_NETWORK_ADDRESS: Final = re.compile(r"[0-9a-f:.]{0,64}")
 #: The highest `internal_port`: the witness is four above it.
 PORT_MAX: Final = 65_531
 #: Of how many processes, applications or addresses a request is, by its verb; -1 for any number.
@@ -103,6 +109,7 @@ _NAMED: Final = {
     "undrain": 1,
     "add_address": 1,
     "remove_address": 1,
+    "replace_address": 1,
 }
 
 
@@ -155,6 +162,8 @@ def check_beat(beat: Heartbeat) -> None:
         _check_directors(beat.directors)
     if beat.endpoint is not None:
         _check_endpoint(*beat.endpoint)
+    if beat.machine is not None:
+        _check_machine(beat.machine)
     if beat.heard or beat.running or beat.unknown:
         word("a host name in a heartbeat", *beat.heard, *beat.running, *beat.unknown)
     if (sets := beat.peers) is not None:
@@ -174,6 +183,27 @@ def check_beat(beat: Heartbeat) -> None:
             absence.address,
             absence.by,
         )
+
+
+def check_name_message(message: NameMessage) -> None:
+    """Reject a claim or a verdict that no agent sends."""
+    if isinstance(message, NameClaim):
+        _check_machine(message.machine)
+        return
+    _check_machine(message.claimant)
+    if message.holder is not None:
+        _check_machine(message.holder)
+    elif message.decision != "granted":
+        raise InvalidValueError("a name without a holder cannot be denied")
+
+
+def _check_machine(machine: Machine) -> None:
+    word("the ID of a supervisord", machine.run)
+    count(machine.port, most=PORT_MAX)
+    if not _NETWORK_ADDRESS.fullmatch(machine.ip) or not _NETWORK_ADDRESS.fullmatch(
+        machine.hardware
+    ):
+        raise InvalidValueError("the IP address or MAC address of a machine is invalid")
 
 
 def check_call(call: Call) -> None:
@@ -403,6 +433,8 @@ def _check_table_record(record: TableRecord) -> None:
         case RulesRecord():
             count(record.timestamp, record.applied_ns)
             text(record.digest, record.file)
+        case HostRecord(machine=Machine() as machine):
+            _check_machine(machine)
         case VoterRecord():
             word("the list of voters", *([host for host, _ in record.voters] or [""]))
 

@@ -133,6 +133,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "demote": roster.demote,
     "add_address": roster.add_address,
     "remove_address": roster.remove_address,
+    "replace_address": roster.replace_address,
     "invite": roster.invite,
     "reload_rules": rules_update.reload_rules,
     "apply_rules": rules_update.apply_rules,

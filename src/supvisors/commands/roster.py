@@ -24,6 +24,12 @@ def remove_address(context: CommandContext, name: str) -> Deferred:
     return _order(context, Request("remove_address", (name,)))
 
 
+def replace_address(context: CommandContext, name: str) -> Deferred:
+    """Let another machine take the name of a host that is dead."""
+    lookup.check_address(context.addresses, name)
+    return _order(context, Request("replace_address", (name,)))
+
+
 def promote(context: CommandContext, name: str) -> Deferred:
     """Make a member a director."""
     lookup.check_address(context.addresses, name)

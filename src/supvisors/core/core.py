@@ -15,6 +15,7 @@ from typing import Final, TypeGuard
 from supvisors.core.clock import Clock
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator, Mastership
+from supvisors.core.cluster.identity import OwnName
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.cluster.peer_rpc import MANY_CALLS
 from supvisors.core.cluster.roster import Roster
@@ -34,6 +35,7 @@ from supvisors.core.inputs import (
     GroupAdded,
     GroupsReset,
     HeartbeatReceived,
+    HolderResponded,
     HubLink,
     Input,
     LeaseResult,
@@ -41,6 +43,7 @@ from supvisors.core.inputs import (
     LocalResult,
     LocalTick,
     MasterRequest,
+    NameMessageReceived,
     PastReceived,
     PeerSnapshot,
     ProcessChanged,
@@ -72,7 +75,16 @@ from supvisors.core.messages import (
 )
 from supvisors.core.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import Output, Publish
+from supvisors.core.outputs import (
+    FetchPast,
+    FetchStream,
+    Output,
+    Publish,
+    SendCall,
+    SendCallResult,
+    SendHeartbeat,
+    SendTableMessage,
+)
 from supvisors.core.publication import StatusPublisher
 from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.report import SelfReport
@@ -96,7 +108,18 @@ AGENT_GRACE_S: Final = 15
 PAUSE_TICKS: Final = 2
 
 _Flood = ProcessChanged | StreamRecordReceived | CallResultReceived
-_FromOutside = WitnessReport | HubLink | LeaseResult | TableSaved | TableStreamResult
+_FromOutside = (
+    WitnessReport | HolderResponded | HubLink | LeaseResult | TableSaved | TableStreamResult
+)
+#: What a machine must not send while its name belongs to another one.
+_AS_THIS_HOST: Final = (
+    SendHeartbeat,
+    SendCall,
+    SendCallResult,
+    SendTableMessage,
+    FetchStream,
+    FetchPast,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,6 +241,12 @@ class Core:
             AssertionError: an adapter broke a promise: `Started` is the first input and
                 `AgentLeaving` the last; a list, then records without a hole.
         """
+        outputs = self._handle(now, input_)
+        if self._coordinator.own_name.is_suspended:
+            return [output for output in outputs if not isinstance(output, _AS_THIS_HOST)]
+        return outputs
+
+    def _handle(self, now: float, input_: Input) -> list[Output]:
         started = self._refresh_due_s is not None
         assert started != isinstance(input_, Started), f"{input_} came out of its turn"
         before_s = self._clock.now
@@ -340,6 +369,11 @@ class Core:
     def rules(self) -> RuleBook:
         """The active rules."""
         return self._processes.rules
+
+    @property
+    def own_name(self) -> OwnName:
+        """For the bus, which asks whose messages it may deliver."""
+        return self._coordinator.own_name
 
     @property
     def may_exit(self) -> bool:
@@ -473,6 +507,7 @@ class Core:
     def _tick(self, tick: LocalTick) -> None:
         self._clock.set_date(tick.local_ms)
         self._coordinator.absences.be_there(self._clock.wall_ns)
+        self._coordinator.own_name.tick(tick.machine)
         self._tap.beat(tick)
         (self._member or self._streams).tick()
 
@@ -502,6 +537,8 @@ class Core:
         store = self._coordinator.store
         if isinstance(told, WitnessReport):
             self._coordinator.witnesses.hear(told)
+        elif isinstance(told, HolderResponded):
+            self._coordinator.holders.take_probe_response(told.address)
         elif isinstance(told, HubLink):
             self._membership.link(told)
         elif isinstance(told, TableSaved):
@@ -534,9 +571,16 @@ class Core:
         if all(address.name != fact.address for address in self._addresses.slots):
             self._membership.drop(fact.address, "the sender is not in address_list")
 
-    def _take_table_message(self, peer: Address, received: TableMessageReceived) -> None:
+    def _take_message(
+        self, peer: Address, received: TableMessageReceived | NameMessageReceived
+    ) -> None:
+        if isinstance(received, NameMessageReceived):
+            self._coordinator.own_name.receive(peer, received.message)
+            return
         if not self._coordinator.directors.may_send(received) or peer.state in SHUT_OUT:
             return
+        if self._coordinator.holders.is_in_doubt(peer):
+            return  # it may come from a clone, whose disk has the ID of the real voter
         if isinstance(received.message, LargeCall):
             self._take_call(peer, received.message.call)
         else:
@@ -561,8 +605,8 @@ class Core:
                 self._streams.fetch(peer)
             case SnapshotReceived() if self._member is not None:
                 self._member.take(fact)
-            case TableMessageReceived():
-                self._take_table_message(peer, fact)
+            case TableMessageReceived() | NameMessageReceived():
+                self._take_message(peer, fact)
             case LinkCut():
                 self._membership.step(peer, AddressTrigger.LINK_CUT)
             case CallReceived():

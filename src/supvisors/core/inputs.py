@@ -25,6 +25,7 @@ from supvisors.core.messages import (
     HostSets,
     LeaseValue,
     Location,
+    NameMessage,
     Past,
     Request,
     RosterEntry,
@@ -32,7 +33,13 @@ from supvisors.core.messages import (
     TableMessage,
     UpkeepVerb,
 )
-from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, RulesRecord
+from supvisors.core.records import (
+    NO_STORED_RULES,
+    DesiredState,
+    DirectorRecord,
+    Machine,
+    RulesRecord,
+)
 from supvisors.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
 from supvisors.runs import ProgramReport
 
@@ -79,12 +86,14 @@ class LocalTick:
         address: the local one.
         remote_ms, local_ms: the two dates of its status, in POSIX ms; one clock gives both.
         troubles: of the disk, the journal and the keys of this host, in sentences.
+        machine: the local supervisord, and where it runs now.
     """
 
     address: str
     remote_ms: int
     local_ms: int
     troubles: tuple[str, ...] = ()
+    machine: Machine | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -370,6 +379,21 @@ class WitnessReport:
 
 
 @dataclass(frozen=True, slots=True)
+class HolderResponded:
+    """The supervisord that holds a name has responded to a probe of `ProbeHolders`."""
+
+    address: str
+
+
+@dataclass(frozen=True, slots=True)
+class NameMessageReceived:
+    """A claim or a verdict of a peer. A heartbeat that is not admitted arrives as a claim."""
+
+    address: str
+    message: NameMessage
+
+
+@dataclass(frozen=True, slots=True)
 class HubLink:
     """The connection to a server of the hub was made, or has ended.
 
@@ -579,6 +603,7 @@ BusFact = (
     | CallReceived
     | CallResultReceived
     | TableMessageReceived
+    | NameMessageReceived
 )
 OperatorInput = (
     SetFence
@@ -598,6 +623,7 @@ Input = (
     | TapRecord
     | BusFact
     | WitnessReport
+    | HolderResponded
     | HubLink
     | LeaseResult
     | TableSaved

@@ -10,7 +10,14 @@ from dataclasses import dataclass, field, fields
 from operator import attrgetter
 from typing import Final, Literal
 
-from supvisors.core.records import Cause, DesiredState, DirectorRecord, RulesRecord, TableRecord
+from supvisors.core.records import (
+    Cause,
+    DesiredState,
+    DirectorRecord,
+    Machine,
+    RulesRecord,
+    TableRecord,
+)
 from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
@@ -231,6 +238,7 @@ class Heartbeat:
         is_departing: its supervisord is shutting down, and the rest of the cluster is not.
         is_starting: it is a director of members, and is still loading the hosts' processes.
         lease_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no lease.
+        machine: the supervisord that it serves, and where that runs.
     """
 
     number: int
@@ -267,6 +275,7 @@ class Heartbeat:
     is_departing: bool = False
     lease_s: int = 0
     is_starting: bool = False
+    machine: Machine | None = None
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""
@@ -328,6 +337,44 @@ class HostRecovered:
     """A record of the master: a host that was lost tells of itself again."""
 
     address: str
+
+
+# --- which machine may use a name -------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class NameClaim:
+    """An agent asks a director whether its machine may use the name under which it sends this.
+
+    Attributes:
+        is_duplicate: it knows that it has been running at the same time as the holder of the name.
+    """
+
+    machine: Machine
+    is_duplicate: bool = False
+
+
+#: `checking`: it is not known yet whether the holder is alive. `in_use`: it is alive. `reserved`:
+#: it does not respond, and keeps the name until an operator replaces it.
+NameDecision = Literal["granted", "checking", "in_use", "reserved"]
+
+
+@dataclass(frozen=True, slots=True)
+class NameVerdict:
+    """The response to a `NameClaim`, or to the heartbeat of a machine that does not hold its name.
+
+    Attributes:
+        holder: None if the name has none, in which case it is granted.
+        is_final: it comes from the master, which has the latest table.
+    """
+
+    decision: NameDecision
+    claimant: Machine
+    holder: Machine | None = None
+    is_final: bool = False
+
+
+NameMessage = NameClaim | NameVerdict
 
 
 # --- what operators want, and what the master does about it ---------------------------------
@@ -396,6 +443,7 @@ RequestVerb = Literal[
     "apply_rules",
     "add_address",
     "remove_address",
+    "replace_address",
 ]
 
 

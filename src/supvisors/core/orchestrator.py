@@ -202,11 +202,8 @@ class Orchestrator:
             why_not = self._coordinator.director_changes.why_busy(request.names[0])
             if why_not := why_not or self._coordinator.enrolment.take(request):
                 raise RequestRejectedError("FAILED", why_not)
-        elif request.verb == "promote" or request.verb == "demote":
-            if not self._table.is_writable:
-                raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
-            if why_not := self._coordinator.director_changes.take(request):
-                raise RequestRejectedError("FAILED", why_not)
+        elif request.verb in ("promote", "demote", "replace_address"):
+            self._change_host(request)
         elif request.verb == "conciliate":
             self._conciliate(ConciliationStrategy(request.strategy))
         else:
@@ -247,6 +244,20 @@ class Orchestrator:
         if state is SupvisorsState.INITIALIZATION:
             text = "the cluster is still initialising. Hint: try again"
             raise RequestRejectedError("FAILED", text)
+
+    def _change_host(self, request: Request) -> None:
+        """Store the new role of a host, or release its name."""
+        coordinator = self._coordinator
+        if not self._table.is_writable:
+            why_not = "the master is taking over. Hint: try again"
+        elif request.verb == "replace_address":
+            peer = self._shared.addresses.peer(request.names[0])
+            is_lost = peer is not None and coordinator.detector.is_certain(peer)
+            why_not = coordinator.holders.replace(request.names[0], is_lost=is_lost)
+        else:
+            why_not = coordinator.director_changes.take(request)
+        if why_not:
+            raise RequestRejectedError("FAILED", why_not)
 
     def _conciliate(self, strategy: ConciliationStrategy) -> None:
         conflicts = sorted(process.namespec for process in self._shared.processes.conflicts)
@@ -350,6 +361,7 @@ class Orchestrator:
             changed = addresses.all
         for name in self._hosts.forget_removed():
             self._leases.forget(name)
+            self._coordinator.holders.release(name)
             self.reconciler.mark_host(name)
         examined = addresses.of(changed & addresses.all)
         for address in examined:

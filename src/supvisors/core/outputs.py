@@ -20,6 +20,7 @@ from supvisors.core.messages import (
     HostLost,
     HostSets,
     LeaseValue,
+    NameMessage,
     PastWanted,
     RosterEntry,
     SavedTable,
@@ -305,11 +306,14 @@ class AttendedWitness:
     Attributes:
         secret: what its answers are proved by.
         ask: it is asked at every tick; else a connection is held, so that its end shows at once.
+        ip, port: the IP address and `internal_port` that the host has reported, if any.
     """
 
     address: str
     secret: str
     ask: bool = False
+    ip: str = ""
+    port: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -317,6 +321,21 @@ class AttendWitnesses:
     """Attend these witnesses, and no others; answered by `WitnessReport`, again and again."""
 
     held: tuple[AttendedWitness, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ProbeHolders:
+    """Probe these supervisords, whose names other machines claim; answered by `HolderResponded`."""
+
+    holders: tuple[AttendedWitness, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class SendNameMessage:
+    """Send a claim to a director, or a verdict to the machines that use the name of a peer."""
+
+    address: str
+    message: NameMessage
 
 
 # --- for the local supervisord, and for operators -------------------------------------------
@@ -383,6 +402,7 @@ BusOutput = (
     | SendCall
     | SendCallResult
     | SendTableMessage
+    | SendNameMessage
 )
 LeaseOutput = ReadLease | WriteLease
 TableStreamOutput = ReadTableStream | WriteTableStream
@@ -396,6 +416,7 @@ Output = (
     | InstructPlugin
     | CompleteRequest
     | AttendWitnesses
+    | ProbeHolders
     | BusOutput
     | LeaseOutput
     | SaveTable

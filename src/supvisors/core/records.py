@@ -259,17 +259,49 @@ class ApplicationRecord:
 
 
 @dataclass(frozen=True, slots=True)
+class Machine:
+    """A running supervisord and where it runs, which distinguishes a host from its clones.
+
+    Attributes:
+        run: a hash of the secret of its liveness probe. It outlives the agent and a reload.
+        ip: the address from which it reaches the cluster, or '' while that is unknown.
+        port: its `internal_port`.
+        hardware: the MAC address that belongs to `ip`, or '' if the interface has none.
+    """
+
+    run: str
+    ip: str
+    port: int
+    hardware: str = ""
+
+    def has_other_hardware(self, other: Machine) -> bool:
+        """Return whether both have a MAC address, and the two differ."""
+        return "" not in (self.hardware, other.hardware) and self.hardware != other.hardware
+
+    def is_same_host(self, other: Machine) -> bool:
+        """Return whether both are one supervisord, or one was started in the place of the other."""
+        if self.run == other.run:
+            return True
+        is_same_port = self.ip != "" and (self.ip, self.port) == (other.ip, other.port)
+        return is_same_port and not self.has_other_hardware(other)
+
+
+@dataclass(frozen=True, slots=True)
 class HostRecord:
     """What a new master needs to know about a host from which it has received no heartbeat.
 
     Attributes:
         incarnation: of its supervisord.
         probe_secret: with which that supervisord answers liveness probes, or '' if it has none.
+        machine: the holder of the name; see `core/cluster/identity.py`.
+        is_released: an operator has replaced or removed it, so any machine may take the name.
     """
 
     address: str
     incarnation: str
     probe_secret: str = ""
+    machine: Machine | None = None
+    is_released: bool = False
 
     @property
     def key(self) -> Key:

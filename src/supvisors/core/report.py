@@ -138,6 +138,7 @@ class SelfReport:
             absences_sum=self._absences.checksum,
             roster=self._roster.mark,
             desired_version=self._orchestrator.desired.version if has_version else 0,
+            machine=self._coordinator.own_name.machine,
             endpoint=self._endpoint,
         )
 
@@ -305,6 +306,8 @@ class SelfReport:
 
     def directors(self) -> tuple[DirectorHeard, ...]:
         """Return the directors whose beats come here in time; see `Core.directors`."""
+        if self._coordinator.own_name.is_suspended:
+            return ()
         membership = self._membership
         heard = membership.usable & membership.directors & ~(membership.late | membership.leaving)
         return tuple(

@@ -42,6 +42,7 @@ class Turn:
         """
         if is_tick:
             self._coordinator.enrolment.admit(self._coordinator.leadership.leads)
+            self._coordinator.enrolment.update_endpoints(self._coordinator.leadership.leads)
         self._coordinator.membership.judge()
         lease = self._coordinator.lease
         self._coordinator.calls.expire(lease.is_over if lease is not None else None)

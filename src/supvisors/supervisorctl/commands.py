@@ -238,6 +238,9 @@ COMMANDS = {
     "sremove_address": Command(
         "remove_address", "Remove a host from the cluster.", "address", "removed"
     ),
+    "sreplace_address": Command(
+        "replace_address", "Let another machine take a dead host's name.", "address", "released"
+    ),
     "sinvite": Command("invite", "Print an invitation for one new host.", "minutes"),
     "sfence": Command("fence", "Isolate a host from the cluster.", "address", "fenced"),
     "sunfence": Command("unfence", "Allow a fenced host to rejoin.", "address", "unfenced"),

@@ -20,7 +20,7 @@ from supvisors.config import HostFacts
 
 _LOCAL_IPV4 = re.compile(r"\|-- ([0-9.]+)\s+/32 host LOCAL")
 #: Addresses that are reserved for documentation, so that only a default route leads to them.
-_REMOTE_ADDRESSES = ((socket.AF_INET, "203.0.113.1"), (socket.AF_INET6, "2001:db8::1"))
+_REMOTE_ADDRESSES = ("203.0.113.1", "2001:db8::1")
 
 
 def host_facts() -> HostFacts:
@@ -41,12 +41,37 @@ def reachable_address() -> str:
     The host name is no guide, because Debian maps it to 127.0.1.1. Without a network the result is
     127.0.0.1.
     """
-    for family, destination in _REMOTE_ADDRESSES:
-        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
-            probe.connect((destination, 9))  # selects a route, and sends nothing
-            if _is_routable(source := str(probe.getsockname()[0])):
+    for destination in _REMOTE_ADDRESSES:
+        with suppress(OSError):
+            if _is_routable(source := source_address(destination)):
                 return source
     return next(filter(_is_routable, host_facts().addresses), "127.0.0.1")
+
+
+def source_address(destination: str) -> str:
+    """Return the local IP address from which packets to an IP address are sent.
+
+    Raises:
+        OSError: there is no route to the destination.
+    """
+    family = socket.AF_INET6 if ":" in destination else socket.AF_INET
+    with socket.socket(family, socket.SOCK_DGRAM) as probe:
+        probe.connect((destination, 9))  # selects a route, and sends nothing
+        return str(probe.getsockname()[0]).partition("%")[0]
+
+
+def mac_address(ip: str) -> str:
+    """Return the MAC address of the interface that has an IP address, or '' if it has none."""
+    if ipaddress.ip_address(ip).is_loopback:
+        return ""
+    import psutil  # the command line imports this module, and starts faster without it
+
+    with suppress(OSError):
+        for addresses in psutil.net_if_addrs().values():
+            if any(each.address == ip for each in addresses):
+                links = (each.address for each in addresses if each.family == psutil.AF_LINK)
+                return next((mac for mac in links if mac.strip("0:")), "")
+    return ""
 
 
 def _is_routable(address: str) -> bool:

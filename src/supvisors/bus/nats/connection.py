@@ -64,6 +64,7 @@ class _Claim(msgspec.Struct, frozen=True):
     boot: str
     host: str
     age_ms: int
+    place: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,12 +73,15 @@ class HubIdentity:
 
     Attributes:
         claim, inbox: its subjects for its name and for the answers of JetStream.
+        place: returns its IP address, port and MAC address. The core distinguishes agents that
+            differ in these, so only the claims of agents with the same place count here.
     """
 
     name: str
     boot: str
     claim: str
     inbox: str
+    place: Callable[[], str] = str
 
 
 class HubConnection:
@@ -408,7 +412,9 @@ class HubConnection:
 
     def _claim(self) -> None:
         self._claimed_s, self._owes_claim = self._loop.time(), False
-        claim = _Claim(self._identity.boot, socket.gethostname(), self._age_ms)
+        claim = _Claim(
+            self._identity.boot, socket.gethostname(), self._age_ms, self._identity.place()
+        )
         self._outbox.append((self._identity.claim, msgspec.json.encode(claim), None))
         self._work.set()
 
@@ -426,6 +432,8 @@ class HubConnection:
         if claim.boot == self._identity.boot:
             self._has_echo = True
             self._come_up()
+        elif claim.place != self._identity.place():
+            return
         elif (claim.age_ms, claim.boot) > (self._age_ms, self._identity.boot):
             is_new, self._rival, self._rival_s = not self._rival, host, self._loop.time()
             self._go_down("another agent already uses this host's name")

@@ -85,7 +85,9 @@ class NatsTransport(NetworkTransport):
         is_member = agent.interest is Interest.MEMBER
         main = Subscriber(self._director_subjects, self._take_from_director)
         members = None if is_member else Subscriber(self._member_subjects, self._take_from_member)
-        identity = HubIdentity(address, agent.incarnation, subjects.claim(own), subjects.inbox(own))
+        identity = HubIdentity(
+            address, agent.incarnation, subjects.claim(own), subjects.inbox(own), self._place
+        )
         dropped = partial(self._session.drop, UNKNOWN)
         self.connection = HubConnection(
             options, identity, main, members, self._changed, dropped, log
@@ -95,6 +97,10 @@ class NatsTransport(NetworkTransport):
     def bytes_max(self) -> int:
         """Length of the longest beat or record that leaves."""
         return min(STREAM_BYTES_MAX, self.connection.bytes_max)
+
+    def _place(self) -> str:
+        machine = self._agent.names.machine
+        return f"{machine.ip} {machine.port} {machine.hardware}" if machine is not None else ""
 
     def tick(self, beat: Heartbeat) -> None:
         super().tick(beat)

@@ -21,6 +21,7 @@ cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_withou
 for _verb in (
     roster.add,
     roster.remove,
+    roster.replace,
     roster.invite,
     roster.join,
     roster.leave,

@@ -72,6 +72,18 @@ def remove(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     confirm("remove_address", done, f"{address} was removed from the cluster", as_json)
 
 
+def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+    """Let another machine take the name of a host that is dead.
+
+    The next machine that uses the name joins the cluster as that host, and is given its programs.
+    You can start that machine before or after this command. The command fails while the old
+    machine's supervisord responds. Make sure that the old machine is off and not merely cut off
+    from the network, because its programs would otherwise run twice.
+    """
+    done = server.call(conf, "replace_address", address)
+    confirm("replace_address", done, f"another machine may now join as {address}", as_json)
+
+
 def invite(
     minutes: Annotated[
         int,

@@ -150,6 +150,10 @@ class CommandMethods:
         """Remove a host from the cluster."""
         await self._call("remove_address", name)
 
+    async def replace_address(self, name: str) -> None:
+        """Let another machine take the name of a host that is dead."""
+        await self._call("replace_address", name)
+
     async def get_versions(self, name: str) -> results.VersionsBody:
         """Return the installed and running versions on a host, and what needs a restart."""
         return cast(results.VersionsBody, await self._call("get_versions", name))

@@ -18,6 +18,7 @@ from supvisors.core.cluster.enrolment import Enrolment
 from supvisors.core.cluster.failure_detector import FailureDetector
 from supvisors.core.cluster.heartbeat import HeartbeatSender
 from supvisors.core.cluster.host_loss import HostLosses, LossObserver
+from supvisors.core.cluster.identity import NameHolders, OwnName
 from supvisors.core.cluster.last_reports import LastReports
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.lease import Lease
@@ -27,7 +28,9 @@ from supvisors.core.cluster.roster import Roster
 from supvisors.core.cluster.system_state import ENDING, StateTrigger, SystemState
 from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.messages import SavedTable
+from supvisors.core.records import Machine
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
 from supvisors.core.state.mask import Mask
 from supvisors.core.storage.quorum import Quorum
 from supvisors.core.storage.replicated import ReplicatedStore
@@ -72,7 +75,9 @@ class Coordinator:
         self.roster, self.topology = roster, mastership.topology
         self.system_state = SystemState(shared.outbox)
         self.absences = Absences(shared)
-        self.witnesses = Witnesses(shared, limits.tick_period_s, limits.inactivity_s)
+        self.witnesses = Witnesses(
+            shared, limits.tick_period_s, limits.inactivity_s, self._machine_of
+        )
         self.directors = directors = Directors(
             mastership.directors,
             self._local.name,
@@ -94,6 +99,24 @@ class Coordinator:
         store = StreamStore if self.topology is Topology.HUB else ReplicatedStore
         self.store: StreamStore | ReplicatedStore = store(shared, self.quorum, self.leadership)
         self.table = self.store.table
+        self.holders = NameHolders(
+            shared,
+            limits,
+            topology=self.topology,
+            directors=directors,
+            membership=membership,
+            absences=self.absences,
+            table=self.table,
+        )
+        self.own_name = OwnName(
+            shared,
+            limits,
+            topology=self.topology,
+            directors=directors,
+            membership=membership,
+            leadership=self.leadership,
+            holders=self.holders,
+        )
         self.losses = HostLosses(shared, membership, on_loss)
         self.last_reports = LastReports(shared, membership, self.losses)
         self.detector = FailureDetector(
@@ -118,6 +141,10 @@ class Coordinator:
         self.calls = PeerCalls(shared, incarnation)
         self.heartbeats = HeartbeatSender(shared.addresses, shared.outbox)
 
+    def _machine_of(self, peer: Address) -> Machine | None:
+        heard = peer.beat.machine if peer.beat is not None else None
+        return heard or self.holders.holder(peer)
+
     def load_table(self, saved: SavedTable | None) -> None:
         """Take the table and the promised epoch from the local disk."""
         self.store.load(saved, self._incarnation)
@@ -140,11 +167,13 @@ class Coordinator:
         self.director_changes.advance(changed, is_tick=is_tick)
         changed |= membership.take_changed()
         self.store.count_voters()
+        self.own_name.review()
         has_quorum = self.has_quorum
         self.changed |= changed
         self.leadership.hear(changed & membership.directors)
         self.leadership.hear_obeyed(changed, membership.directors, membership.usable)
-        is_new = self._find_master(membership.usable & membership.directors, has_quorum)
+        usable = 0 if self.own_name.is_suspended else membership.usable
+        is_new = self._find_master(usable & membership.directors, has_quorum)
         self._take_masters_state(is_new)
         if self.directors.is_member:
             return
@@ -164,7 +193,7 @@ class Coordinator:
     @property
     def has_quorum(self) -> bool:
         """Whether this agent reaches enough voters to be the master."""
-        return self.quorum.may_elect(self.membership.present)
+        return self.quorum.may_elect(self.membership.present) and not self.own_name.is_suspended
 
     @property
     def lacks_quorum(self) -> bool:
@@ -175,6 +204,8 @@ class Coordinator:
     @property
     def needs_recovery(self) -> bool:
         """Whether this director has no master for lack of a quorum, or is one and cannot commit."""
+        if self.own_name.is_suspended:
+            return False
         if self.lease is not None:
             return self.leadership.master is None and self.lease.excludes_us
         if self.directors.is_member or not self.directors.may(self._local.name):

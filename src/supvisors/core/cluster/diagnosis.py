@@ -48,6 +48,9 @@ def diagnose(
         digests: ours.
         now: time of the last input, in s.
     """
+    yield from coordinator.own_name.warnings()
+    if coordinator.own_name.is_suspended:
+        return
     if coordinator.roster.has_left:
         yield (
             f"{local.name} was removed from the cluster and no longer starts processes "
@@ -85,6 +88,8 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
 
 def why_no_master(coordinator: Coordinator) -> str:
     """Return why this host has no master, and what an operator can do about it."""
+    if coordinator.own_name.is_suspended:
+        return next(coordinator.own_name.warnings())
     membership, directors, lease = coordinator.membership, coordinator.directors, coordinator.lease
     if membership.is_cut_off:
         return (

@@ -20,7 +20,7 @@ from supvisors.core.cluster.host_loss import HostLosses
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import ENTRIES_MAX, Roster
 from supvisors.core.cluster.witnesses import Witnesses
-from supvisors.core.messages import Heartbeat, Request, RosterEntry
+from supvisors.core.messages import FIRST_STAMP, Heartbeat, Request, RosterEntry
 from supvisors.core.outputs import RosterChanged
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -52,6 +52,7 @@ class Enrolment:
         self._absences, self._losses, self._witnesses = absences, losses, witnesses
         #: the members that beat on the hub and are not in the roster, with their endpoints
         self._applicants: dict[str, tuple[str, int]] = {}
+        self._moved: dict[str, tuple[str, int]] = {}
 
     def load(self, entries: Iterable[RosterEntry]) -> None:
         """Take the roster with which the agent begins, before anything is published."""
@@ -81,6 +82,30 @@ class Enrolment:
         if len(self._applicants) < ENTRIES_MAX:
             self._applicants[name] = beat.endpoint
         return True
+
+    def note_endpoint(self, peer: Address) -> None:
+        """As the master, remember a member whose heartbeats report a new endpoint.
+
+        An endpoint that an operator has written, in `address_list` or with a key, is kept.
+        """
+        entry = self._roster.get(peer.name)
+        endpoint = peer.beat.endpoint if peer.beat is not None else None
+        if entry is None or endpoint is None or entry.stamp <= FIRST_STAMP or entry.key:
+            return
+        if endpoint != (entry.host, entry.port):
+            self._moved[peer.name] = endpoint
+
+    def update_endpoints(self, leads: bool) -> None:
+        """As the master, write the endpoints that have changed since the last tick."""
+        moved = self._moved
+        self._moved = {}
+        entries = [
+            replace(entry, host=host, port=port)
+            for name, (host, port) in sorted(moved.items())
+            if (entry := self._roster.get(name)) is not None and not entry.removed
+        ]
+        if leads and entries:
+            self._write(entries)
 
     def admit(self, leads: bool) -> None:
         """As the master: add the members that have beaten since the last tick, all at once."""

@@ -12,11 +12,13 @@ that hears no beats asks supervisord itself before it judges. Times are in s.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.inputs import WitnessReport
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
+from supvisors.core.records import Machine
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.mask import Mask
@@ -51,14 +53,22 @@ class Witnesses:
     Args:
         tick_s: time between two beats.
         inactivity_s: how long a witness may be silent before it is taken for dead.
+        machine_of: returns where the supervisord of a peer runs, if that is known.
 
     Attributes:
         answering: the peers whose witnesses may have answered since their last beats.
     """
 
-    def __init__(self, shared: Shared, tick_s: float, inactivity_s: float) -> None:
+    def __init__(
+        self,
+        shared: Shared,
+        tick_s: float,
+        inactivity_s: float,
+        machine_of: Callable[[Address], Machine | None],
+    ) -> None:
         self._addresses, self._clock, self._outbox = shared.addresses, shared.clock, shared.outbox
         self._tick_s = tick_s
+        self._machine_of = machine_of
         self._inactivity_s = inactivity_s
         self._known: dict[str, _Witness] = {}
         self._held: dict[int, AttendedWitness] = {}
@@ -95,7 +105,9 @@ class Witnesses:
 
     def _due_for(self, peer: Address) -> AttendedWitness | None:
         if self._is_due and peer.secret and peer.state in _ATTENDED and not peer.has_left:
-            return AttendedWitness(peer.name, peer.secret, self._is_late(peer))
+            machine = self._machine_of(peer)
+            ip, port = (machine.ip, machine.port) if machine is not None else ("", 0)
+            return AttendedWitness(peer.name, peer.secret, self._is_late(peer), ip, port)
         return None
 
     def _hold(self, peer: Address) -> bool:

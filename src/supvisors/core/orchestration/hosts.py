@@ -200,12 +200,17 @@ class Hosts:
         return saved
 
     def write_records(self, addresses: Iterable[Address]) -> None:
-        """As the master, store the incarnations and probe secrets of reporting hosts."""
+        """As the master, store the incarnations, probe secrets and machines of reporting hosts."""
         for address in addresses:
             host = self.get(address.name)
             is_local = address is self._addresses.local
             secret = self._probe_secret if is_local else address.secret
-            record = HostRecord(address.name, host.incarnation, secret)
+            self._coordinator.enrolment.note_endpoint(address)
+            heard = address.beat.machine if address.beat is not None else None
+            machine = self._coordinator.own_name.machine if is_local else heard
+            record = HostRecord(address.name, host.incarnation, secret, machine)
+            if machine is None and address.liveness.relay is not None:
+                record = replace(record, machine=self._coordinator.holders.holder(address))
             if host.state is HostState.REPORTING and record != self._record(address.name):
                 self._table.write(record)
 

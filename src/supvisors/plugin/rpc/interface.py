@@ -551,6 +551,14 @@ class SupvisorsRPCInterface:
         """
         return self._control("remove_address", (address_name,))
 
+    def replace_address(self, address_name: Any) -> Any:
+        """Let another machine take the name of a host that is dead.
+
+        @param string address_name  The name of the host.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("replace_address", (address_name,))
+
     def invite(self, minutes: Any = 60) -> Any:
         """Create an invitation with which one new host can join the cluster.
 

@@ -1,0 +1,470 @@
+"""Decides which machine may use a host name, when several machines have the same configuration.
+
+A clone has the same name, keys and `state_dir` as its original, so nothing on the disk
+distinguishes the two. The running supervisord does. The master records the `Machine` of each host
+in the table, and that machine is the *holder* of the name. Any other machine is a *claimant*.
+
+Both sides enforce this. `NameHolders` keeps the heartbeats of a claimant away from the rest of the
+core, and probes the holder's supervisord. `OwnName` suspends the claimant's own agent, which is
+needed because it also receives the messages for the holder. See docs/internals/identity.md.
+
+Waiting times are counted in ticks, so that a pause of this agent is not taken for silence.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from itertools import islice
+from typing import Final
+
+from supvisors.core.cluster.absences import Absences
+from supvisors.core.cluster.directors import Directors
+from supvisors.core.cluster.leadership import Leadership
+from supvisors.core.cluster.membership import Membership, PeerLimits
+from supvisors.core.messages import NameClaim, NameDecision, NameVerdict
+from supvisors.core.outputs import AttendedWitness, ProbeHolders, SendNameMessage
+from supvisors.core.records import HostRecord, Machine
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import NEVER, SHUT_OUT, Address
+from supvisors.core.storage.table import Table
+from supvisors.model import Topology
+
+#: A claimant is a duplicate once the holder has been alive in this many ticks beside it. Fewer
+#: could be the last messages of a machine that has just been restarted.
+DUPLICATE_TICKS: Final = 3
+#: How long a claim is remembered, so that a duplicate stays one when its agent restarts.
+CLAIM_MEMORY_S: Final = 3600.0
+#: The number of claimants that are remembered for one name.
+CLAIMS_MAX: Final = 8
+#: The time between two claims of an agent that holds its name, in a mesh or a star.
+RECLAIM_S: Final = 30.0
+#: The number of directors that such an agent asks if no other host is its master.
+ASKED_MAX: Final = 3
+
+
+@dataclass(slots=True)
+class _Claim:
+    """What this agent knows about one claimant.
+
+    Attributes:
+        received_s: when it last sent a claim or a heartbeat.
+        holder_seen_s: the holder's latest sign of life, as of the previous tick.
+        alive_ticks: the ticks in which the holder has given a sign of life.
+        silent_ticks: the ticks since the last of these.
+        is_duplicate: it has been running at the same time as the holder.
+        logged: the decision that was last written to the log.
+    """
+
+    machine: Machine
+    received_s: float
+    holder_seen_s: float
+    alive_ticks: int = 0
+    silent_ticks: int = 0
+    is_duplicate: bool = False
+    logged: NameDecision | None = None
+
+
+class NameHolders:
+    """The holder of every name, and the machines that claim it."""
+
+    def __init__(
+        self,
+        shared: Shared,
+        limits: PeerLimits,
+        *,
+        topology: Topology,
+        directors: Directors,
+        membership: Membership,
+        absences: Absences,
+        table: Table,
+    ) -> None:
+        self._addresses = shared.addresses
+        self._clock = shared.clock
+        self._outbox = shared.outbox
+        self._limits = limits
+        self._topology = topology
+        self._directors = directors
+        self._membership = membership
+        self._absences = absences
+        self._table = table
+        self._claims: dict[str, dict[str, _Claim]] = {}
+        self._responded_s: dict[str, float] = {}
+        self._probed: tuple[AttendedWitness, ...] = ()
+
+    def holder(self, address: Address) -> Machine | None:
+        """Return the machine that holds a name, or None if any machine may take it.
+
+        The table decides. The latest heartbeat has a newer IP address, and applies where the table
+        has no record, as on a member.
+        """
+        heard = address.beat.machine if address.beat is not None else None
+        record = self._record(address.name)
+        if record is not None and record.machine is not None and not record.is_released:
+            is_current = heard is not None and heard.is_same_host(record.machine)
+            return heard if is_current else record.machine
+        is_open = self._directors.is_member or (record is not None and record.is_released)
+        return None if is_open and not self._membership.hears(address) else heard
+
+    def admits(self, address: Address, machine: Machine) -> bool:
+        """Return whether a machine may use a name."""
+        return self._decide(address, self.holder(address), machine) == "granted"
+
+    def is_in_doubt(self, peer: Address) -> bool:
+        """Return whether a name is being claimed while no heartbeat shows which machine uses it."""
+        claims = self._claims.get(peer.name, {}).values()
+        return any(map(self._is_active, claims)) and not self._membership.hears(peer)
+
+    def take_claim(self, address: Address, claim: NameClaim) -> NameVerdict:
+        """Register a claim to a name, and return the verdict on it."""
+        holder = self.holder(address)
+        machine = claim.machine
+        if holder is not None and not holder.is_same_host(machine):
+            claims = self._claims.setdefault(address.name, {})
+            now = self._clock.now
+            known = claims.setdefault(machine.run, _Claim(machine, now, now))
+            known.machine = machine
+            known.received_s = now
+            known.is_duplicate |= claim.is_duplicate
+            if len(claims) > CLAIMS_MAX:
+                del claims[min(claims, key=lambda run: claims[run].received_s)]
+        decision = self._decide(address, holder, machine)
+        return NameVerdict(decision, machine, holder, is_final=self._table.is_writable)
+
+    def take_probe_response(self, name: str) -> None:
+        """Record that the supervisord of a holder has responded to a liveness probe."""
+        self._responded_s[name] = self._clock.now
+
+    def tick(self) -> None:
+        """Update the claims, and probe the holders of the names that are being claimed."""
+        probed = []
+        for name in sorted(self._claims):
+            address = self._addresses.get(name)
+            holder = self.holder(address) if address is not None else None
+            if address is None or holder is None:
+                self._claims[name] = {}
+            elif self._update_claims(address, holder):
+                secret = self._secret(address, holder)
+                probed.append(AttendedWitness(name, secret, True, holder.ip, holder.port))
+            if not self._claims[name]:
+                del self._claims[name]
+        if tuple(probed) != self._probed:
+            self._probed = tuple(probed)
+            self._outbox.emit(ProbeHolders(self._probed))
+
+    def warnings(self) -> Iterator[str]:
+        """Yield a warning for each other machine that is denied the name that it uses."""
+        for name, claims in sorted(self._claims.items()):
+            peer = self._addresses.peer(name)
+            holder = self.holder(peer) if peer is not None else None
+            for claim in filter(self._is_active, claims.values()):
+                if peer is not None and holder is not None:
+                    decision = self._decide(peer, holder, claim.machine)
+                    if decision != "granted":
+                        yield explain(name, NameVerdict(decision, claim.machine, holder))
+
+    def replace(self, name: str, *, is_lost: bool) -> str:
+        """As the master, release the name of a dead machine. Return why not, or '' if it is done.
+
+        Args:
+            is_lost: the failure detector has no sign that the host is alive.
+        """
+        address = self._addresses.get(name)
+        if address is None:
+            return f"{name} is not a host of this cluster. Hint: 'supvisors status' lists the hosts"
+        if address.state in SHUT_OUT:
+            return (
+                f"{name} cannot be replaced while it is fenced, because fenced hosts are not "
+                f"checked for signs of life. Hint: run 'supvisors unfence {name}' first"
+            )
+        claims = filter(self._is_active, self._claims.get(name, {}).values())
+        if not is_lost or not all(self._is_holder_gone(address, claim) for claim in claims):
+            holder = self.holder(address)
+            where = f" at {holder.ip}" if holder is not None and holder.ip else ""
+            return (
+                f"{name} cannot be replaced, because its supervisord{where} is still running or "
+                "stopped responding only moments ago. Hint: shut down that supervisord or switch "
+                "its machine off, wait a few seconds, and try again"
+            )
+        self.release(name)
+        return ""
+
+    def release(self, name: str) -> None:
+        """As the master, let the next machine that uses a name have it."""
+        record = self._record(name)
+        if self._table.is_writable and record is not None and record.machine is not None:
+            self._table.write(replace(record, is_released=True))
+            self._outbox.note("host name released for another machine", ("address", name))
+
+    def _record(self, name: str) -> HostRecord | None:
+        record = self._table.get(("host", "", name))
+        return record if isinstance(record, HostRecord) else None
+
+    def _secret(self, address: Address, holder: Machine) -> str:
+        record = self._record(address.name)
+        is_recorded = record is not None and record.machine and record.machine.run == holder.run
+        return record.probe_secret if record is not None and is_recorded else address.secret
+
+    def _is_active(self, claim: _Claim) -> bool:
+        return self._clock.now < claim.received_s + 2 * self._limits.inactivity_s
+
+    def _update_claims(self, address: Address, holder: Machine) -> bool:
+        """Count one tick for the claims to a name, and return whether any of them is active."""
+        claims = self._claims[address.name]
+        for run, claim in list(claims.items()):
+            is_expired = self._clock.now >= claim.received_s + CLAIM_MEMORY_S
+            if is_expired or holder.is_same_host(claim.machine):
+                del claims[run]
+                continue
+            self._count_tick(address, claim)
+            decision = self._decide(address, holder, claim.machine)
+            if self._is_active(claim) and decision != claim.logged:
+                claim.logged = decision
+                if address is not self._addresses.local:
+                    self._log(address.name, NameVerdict(decision, claim.machine, holder))
+        return any(map(self._is_active, claims.values()))
+
+    def _count_tick(self, address: Address, claim: _Claim) -> None:
+        seen_s = self._responded_s.get(address.name, NEVER)
+        if _is_heard_from(address, claim.machine):
+            claim.received_s = max(claim.received_s, address.liveness.heard_s)
+        else:
+            seen_s = max(seen_s, address.liveness.heard_s)
+        if not self._is_active(claim):  # the holder is not probed, so its silence means nothing
+            claim.silent_ticks = 0
+        elif seen_s > claim.holder_seen_s:
+            claim.alive_ticks += 1
+            claim.silent_ticks = 0
+            claim.is_duplicate |= claim.alive_ticks >= DUPLICATE_TICKS
+        elif not self._membership.is_held:
+            claim.silent_ticks += 1
+        claim.holder_seen_s = max(claim.holder_seen_s, seen_s)
+
+    def _decide(self, address: Address, holder: Machine | None, machine: Machine) -> NameDecision:
+        if holder is None or holder.is_same_host(machine):
+            return "granted"
+        claim = self._claims.get(address.name, {}).get(machine.run)
+        if claim is None:
+            return "checking"
+        if not self._is_holder_gone(address, claim):
+            return "in_use" if claim.is_duplicate and claim.alive_ticks else "checking"
+        if claim.is_duplicate or self._is_unrelated(address, holder, claim):
+            return "reserved"
+        return "granted"
+
+    def _is_holder_gone(self, address: Address, claim: _Claim) -> bool:
+        return address.has_left or claim.silent_ticks >= self._limits.inactivity_ticks
+
+    def _is_unrelated(self, address: Address, holder: Machine, claim: _Claim) -> bool:
+        """Return whether nothing but its name makes a claimant the successor of a silent holder.
+
+        The holder may only be cut off, so an operator has to decide. In a mesh or a star, the
+        operator has done so by giving the claimant the address that `address_list` names. Directors
+        cannot wait for an operator, because the command needs a master.
+        """
+        if self._topology is not Topology.HUB or self._directors.may(address.name):
+            return False
+        has_left = address.has_left or self._absences.has_left(address.name)
+        machine = claim.machine
+        is_other = holder.has_other_hardware(machine) and holder.ip != machine.ip
+        return is_other and not has_left and not _is_heard_from(address, machine)
+
+    def _log(self, name: str, verdict: NameVerdict) -> None:
+        if verdict.decision == "granted":
+            facts = ("address", name), ("ip", verdict.claimant.ip)
+            self._outbox.note("a new supervisord has taken over a host name", *facts)
+        else:
+            why = explain(name, verdict)
+            self._outbox.note("two machines use one host name", ("why", why), level="warn")
+
+
+class OwnName:
+    """Whether this agent may use its name.
+
+    Attributes:
+        machine: this one, or None before the first tick.
+        objection: the verdict because of which this agent is suspended, otherwise None.
+    """
+
+    def __init__(
+        self,
+        shared: Shared,
+        limits: PeerLimits,
+        *,
+        topology: Topology,
+        directors: Directors,
+        membership: Membership,
+        leadership: Leadership,
+        holders: NameHolders,
+    ) -> None:
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
+        self._clock = shared.clock
+        self._outbox = shared.outbox
+        self._inactivity_s = limits.inactivity_s
+        self._topology = topology
+        self._directors = directors
+        self._membership = membership
+        self._leadership = leadership
+        self._holders = holders
+        self.machine: Machine | None = None
+        self.objection: NameVerdict | None = None
+        self._is_duplicate = False
+        #: the latest verdict of each director, and when it was received
+        self._verdicts: dict[str, tuple[NameVerdict, float]] = {}
+        #: the holder in the local table when the master last granted the name, which it overrules
+        self._overruled: Machine | None = None
+        self._claim_due_s = NEVER
+        #: the latest verdict against another machine that uses this name, and when it was received
+        self._against_other: tuple[NameVerdict, float] | None = None
+
+    @property
+    def is_suspended(self) -> bool:
+        """Whether this agent must neither send nor accept anything but claims and verdicts."""
+        return self.objection is not None
+
+    def admits(self, name: str, machine: Machine) -> bool:
+        """Return whether the heartbeats of a machine count as those of a peer."""
+        peer = self._addresses.peer(name)
+        return peer is None or self._holders.admits(peer, machine)
+
+    def receive(self, peer: Address, message: NameClaim | NameVerdict) -> None:
+        """Handle a claim of a peer, or the verdict of a director."""
+        if isinstance(message, NameVerdict):
+            if self._directors.may(peer.name):
+                self._take_verdict(peer.name, message)
+        elif not self._directors.is_member:
+            verdict = self._holders.take_claim(peer, message)
+            if self._directors.may(self._local.name):
+                self._outbox.emit(SendNameMessage(peer.name, verdict))
+
+    def tick(self, machine: Machine | None) -> None:
+        """Take the current description of this machine, and send the claims that are due."""
+        self.machine = machine
+        self.review()
+        self._holders.tick()
+        if machine is not None:
+            for director in self._directors_to_ask():
+                claim = NameClaim(machine, self._is_duplicate)
+                self._outbox.emit(SendNameMessage(director.name, claim))
+
+    def review(self) -> None:
+        """Suspend or resume this agent, according to the verdicts and the local table."""
+        if self.machine is None:
+            return
+        before = self.objection
+        self.objection = self._find_objection(self.machine)
+        if self.objection is None:
+            if before is not None:
+                self._outbox.note("this machine now holds its host name, and joins the cluster")
+            return
+        self._is_duplicate |= self.objection.decision == "in_use"
+        if before is None or before.decision != self.objection.decision:
+            why = explain(self._local.name, self.objection)
+            self._outbox.note("this machine cannot use its host name", ("why", why), level="warn")
+
+    def warnings(self) -> Iterator[str]:
+        """Yield why this machine is suspended, or else which other machines are."""
+        name = self._local.name
+        if self.objection is not None:
+            yield f"this machine is excluded from the cluster: {explain(name, self.objection)}"
+            return
+        if self._against_other is not None and self._is_fresh(self._against_other[1]):
+            yield explain(name, self._against_other[0])
+        yield from self._holders.warnings()
+
+    def _is_fresh(self, received_s: float) -> bool:
+        return self._clock.now < received_s + self._inactivity_s
+
+    def _take_verdict(self, director: str, verdict: NameVerdict) -> None:
+        if self.machine is None:
+            return
+        now = self._clock.now
+        is_holder = verdict.holder is not None and verdict.holder.run == self.machine.run
+        if verdict.claimant.run != self.machine.run:
+            # A member shows the warnings of a director, which already include this one.
+            if is_holder and verdict.decision != "granted" and not self._directors.is_member:
+                self._against_other = verdict, now
+            return
+        self._is_duplicate |= self.is_suspended and verdict.decision == "in_use"
+        if is_holder:
+            self._claim_due_s = now + RECLAIM_S
+        if verdict.is_final and verdict.decision == "granted":
+            self._is_duplicate = False
+            self._overruled = self._holders.holder(self._local)
+        # A follower's table may be outdated, so its verdict counts only without a master.
+        has_final = any(known.is_final for known, _ in self._verdicts.values())
+        if verdict.is_final:
+            self._verdicts = {director: (verdict, now)}
+        elif self._leadership.master is None and (self.is_suspended or not has_final):
+            self._verdicts[director] = verdict, now
+
+    def _find_objection(self, machine: Machine) -> NameVerdict | None:
+        self._verdicts = {
+            director: received
+            for director, received in self._verdicts.items()
+            if self._is_fresh(received[1])
+        }
+        verdicts = [verdict for verdict, _ in self._verdicts.values()]
+        holder = self._holders.holder(self._local)
+        has_peers = self._topology is Topology.HUB or not self._addresses.is_alone
+        if has_peers and holder not in (None, machine, self._overruled):
+            own = self._holders.take_claim(self._local, NameClaim(machine, self._is_duplicate))
+            verdicts.append(replace(own, is_final=False))
+        final = [verdict for verdict in verdicts if verdict.is_final]
+        objections = [verdict for verdict in final or verdicts if verdict.decision != "granted"]
+        if objections:
+            return max(objections, key=lambda verdict: verdict.decision != "checking")
+        # A duplicate stays suspended while no director responds.
+        return self.objection if self._is_duplicate else None
+
+    def _directors_to_ask(self) -> list[Address]:
+        directors = self._membership.directors & self._addresses.others
+        if self.is_suspended:
+            return self._addresses.of(directors)
+        # In NATS mode, every heartbeat reaches the directors and serves as a claim. Elsewhere they
+        # receive heartbeats only from the address that they connect to.
+        if self._topology is Topology.HUB or self._clock.now < self._claim_due_s:
+            return []
+        master = self._leadership.master
+        if master is not None and master is not self._local:
+            return [master]
+        return list(islice(self._addresses.each(directors & self._membership.vouched), ASKED_MAX))
+
+
+def _is_heard_from(address: Address, machine: Machine) -> bool:
+    """Return whether the latest accepted heartbeat of a host came from this machine."""
+    heard = address.beat.machine if address.beat is not None else None
+    return heard is not None and heard.run == machine.run
+
+
+def explain(name: str, verdict: NameVerdict) -> str:
+    """Return why a claimant may not use a name, and what an operator can do about it."""
+    assert verdict.holder is not None, "a name without a holder is granted"
+    holder = _describe(verdict.holder, verdict.claimant)
+    claimant = _describe(verdict.claimant, verdict.holder)
+    problem = f"the name {name} belongs to the supervisord at {holder}"
+    ignored = f"so the machine at {claimant}, which uses the same name, is ignored"
+    if verdict.decision == "checking":
+        return (
+            f"{problem}, {ignored} until it is known whether that supervisord is still running. "
+            "This takes a few seconds"
+        )
+    if verdict.decision == "in_use":
+        return (
+            f"{problem}, which is running, {ignored}. Hint: shut down supervisord at {claimant}, "
+            "which also stops any programs that run there, or give that machine a name of its own"
+        )
+    return (
+        f"{problem}, which does not respond but may come back, {ignored}. Hint: if {holder} is "
+        f"gone for good, run 'supvisors cluster replace {name}' on a director"
+    )
+
+
+def _describe(machine: Machine, other: Machine) -> str:
+    ip = machine.ip or "an unknown IP address"
+    if machine.ip != other.ip:
+        return ip
+    if machine.port != other.port:
+        return f"{ip} (internal_port {machine.port})"
+    return f"{ip} (MAC address {machine.hardware or 'unknown'})"

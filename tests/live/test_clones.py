@@ -1,0 +1,101 @@
+"""A clone of a real host, in a network namespace of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Final
+from xmlrpc.client import Fault
+
+import pytest
+
+from tests.live.clones import CLONE, booted_clone, wait_for_rejection
+from tests.live.cluster import QUICK
+from tests.live.harness import Site, wait_for
+from tests.live.managed import programs
+from tests.live.nethub import SERVERS, net_servers
+from tests.live.netkeys import make_keys
+from tests.live.netns import NetCluster, net_cluster
+
+pytestmark = [pytest.mark.long("live-long"), pytest.mark.needs("netns"), pytest.mark.timeout(400)]
+
+NAMES: Final = ("alpha", "beta")
+RULES: Final = (
+    '<root><application name="shop"><start_sequence>1</start_sequence>'
+    "<running_failure_strategy>RESTART_PROCESS</running_failure_strategy>"
+    '<program name="db"><start_sequence>1</start_sequence><addresses>{}</addresses></program>'
+    "</application></root>"
+)
+
+
+@contextmanager
+def running(directory: Path, topology: str, host: str) -> Iterator[NetCluster]:
+    """Start two hosts, with `shop:db` on one. Outside a mesh, beta is a member."""
+    rules = directory / "rules.xml"
+    rules.write_text(RULES.format(host))
+    options = f"{QUICK}\nrules_file = {rules}\nlogfile = %(here)s/agent.log\n"
+    options += "cluster = star\ndirectors = alpha" if topology == "star" else ""
+    keys = make_keys(directory / "keys", NAMES)
+    guests = (*SERVERS, CLONE) if topology == "nats" else (CLONE,)
+    written = programs({"shop": ["db"]})
+    with ExitStack() as stack:
+        hosts = stack.enter_context(
+            net_cluster(directory, keys, NAMES, guests=guests, options=options, programs=written)
+        )
+        if topology == "nats":
+            stack.enter_context(net_servers(hosts, ["alpha"]))
+        hosts.start()
+        wait_for(lambda: db_pid(hosts.sites[host]), hosts.logs, every_s=0.3)
+        yield hosts
+
+
+def db_pid(site: Site) -> int:
+    return int(site.info("shop:db")["pid"])
+
+
+@pytest.mark.parametrize(
+    ("topology", "name"), [("mesh", "alpha"), ("star", "beta"), ("nats", "beta")]
+)
+def test_a_clone_gets_nothing_while_the_agents_restart(
+    tmp_path: Path, topology: str, name: str
+) -> None:
+    with running(tmp_path, topology, name) as hosts:
+        original = hosts.sites[name]
+        (other,) = (hosts.sites[each] for each in hosts.others(name))
+        ips = hosts.net.ip(name), hosts.net.ip(CLONE)
+        pid = db_pid(original)
+        original.ctl("stop", "supvisors")
+        other.ctl("restart", "supvisors")
+        with booted_clone(original, hosts.net, tmp_path / CLONE) as clone:
+            wait_for_rejection(clone, *ips)
+            wait_for_rejection(other, *ips)
+            assert ips[0] in (clone.directory / "agent.log").read_text()
+
+            original.ctl("start", "supvisors")
+            hosts.wait_operation()
+            with pytest.raises(Fault, match="still running"):
+                other.rpc().supvisors.replace_address(name)
+            assert db_pid(original) == pid
+
+            other.rpc().supvisors.restart_application("CONFIG", "shop")
+            assert db_pid(original) not in (0, pid)
+            assert "spawned: 'db'" not in clone.log()
+
+
+def test_a_clone_takes_the_name_of_a_dead_member_on_command(tmp_path: Path) -> None:
+    with running(tmp_path, "nats", "beta") as hosts:
+        director = hosts.sites["alpha"].rpc().supvisors
+        with booted_clone(hosts.sites["beta"], hosts.net, tmp_path / CLONE) as clone:
+            wait_for_rejection(clone, hosts.net.ip("beta"), hosts.net.ip(CLONE))
+            hosts.kill_host("beta")
+            wait_for(
+                lambda: "cluster replace beta" in " ".join(director.get_warnings()),
+                hosts.logs,
+                every_s=0.5,
+            )
+            hosts.wait_address("beta", "SILENT")
+            assert db_pid(clone) == 0
+
+            assert director.replace_address("beta")
+            wait_for(lambda: db_pid(clone), hosts.logs, every_s=0.5)

@@ -1,0 +1,238 @@
+"""A name stays with its running supervisord, and passes to another machine only when it should."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+import pytest
+
+from supvisors.core import PeerLimits
+from supvisors.core.inputs import Input, MasterRequest
+from supvisors.core.messages import Request
+from supvisors.core.outputs import CompleteRequest, Output
+from supvisors.model import (
+    AddressState,
+    ApplicationRule,
+    ProcessRule,
+    ProcessState,
+    RunningFailureStrategy,
+    Topology,
+)
+from tests.sim.clones import Clone
+from tests.sim.faults import NAMES, Fault, Plan
+from tests.sim.host import Agent, Host
+from tests.sim.runs import WORLDS, run_world
+from tests.sim.site import Program, Site
+from tests.sim.star_world import StarWorld
+from tests.sim.witness import LOOK_S
+
+MESH: Final = Topology.MESH
+STAR: Final = Topology.STAR
+NATS: Final = Topology.HUB
+DIRECTORS: Final = NAMES[:3]
+CLONE_IP: Final = "10.0.0.99"
+LONG: Final = pytest.mark.long("soak")
+
+
+class Cluster(StarWorld):
+    """A running cluster with `shop:db` on one host. Outside a mesh, delta is a member.
+
+    Tests judge it by what the supervisords run. The usual checks assume one machine for each host.
+    """
+
+    def __init__(self, topology: Topology, host: str) -> None:
+        names: tuple[str, ...] = DIRECTORS if topology is MESH else NAMES[:4]
+        lists = dict.fromkeys(names, names)
+        plan = Plan(False, lists, dict.fromkeys(names, 0.0), PeerLimits(), (), 0.0)
+        plan = replace(plan, topology=topology, directors=DIRECTORS)
+        strategy = RunningFailureStrategy.RESTART_PROCESS
+        rule = ProcessRule(start_sequence=1, addresses=(host,), running_failure_strategy=strategy)
+        site = Site(
+            programs={("shop", "db"): Program()},
+            process_rules={"shop:db": rule},
+            application_rules={"shop": ApplicationRule(1)},
+        )
+        super().__init__(1, plans=lambda _rng: plan, site=site, has_machines=True)
+        self.original = self.hosts[host]
+        self._responses: list[CompleteRequest] = []
+        for each in self.hosts.values():
+            each.skew_s = 0.0
+            each.start_supervisord()
+        self._every(LOOK_S, self.witnesses.look)
+        self.wait(6.0)
+        assert runs_db(self.original)
+
+    def before(self, agent: Agent, input_: Input) -> None:
+        pass
+
+    def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
+        self._responses += [output for output in outputs if isinstance(output, CompleteRequest)]
+
+    def wait(self, duration_s: float) -> None:
+        self.scheduler.run(self.scheduler.now_s + duration_s)
+
+    def replace_host(self, at: str = "beta") -> str:
+        """Run `cluster replace` for the original; return the error, or '' if it succeeded."""
+        request = Request("replace_address", (self.original.address,))
+        agent_of(self.hosts[at]).turn(MasterRequest(len(self._responses), request, wait=False))
+        self.wait(1.0)
+        return self._responses[-1].text if self._responses[-1].fault else ""
+
+    def state(self, at: str = "beta") -> AddressState:
+        statuses = agent_of(self.hosts[at]).core.addresses()
+        return next(each.state for each in statuses if each.address_name == self.original.address)
+
+    def clone(self, *, has_disk: bool = True, is_subscribed: bool = True) -> Clone:
+        name = self.original.address
+        return self.clones.boot(name, has_disk=has_disk, is_subscribed=is_subscribed)
+
+
+def agent_of(host: Host) -> Agent:
+    assert host.agent is not None
+    return host.agent
+
+
+def runs_db(host: Host) -> bool:
+    life = host.supervisord
+    return life is not None and life.tap.known["shop", "db"].state is ProcessState.RUNNING
+
+
+def names_both(host: Host, original: Host) -> bool:
+    """Return whether one warning of a host has the IP addresses of the original and its clone."""
+    warnings = agent_of(host).view.warnings
+    return any(f"{original.ip}," in line and CLONE_IP in line for line in warnings)
+
+
+@pytest.mark.parametrize(
+    ("topology", "host", "has_disk", "is_subscribed"),
+    [
+        (NATS, "delta", True, True),
+        (MESH, "alpha", True, False),
+        pytest.param(NATS, "alpha", True, True, marks=LONG),
+        pytest.param(NATS, "alpha", False, True, marks=LONG),
+        pytest.param(STAR, "delta", True, False, marks=LONG),
+        pytest.param(STAR, "alpha", True, True, marks=LONG),
+        pytest.param(MESH, "gamma", False, True, marks=LONG),
+        pytest.param(MESH, "alpha", False, False, marks=LONG),
+    ],
+)
+def test_a_clone_is_rejected_while_the_agent_is_down_and_the_directors_restart(
+    topology: Topology, host: str, has_disk: bool, is_subscribed: bool
+) -> None:
+    cluster = Cluster(topology, host)
+    cluster.original.stop_agent()
+    cluster.inject(Fault(0.0, "restart other agents", (host,), 1.0))
+    cluster.wait(1.0)
+    clone = cluster.clone(has_disk=has_disk, is_subscribed=is_subscribed)
+    cluster.wait(30.0)
+    assert names_both(clone.host, cluster.original)
+    assert names_both(cluster.hosts["beta"], cluster.original)
+    assert cluster.original.ip in cluster.replace_host()
+
+    cluster.original.start_agent()
+    cluster.wait(4.0)
+    assert cluster.state() is AddressState.RUNNING
+    assert runs_db(cluster.original)
+    assert not runs_db(clone.host)
+    assert len(cluster.history.runs) == 1
+    assert host == "delta" or names_both(cluster.original, cluster.original)
+
+
+@pytest.mark.parametrize("topology", [NATS, pytest.param(MESH, marks=LONG)])
+def test_a_host_keeps_its_name_through_a_reboot_while_a_clone_waits(topology: Topology) -> None:
+    cluster = Cluster(topology, "delta" if topology is NATS else "gamma")
+    clone = cluster.clone()
+    cluster.wait(6.0)
+    cluster.original.reboot(15.0)
+    cluster.wait(4.0)
+    clone.host.stop_agent()
+    clone.host.start_agent()
+    cluster.wait(18.0)
+    assert runs_db(cluster.original)
+    assert not runs_db(clone.host)
+
+
+@pytest.mark.parametrize(
+    ("topology", "host"),
+    [(NATS, "delta"), pytest.param(MESH, "alpha", marks=LONG), (STAR, "gamma")],
+)
+def test_a_clone_replaces_a_dead_host_only_on_command(topology: Topology, host: str) -> None:
+    cluster = Cluster(topology, host)
+    clone = cluster.clone()
+    cluster.wait(6.0)
+    assert "still running" in cluster.replace_host()
+    cluster.original.lose_power()
+    cluster.wait(15.0)
+    assert not runs_db(clone.host)
+    assert f"cluster replace {host}" in agent_of(clone.host).view.warnings[0]
+
+    clone.may_join = True
+    assert cluster.replace_host() == ""
+    cluster.wait(8.0)
+    assert runs_db(clone.host)
+    assert agent_of(cluster.hosts["beta"]).view.warnings == ()
+    assert agent_of(clone.host).view.warnings == ()
+
+
+def test_another_machine_does_not_take_the_name_of_a_silent_nats_member() -> None:
+    cluster = Cluster(NATS, "delta")
+    cluster.original.freeze()
+    clone = cluster.clone()
+    cluster.wait(15.0)
+    assert not runs_db(clone.host)
+    cluster.original.thaw()
+    cluster.wait(5.0)
+    assert cluster.state() is AddressState.RUNNING
+    assert runs_db(cluster.original)
+
+
+@pytest.mark.parametrize(
+    ("topology", "host"),
+    [(NATS, "delta"), (MESH, "alpha"), pytest.param(NATS, "alpha", marks=LONG)],
+)
+def test_a_host_that_boots_with_a_new_ip_address_rejoins_by_itself(
+    topology: Topology, host: str
+) -> None:
+    cluster = Cluster(topology, host)
+    cluster.original.lose_power()
+    cluster.original.ip = "10.0.0.50"
+    cluster.original.start_supervisord()
+    cluster.wait(18.0)
+    assert runs_db(cluster.original)
+    assert agent_of(cluster.hosts["beta"]).view.warnings == ()
+
+
+@LONG
+@pytest.mark.parametrize("topology", [MESH, NATS])
+def test_a_cluster_that_is_restored_on_new_machines_needs_no_operator(topology: Topology) -> None:
+    cluster = Cluster(topology, "gamma")
+    for number, name in enumerate(DIRECTORS):
+        host = cluster.hosts[name]
+        host.lose_power()
+        host.ip = f"10.0.1.{number}"
+        host.hardware = f"aa:0{number}"
+        host.start_supervisord()
+    cluster.wait(40.0)
+    assert runs_db(cluster.original)
+
+
+def test_a_host_is_probed_at_its_new_ip_address_after_the_directors_restart() -> None:
+    cluster = Cluster(NATS, "delta")
+    cluster.original.ip = "10.0.0.50"
+    cluster.wait(2.0)
+    cluster.original.stop_agent()
+    cluster.inject(Fault(0.0, "restart other agents", ("delta",), 1.0))
+    cluster.wait(30.0)
+    warnings = agent_of(cluster.hosts["beta"]).view.warnings
+    assert any("its supervisord is alive" in line for line in warnings), warnings
+
+
+@LONG
+@pytest.mark.parametrize(("world", "seed"), [("mesh", 2001), ("star", 2004), ("nats", 2007)])
+def test_a_random_clone_causes_no_violation(world: str, seed: int) -> None:
+    simulation = WORLDS[world](seed)
+    outcome = run_world(simulation)
+    assert not outcome.failures, outcome
+    assert simulation.clones.random is not None
+    assert simulation.clones.random.has_been_rejected
