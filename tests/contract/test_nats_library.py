@@ -8,9 +8,11 @@ from __future__ import annotations
 import ast
 import asyncio
 import inspect
+import logging
 import secrets
 import signal
 import socket
+import ssl
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from pathlib import Path
@@ -28,6 +30,7 @@ from supvisors.cli.demo.servers import NatsServers
 from tests.contract.raw_user import TIMEOUT_S, RawUser
 from tests.journal.harness import Heard
 from tests.live.hub import servers
+from tests.live.nats_admin import use_tls
 
 pytestmark = pytest.mark.slow  # each test uses a server
 
@@ -196,3 +199,34 @@ def test_only_the_overrides_use_private_names_of_the_library() -> None:
         and (module == path or ast.unparse(node.value) != "self")
     }
     assert used == {(path.name, name) for name in ("_ps", "_close", "_transport")}
+
+
+@pytest.mark.needs("openssl")
+@pytest.mark.parametrize("is_filtered", [False, True])
+def test_the_end_of_a_tls_connection_logs_a_warning_unless_it_is_filtered(
+    is_filtered: bool,
+    tmp_path: Path,
+    caplog: pytest.LogCaptureFixture,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    if not is_filtered:
+        monkeypatch.setattr(logging.getLogger("asyncio"), "filters", [])
+
+    async def lose_connection(hub: NatsServers, ca: str) -> None:
+        closed = asyncio.Event()
+
+        async def on_close() -> None:
+            closed.set()
+
+        client = Client()
+        context = ssl.create_default_context(cafile=ca)
+        await client.connect(hub.urls, tls=context, allow_reconnect=False, closed_cb=on_close)
+        hub.processes[0].terminate()
+        await closed.wait()
+
+    with servers(tmp_path, 1, started=False) as hub:
+        authority = use_tls(hub)
+        hub.start()
+        RawUser(hub.urls[0]).close()
+        asyncio.run(lose_connection(hub, authority.ca))
+    assert ("eof_received" in caplog.text) != is_filtered

@@ -102,6 +102,8 @@ def test_a_rejected_host_certificate_is_reported_until_it_is_renewed(
     host = hosts.start("m", hub.urls, ca=authority.ca, **expired)
     message = "the server rejected this host's certificate as expired"
     assert_reported(hosts, host, message, "renew cluster_cert")
+    failures = [line for each in (foreign, host) for line in each.logged("no connection")]
+    assert all("cluster_cert" in line for line in failures if "closed" in line)
     for_hosts.issue("m")
     hosts.until(lambda: host.engine.server)
 

@@ -73,6 +73,7 @@ class HubClient:
         self._troubles = troubles
         self._subscriptions: dict[str, Subscription] = {}
         self._inbox = ""
+        self._is_presenting_certificate = False
         self._request_numbers = itertools.count()
         self._responses: dict[str, asyncio.Future[HubMessage | None]] = {}
         self.nats = PatchedClient(self._deliver, self._error)
@@ -99,6 +100,7 @@ class HubClient:
             name: identifies the connection in the server's monitoring.
             inbox: the prefix of the subjects for responses; '' if `request` is not used.
         """
+        self._is_presenting_certificate = options.cert is not None
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 await self.nats.connect(
@@ -119,7 +121,8 @@ class HubClient:
                     self._inbox = self.nats.new_inbox()
                     await self.nats.subscribe(f"{self._inbox}.*")
         except Exception as error:  # noqa: BLE001 - the library trusts any greeting and any seed
-            self.end(why_no_connection(error))
+            self.end(self._why(error))
+        self._is_presenting_certificate = False
 
     async def subscribe_only(self, subjects: Iterable[str]) -> None:
         """Replace the subscriptions.
@@ -164,7 +167,10 @@ class HubClient:
 
     def fail(self, error: Exception) -> None:
         """End the connection with the server's last error, which is more specific than `error`."""
-        self.end(why_no_connection(self.nats.last_error or error))
+        self.end(self._why(self.nats.last_error or error))
+
+    def _why(self, error: Exception) -> str:
+        return why_no_connection(error, is_presenting_certificate=self._is_presenting_certificate)
 
     async def abort(self) -> None:
         """Close at once, and discard the data that is pending in either direction."""
@@ -193,7 +199,7 @@ class HubClient:
         if why := why_deaf(error):  # the server drops the subscription, so we must connect again
             self.end(why)
         elif not self.nats.is_connected:
-            self.end(why_no_connection(error))
+            self.end(self._why(error))
         elif isinstance(error, errors.UnexpectedEOF | OSError):
             self.fail(error)
         elif isinstance(error, errors.Error):

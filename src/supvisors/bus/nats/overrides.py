@@ -7,6 +7,8 @@
   background task, which would terminate the agent.
 - `_transport._bare_io_writer`, the socket. The library cannot close a connection to a server that
   has stopped reading.
+- A filter on asyncio's logger. The way in which the library starts TLS makes asyncio log a
+  meaningless warning whenever a server closes such a connection.
 
 tests/contract/test_nats_library.py shows each problem in the unmodified library. When one of those
 tests fails with a new release, remove the workaround.
@@ -16,6 +18,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import time
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
@@ -28,6 +31,14 @@ from nats.protocol.parser import Parser
 TIME_SLICE_S: Final = 0.01
 _END: Final = b"\r\n"
 _DENIED: Final = b"-ERR 'Permissions Violation"
+
+
+def is_worth_logging(record: logging.LogRecord) -> bool:
+    """Return False for the warning that asyncio logs when a TLS connection of nats-py ends."""
+    return record.funcName != "_call_eof_received"
+
+
+logging.getLogger("asyncio").addFilter(is_worth_logging)
 
 
 class HubMessage(NamedTuple):

@@ -45,6 +45,11 @@ _BY_WORDS: Final = {
 _NOT_YET_VALID: Final = 9
 _EXPIRED: Final = 10
 _OTHER_NAME: Final = (62, 64)
+_CLOSED: Final = "the server closed the connection"
+_CLOSED_AT_CERTIFICATE: Final = (
+    f"{_CLOSED}, probably because it rejected this host's certificate. Hint: check that "
+    "cluster_cert has not expired, and that its CA is in the server's ca_file"
+)
 #: By the TLS alert that the server has sent.
 _OWN_CERTIFICATE_REJECTED: Final = {
     "SSLV3_ALERT_CERTIFICATE_EXPIRED": (
@@ -81,8 +86,12 @@ def _why_certificate_is_invalid(error: ssl.SSLCertVerificationError) -> str:
     )
 
 
-def why_no_connection(error: Exception) -> str:
-    """Return why a connection was not made, or has ended."""
+def why_no_connection(error: Exception, *, is_presenting_certificate: bool = False) -> str:
+    """Return why a connection was not made, or has ended.
+
+    Args:
+        is_presenting_certificate: the host was authenticating with `cluster_cert`.
+    """
     words = " ".join(str(error).removeprefix("nats: ").split()).strip("' ")[:200]
     match error:
         case errors.SecureConnWantedError():
@@ -101,7 +110,8 @@ def why_no_connection(error: Exception) -> str:
                 "Hint: check cluster_cert, cluster_key and cluster_ca"
             )
         case errors.UnexpectedEOF() | errors.ConnectionClosedError() | ConnectionResetError():
-            return "the server closed the connection"
+            # The reset of the connection often overtakes the TLS alert that gives the reason.
+            return _CLOSED_AT_CERTIFICATE if is_presenting_certificate else _CLOSED
         case TimeoutError():
             return (
                 "timed out waiting for the NATS server. "
