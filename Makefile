@@ -192,7 +192,7 @@ model:  ## model-check the replication of the assignment table (needs spin and a
 bench: $(DEV)  ## run the benchmarks that the documentation quotes
 	$(BIN)/python bench/run.py $(ARGS)
 
-thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers, and a star of 300 (twelve minutes)
+thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers, and a star of 300 (fifteen minutes)
 	$(BIN)/python bench/thousand.py $(ARGS)
 
 lock: $(DEV)  ## write requirements.lock with exact versions and hashes; ARGS="--upgrade" updates them

@@ -1,7 +1,8 @@
 """A thousand hosts over three NATS servers, and a star of 300 members, held to their goals.
 
-    make thousand                               all, about twelve minutes
+    make thousand                               all, about fifteen minutes
     make thousand ARGS="rest events"            some parts of the hub
+    make thousand ARGS=security                 the cost of credentials and TLS
     make thousand ARGS=star                     the star alone
     make thousand ARGS="--hosts 200 launches"   `--help` has the other options
 
@@ -18,7 +19,9 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
+from statistics import fmean
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
@@ -32,7 +35,7 @@ from tests.live.members import PROCESSES
 
 #: In the order in which they are done to one site: the last ones leave it smaller.
 STEPS = ("rest", "events", "server", "servers", "member", "master")
-PARTS = ("launches", *STEPS, "rules", "star")
+PARTS = ("launches", *STEPS, "rules", "security", "star")
 #: A verdict that is on its way has come after this time: the inactivity limit and a tick.
 VERDICT_S = 6
 #: A hub gives one limit after its return, and one more to hosts that fall silent together.
@@ -50,11 +53,11 @@ class Table:
         self._score = score
         self._title = ""
 
-    def begin(self, title: str) -> None:
+    def begin(self, title: str, columns: tuple[str, str, str] = ("measured", "goal", "")) -> None:
         """Print the header of a new table."""
         self._title = title
         print()
-        row(title, "measured", "goal", "")
+        row(title, *columns)
         row("---", "---", "---", "---")
 
     def add(self, what: str, *values: float, most: float | None = None) -> None:
@@ -188,6 +191,64 @@ class Trial:
                 self._table.add(f"{when}: {who}, MB", *map(_resident_mb, pids), most=mb)
 
 
+def _security_costs(site: LargeSite, options: argparse.Namespace) -> dict[str, float]:
+    """Measure the launch, the idle cluster and the events of a site that was just started."""
+    site.wait_all(site.is_up, PATIENCE_S)
+    figures = {"launch → all RUNNING, s": time.monotonic() - site.launched_s}
+    assert site.hub is not None
+    groups = {
+        "a director": [director.agent_pid() for director in site.directors.values()],
+        "a server": [server.pid for server in site.hub.processes.values()],
+    }
+    crowds = [crowd.pid for crowd in site.crowds]
+
+    def used_s() -> dict[str, float]:
+        means = {who: fmean(map(cpu_s, pids)) for who, pids in groups.items()}
+        return {**means, "100 members": sum(map(cpu_s, crowds)) * 100 / len(site.members)}
+
+    @contextmanager
+    def measured(when: str) -> Iterator[None]:
+        before = used_s()
+        began_s = time.monotonic()
+        yield
+        seconds = time.monotonic() - began_s
+        for who, total_s in used_s().items():
+            figures[f"{when}: {who}, % of a core"] = (total_s - before[who]) / seconds * 100
+        for who, pids in groups.items():
+            figures[f"{when}: {who}, MB"] = fmean(map(_resident_mb, pids))
+
+    figures.update({f"launch: {who}, CPU s": total_s for who, total_s in used_s().items()})
+    wait_until(VERDICT_S)  # the work of the launch continues for a few seconds
+    with measured("at rest"):
+        wait_until(options.rest)
+    with measured("under events"):  # until all arrive, so that a backlog does not look cheap
+        told = site.tell(options.rate, options.seconds / 3)
+        site.wait_all(lambda picture: not _wrong(told, picture.events), PATIENCE_S)
+    wait_for(lambda: not _wrong(told, site.stored()), site.summary, PATIENCE_S, every_s=1)
+    figures["hosts that became SILENT"] = site.verdicts()
+    assert not site.errors(), site.summary()
+    return figures
+
+
+def _compare_security(
+    directory: Path, shape: Shape, table: Table, options: argparse.Namespace
+) -> None:
+    """Print the same measurements without and with credentials and TLS."""
+    table.begin(f"{shape.size:,} hosts", ("plain", "with credentials and TLS", "change"))
+    columns = []
+    for name, is_secured in (("plain", False), ("secured", True)):
+        with launched(directory / name, replace(shape, is_secured=is_secured)) as site:
+            try:
+                columns.append(_security_costs(site, options))
+            except AssertionError as error:
+                table.fail(name, " ".join(str(error).split())[:1000])
+                return
+    plain, secured = columns
+    for what, before in plain.items():
+        change = f"{secured[what] / before - 1:+.0%}" if before else ""
+        row(what, f"{before:,.1f}", f"{secured[what]:,.1f}", change)
+
+
 def _wrong(told: Mapping[str, list[Event]], found: Mapping[str, list[Event]]) -> int:
     return sum(found.get(name, []) != events for name, events in told.items())
 
@@ -206,10 +267,11 @@ def _options(argv: list[str] | None) -> argparse.Namespace:
     add("--launches", type=int, default=10, help="every second one is beside two busy loops")
     add("--rest", type=float, default=20, help="seconds at rest")
     add("--rate", type=float, default=200, help="events in a second")
-    add("--seconds", type=float, default=60, help="of events; the star takes a third")
+    add("--seconds", type=float, default=60, help="of events; star and security take a third")
     add("--processes", type=int, default=4, help="among which the members are shared out")
     add("--listed", action="store_true", help="the directors have all members in address_list")
     add("--walled", action="store_true", help="each member names a witness, whose port refuses")
+    add("--plain", action="store_true", help="use NATS without credentials and TLS")
     add("--keep", type=Path, help="a new directory for all logs, which stays")
     options = parser.parse_args(argv)
     if unknown := set(options.parts) - set(PARTS):
@@ -217,23 +279,35 @@ def _options(argv: list[str] | None) -> argparse.Namespace:
     return options
 
 
-def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
-    def on_site(name: str, shape: Shape, steps: list[str]) -> None:
-        with launched(directory / name.replace(" ", "-"), shape) as site:
-            trial = Trial(site, table, options)
-            try:
-                if not shape.is_managed:
-                    trial.launch(name)
-                for step in steps:
-                    getattr(trial, step)()
-                assert not site.errors(), site.summary()
-            except AssertionError as error:
-                table.fail(name, " ".join(str(error).split())[:1000])
+def _run_steps(
+    directory: Path,
+    table: Table,
+    options: argparse.Namespace,
+    name: str,
+    shape: Shape,
+    steps: list[str],
+) -> None:
+    with launched(directory / name.replace(" ", "-"), shape) as site:
+        trial = Trial(site, table, options)
+        try:
+            if not shape.is_managed:
+                trial.launch(name)
+            for step in steps:
+                getattr(trial, step)()
+            assert not site.errors(), site.summary()
+        except AssertionError as error:
+            table.fail(name, " ".join(str(error).split())[:1000])
 
+
+def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
+    on_site = partial(_run_steps, directory, table, options)
     parts, rest = options.parts or PARTS, (options.listed, options.walled, options.processes)
-    hub, steps = Shape(options.hosts, False, *rest), [step for step in STEPS if step in parts]
+    hub = Shape(options.hosts, False, *rest, is_secured=not options.plain)
+    steps = [step for step in STEPS if step in parts]
     if steps or "launches" in parts:
-        table.begin(f"{hub.size:,} hosts over three servers")
+        table.begin(
+            f"{hub.size:,} hosts over three servers{' with credentials and TLS' * hub.is_secured}"
+        )
     for number in range(1, options.launches + 1) if "launches" in parts else ():
         is_busy = number % 2 == 0
         with busy_loops(own_sessions=True) if is_busy else nullcontext():
@@ -243,6 +317,8 @@ def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
     if "rules" in parts:
         table.begin(f"{hub.size:,} hosts whose processes the rules start")
         on_site("rules", replace(hub, is_managed=True), ["rules"])
+    if "security" in parts:
+        _compare_security(directory, hub, table, options)
     if "star" in parts:
         table.begin(f"a star of {options.star_members:,} members with keys")
         star = Shape(options.star_members + len(DIRECTORS), True, *rest)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from pathlib import Path
 
 import pytest
 
@@ -11,7 +12,7 @@ from bench.goals import Goal, Scorecard
 
 MAXIMUM = Goal("latency, ms", 5)
 MINIMUM = Goal("ratio", 0.5, is_minimum=True)
-ONE_SMALL_LAUNCH = ["launches", "--launches=1", "--hosts=4", "--processes=1"]
+ONE_SMALL_LAUNCH = ["launches", "--launches=1", "--hosts=4", "--processes=1", "--plain"]
 
 
 def listed_misses(capsys: pytest.CaptureFixture[str]) -> list[str]:
@@ -89,3 +90,15 @@ def test_thousand_fails_if_a_launch_times_out(
     assert thousand.main(ONE_SMALL_LAUNCH) == 1
     (miss,) = listed_misses(capsys)
     assert "launch 1:" in miss
+
+
+@pytest.mark.long("live-long")
+@pytest.mark.needs("openssl")
+def test_thousand_compares_a_plain_and_a_secured_cluster(
+    capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    sizes = ["--hosts=5", "--processes=1", "--rest=1", "--seconds=3", "--rate=20"]
+    assert thousand.main(["security", *sizes, f"--keep={tmp_path}"]) == 0
+    assert "| under events: a director, % of a core |" in capsys.readouterr().out
+    for name, is_secured in (("plain", False), ("secured", True)):
+        assert ("TLS required" in (tmp_path / name / "nats/n0.log").read_text()) == is_secured

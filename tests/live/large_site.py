@@ -10,6 +10,7 @@ import json
 import os
 import shutil
 import signal
+import ssl
 import subprocess
 import sys
 import threading
@@ -26,12 +27,15 @@ import zmq
 from nats.errors import Error as NatsError
 from nats.js.api import AckPolicy, ConsumerConfig
 
+from supvisors.bus.nats import overrides  # noqa: F401 - it silences a warning of nats-py with TLS
+from supvisors.bus.nats.server_conf import Role
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.keys import KeyStore
 from supvisors.model import ProcessState
 from tests.live.harness import BASE, Site, wait_for
-from tests.live.hub import servers
+from tests.live.hub import SITE, servers
 from tests.live.members import nth_event
+from tests.live.nats_admin import use_tls
 from tests.ports import free_port, internal_port
 
 DIRECTORS: Final = ("d1", "d2", "d3")
@@ -55,6 +59,7 @@ class Shape:
         is_walled: each member names a witness, whose port refuses.
         processes: among which the members are shared out.
         is_managed: the processes of the members are stopped at first, and rules start them.
+        is_secured: each host has its own NATS credential, and all NATS connections use TLS.
     """
 
     size: int
@@ -63,6 +68,7 @@ class Shape:
     is_walled: bool = False
     processes: int = 1
     is_managed: bool = False
+    is_secured: bool = False
 
 
 @dataclass(slots=True)
@@ -115,6 +121,7 @@ class LargeSite:
         self.pictures = {name: Picture() for name in DIRECTORS}
         self.crowds: list[subprocess.Popen[bytes]] = []
         self.launched_s = 0.0
+        self._ca: str | None = None
 
     def write(self) -> None:
         """Write the configurations of the directors, and the plan of the members."""
@@ -126,11 +133,13 @@ class LargeSite:
         directors = ", ".join(f"<{name}>127.0.0.1:{internal_port()}" for name in DIRECTORS)
         is_listed = self.shape.is_listed or self.shape.is_star
         listed = ", ".join([directors, *(own["entry"] for own in members.values() if is_listed)])
+        security = self._secure()
         cluster = ",".join(self.hub.urls) if self.hub else "star"
         options = {"cluster": cluster, "directors": ", ".join(DIRECTORS)}
         for name, site in self.directors.items():
             site.directory.mkdir()
             own = {"address_list": listed, "event_port": site.event_port, **options}
+            own.update(security.get(name, {}))
             if self.shape.is_managed:
                 own["rules_file"] = site.directory / "rules.xml"
                 (site.directory / "rules.xml").write_text(RULES)
@@ -139,10 +148,23 @@ class LargeSite:
             site.write(supvisors=f"{lines}state_dir = %(here)s/state\n", base=base)
         keys = self._exchange_keys(members) if self.shape.is_star else {}
         plan = {"options": options, "directors": directors, "members": members, "keys": keys}
+        plan["security"] = security
         text = json.dumps(
             {**plan, "has_witness": self.shape.is_walled, "is_managed": self.shape.is_managed}
         )
         (self.directory / "plan.json").write_text(text)
+
+    def _secure(self) -> dict[str, dict[str, str]]:
+        """Set up TLS and users on the servers if the shape has them; return each host's options."""
+        if self.hub is None or not self.shape.is_secured:
+            return {}
+        names = [*DIRECTORS, *self.members]
+        self._ca = use_tls(self.hub).ca
+        self.hub.configure(self.hub.users(SITE, names, DIRECTORS))
+        return {
+            name: {"cluster_ca": self._ca, "cluster_credentials": str(self.hub.seed_of(name))}
+            for name in names
+        }
 
     def _exchange_keys(self, members: dict[str, dict[str, str]]) -> dict[str, str]:
         stores = {n: KeyStore(str(site.directory / "state")) for n, site in self.directors.items()}
@@ -260,7 +282,11 @@ class LargeSite:
     def stored(self) -> dict[str, list[Event]]:
         """Return the events in the durable stream by address, as a plain client reads them."""
         assert self.hub is not None
-        return asyncio.run(_read_stream(self.hub.urls))
+        security: dict[str, Any] = {}
+        if self._ca is not None:
+            security["tls"] = ssl.create_default_context(cafile=self._ca)
+            security["nkeys_seed"] = str(self.hub.seed_of(Role.OPERATOR))
+        return asyncio.run(_read_stream(self.hub.urls, security))
 
     def summary(self) -> str:
         """Return where the site stands, for the message of a failure."""
@@ -321,9 +347,9 @@ def _clients(site: LargeSite) -> Iterator[None]:
         context.destroy(linger=0)
 
 
-async def _read_stream(urls: list[str]) -> dict[str, list[Event]]:
+async def _read_stream(urls: list[str], security: dict[str, Any]) -> dict[str, list[Event]]:
     found: dict[str, list[Event]] = defaultdict(list)
-    client = await nats.connect(urls)
+    client = await nats.connect(urls, **security)
     try:
         stream = client.jetstream(timeout=30)
         left = (await stream.stream_info(STREAM)).state.messages

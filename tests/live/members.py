@@ -249,6 +249,7 @@ class Member:
 def _member(plan: dict[str, Any], name: str, log: Log) -> Member:
     own = plan["members"][name]
     options = {**plan["options"], "address_list": f"{plan['directors']}, {own['entry']}"}
+    options.update(plan["security"].get(name, {}))
     settings, _ = parse_settings(
         options, {}, where=lambda _: ("", 0), identifier=name, host=plan["host"]
     )
