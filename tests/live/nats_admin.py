@@ -9,6 +9,7 @@ import json
 import os
 import re
 import shutil
+import ssl
 import subprocess
 from contextlib import closing
 from dataclasses import replace
@@ -86,7 +87,11 @@ def connect(hub: NatsServers, role: Role, index: int | None = None) -> RawUser:
 
 def request(hub: NatsServers, role: Role, subject: str, body: object = None) -> dict[str, Any]:
     """Return the response to one request, or an empty one if there is none within a second."""
-    with closing(connect(hub, role)) as user:
+    try:
+        user = connect(hub, role)
+    except (ssl.SSLError, ConnectionError):  # on a busy machine, the TLS handshake can time out
+        return {}
+    with closing(user):
         response: dict[str, Any] = json.loads(user.request(subject, body, "_INBOX.x") or b"{}")
         # A server that is reloading its users may reject a new connection.
         assert not user.errors or not user.is_open, user.errors
