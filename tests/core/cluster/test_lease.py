@@ -278,3 +278,13 @@ def test_a_frozen_holder_gives_no_order_at_its_first_input(first: Input) -> None
     assert of(SendCall, outputs) + of(RunLocal, outputs) == []
     assert not any(said.beat.leads for said in of(SendHeartbeat, outputs))
     assert stage.core.view().master is None
+
+
+def test_deposed_holder_does_not_overwrite_the_same_revision_in_a_new_bucket() -> None:
+    bench = Bench().run(1.0)
+    assert bench.lease.held is not None
+    bench.key.value = OTHER  # the revision happens to be the one that was written last
+    bench.epoch = OTHER.token
+    bench.run(TTL_S / 2)
+    assert bench.key.value == OTHER
+    assert bench.lease.held is None

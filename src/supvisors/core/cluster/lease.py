@@ -129,6 +129,8 @@ class Lease:
             self._step_down("this host is no longer eligible to be master")
         elif self._token is not None and self._highest > self._token:
             self._step_down("another host acquired a newer master lease")
+            self._is_unsure = True  # it may have done so in a new bucket, with our revision
+            self._next_s = now
         if self._under_way is not None and now >= self._under_way.sent_s + ANSWER_TIMEOUT_S:
             self._under_way, self._is_unsure = None, True
         if now >= self._known_s + HOLD_S:  # another bucket may have the same revision by now
