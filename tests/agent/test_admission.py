@@ -33,6 +33,7 @@ from supvisors.commands import CommandRejectedError, Deferred
 from supvisors.config import HostFacts, parse_settings
 from supvisors.config.addresslist import AddressEntry, parse_address_list
 from supvisors.core.cluster.enrolment import ONLY_NEW
+from supvisors.core.cluster.host_names import NAME_LENGTH_MAX
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import RosterEntry
 from supvisors.keys import KeyStore
@@ -117,7 +118,8 @@ def play(director: Director, story: Callable[[], Awaitable[None]]) -> None:
     [
         (("a b", "h", 0, KEY), "is not a valid name for a host"),
         (("../a", "h", 0, KEY), "is not a valid name for a host"),
-        (("a" * 254, "h", 0, KEY), "is not a valid name for a host"),
+        (("a" * 250, "h", 0, KEY), "is not a valid name for a host"),
+        (("\N{CYRILLIC SMALL LETTER A}lpha", "h", 0, KEY), "is not a valid name for a host"),
         (("a", "", 0, KEY), "is not a valid host name"),
         (("a", "h, i", 0, KEY), "is not a valid host name"),
         (("a", "h:1", 0, KEY), "is not a valid host name"),
@@ -282,6 +284,36 @@ def test_an_invited_host_gets_a_reserved_name_only_after_approval(
         assert await director.join(line, conf) == ""
 
     play(director, story)
+
+
+def test_the_longest_name_fits_every_key_file(tmp_path: Path) -> None:
+    director = Director(tmp_path)
+    name = director.admission.entry("a" * NAME_LENGTH_MAX, "h", 0, KEY).name
+    director.store.add(name, KEY)
+    director.store.expect(name, new_pair()[0])
+    director.store.revoke(name)
+    keys = director.store.load()
+    assert (name in keys.peers, keys.removed) == (False, frozenset({KEY}))
+    director.store.add(name, KEY)
+    assert not director.store.load().removed
+
+
+@pytest.mark.parametrize("has_keys", [False, True])
+def test_only_an_invitation_for_its_name_admits_a_console(tmp_path: Path, has_keys: bool) -> None:
+    director = Director(tmp_path, has_keys, cluster="star", directors="alpha", consoles="desk")
+    conf = director.host("gamma")
+
+    async def story() -> None:
+        invite = director.admission.invite
+        assert "the name desk is reserved" in await director.join(invite(60), conf, "desk")
+        assert "only for the name gamma" in await director.join(invite(60, "gamma"), conf, "desk")
+        for name, words in (("beta", "already in use"), ("a/b", "not a valid name")):
+            with pytest.raises(CommandRejectedError, match=words):
+                invite(60, name)
+        assert await director.join(invite(60, "desk"), conf) == ""
+
+    play(director, story)
+    assert [entry.name for entry in director.roster] == ["alpha", "beta", "desk"]
 
 
 def test_only_the_secret_adds_a_host_which_may_ask_again(tmp_path: Path) -> None:

@@ -107,6 +107,7 @@ def run(server: Server, line: str, interactive: bool = False) -> tuple[str, int]
         ("sdisable g:n", ("disable", "g:n"), "g:n: disabled"),
         ("sdrain --nowait beta", ("drain", "beta", False), "beta: will be drained"),
         ("sundrain beta", ("undrain", "beta"), "beta: undrained"),
+        ("sremove_addresses --only-dead a,b", ("remove_addresses", "a,b", True), "a,b: removed"),
         ("sfence beta", ("fence", "beta"), "beta: fenced"),
         ("sunfence beta", ("unfence", "beta"), "beta: unfenced"),
         ("spromote beta", ("promote", "beta"), "beta: promoted"),

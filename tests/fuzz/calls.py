@@ -47,6 +47,8 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "port": (0, 65001),
     "key": ("",),
     "minutes": (60,),
+    "names": ("", "gamma", "beta,gamma"),
+    "only_dead": (True, False),
     "strategy": ("", "CONFIG", "LESS_LOADED", "SENICIDE", 1),
     "extra_args": ("", "-v 'x y'"),
     "address": ("", "beta"),
@@ -92,7 +94,7 @@ class _NoNewcomers:
     def entry(self, name: str, host: str, port: int, key: str) -> NoReturn:
         raise CommandRejectedError("FAILED", "no address is added here")
 
-    def invite(self, minutes: int) -> NoReturn:
+    def invite(self, minutes: int, name: str) -> NoReturn:
         raise CommandRejectedError("FAILED", "nobody is invited here")
 
 
@@ -156,6 +158,7 @@ class XmlRpc(Door):
             lambda _: (),
             STRATEGIES,
             newcomers=_NoNewcomers(),
+            preview_removal=core.preview_removal,
         )
         try:
             result = perform(sight, call.method, params)

@@ -281,6 +281,7 @@ def test_every_method_is_tried(hosts: Cluster) -> None:
     tried_here |= {"promote", "demote"}  # tests/live/test_director_changes.py
     tried_here |= {"replace_address"}  # tests/live/test_clones.py
     tried_here |= {"add_address", "remove_address", "invite"}  # tests/live/test_site_roster.py
+    tried_here |= {"remove_addresses", "preview_removal"}  # tests/live/test_removal.py
     # tests/live/test_one_host.py
     tried_here |= {"start_on_host", "stop_on_host", "restart_on_host", "plan_on_host"}
     tried_here |= {"move_process", "keep_copy"}

@@ -27,7 +27,6 @@ from supvisors.keys.pairs import new_pair
 from tests.cli.harness import RPC, check_one_line, run
 from tests.live.cluster import EVERY_S, HOST, PROGRAMS, Cluster, cluster, now
 from tests.live.harness import BASE, Site, listen, wait_for
-from tests.live.hub import on_hub, servers
 from tests.live.managed import programs
 from tests.ports import internal_port
 
@@ -238,7 +237,7 @@ def shrink(site: Growing, plain: bytes) -> None:
     assert "delta was removed from the cluster" in hosts.status("delta")["warnings"][0]
 
     # a host that was removed by mistake, and whose key is forgotten, comes back as it runs
-    roster.remove("epsilon", conf=site.conf("alpha"))
+    roster.remove(["epsilon"], conf=site.conf("alpha"))
     wait_for(lambda: "epsilon" not in site.store("gamma").peers(), hosts.logs)
     key = site.store("epsilon").public()
     roster.add("epsilon", hosts.places["epsilon"], key, conf=site.conf("alpha"))
@@ -246,11 +245,11 @@ def shrink(site: Growing, plain: bytes) -> None:
 
     hosts.sites["zeta"].stop()
     for name in ("zeta", "epsilon"):
-        roster.remove(name, conf=site.conf("beta"))
+        roster.remove([name], conf=site.conf("beta"))
     with pytest.raises(
         CommandError, match=r"shop:worker_19 may still be running on gamma.*drain gamma"
     ):
-        roster.remove("gamma", conf=site.conf("alpha"))
+        roster.remove(["gamma"], conf=site.conf("alpha"))
     hosts.sites["alpha"].rpc().supvisors.drain("gamma", True)
     roster.leave(conf=site.conf("gamma"))
     assert "gamma keeps the host list" in site.said()
@@ -381,34 +380,13 @@ def test_a_star_gets_a_member(tmp_path: Path, capsys: pytest.CaptureFixture[str]
         assert "other" not in member.conf.read_text()
         assert list(site.store("m1").peers()) == ["alpha"]
         for name in ("other", "third"):
-            roster.remove(name, conf=site.conf("alpha"))
+            roster.remove([name], conf=site.conf("alpha"))
         member.launch()
         site.wait_site("alpha", "m1")
         hosts.poke("m1", witnesses=["alpha"])
         with pytest.raises(CommandError, match=r"m1 is not allowed to send commands.*--force"):
             roster.leave(conf=site.conf("m1"))
-        roster.remove("m1", conf=site.conf("alpha"))
+        roster.remove(["m1"], conf=site.conf("alpha"))
         roster.leave(force=True, conf=site.conf("m1"))
         site.wait_site("alpha")
         assert hosts.sites["alpha"].agent_pid() == agent
-
-
-@pytest.mark.long("live-long")
-def test_a_hub_keeps_a_removed_member_out_until_it_is_added(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    with servers(tmp_path, 1) as hub:
-        options = f"{PATIENT}\n{STATE}\n{on_hub(hub, 'alpha')}"
-        with growing(tmp_path, capsys, names=["alpha", "m1"], options=options) as site:
-            hosts = site.hosts
-            hosts.start()
-
-            def shown() -> dict[str, str]:
-                return dict(hosts.shows("alpha")["addresses"])
-
-            roster.remove("m1", conf=site.conf("alpha"))
-            wait_for(lambda: "of m1 were dropped" in str(hosts.status("alpha")["warnings"]))
-            assert list(shown()) == ["alpha"]
-            roster.add("m1", hosts.places["m1"], conf=site.conf("alpha"))
-            wait_for(lambda: shown()["m1"] == "RUNNING", hosts.logs, 30, every_s=EVERY_S)
-            hosts.poke("m1", witnesses=["alpha"])

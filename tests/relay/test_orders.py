@@ -33,6 +33,7 @@ class Console:
             lambda _name: False,
             lambda: ((), (), {}),
             str,
+            lambda: False,
         )
         self.commands = MemberCommands(site.follower, services)
         self.commands.run(Invocation(1, "stop_application", ["shop", True], self._answer))

@@ -13,6 +13,7 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay_service import RelayService, RelayServices
 from supvisors.api.desk import Board, as_json
 from supvisors.bus import Answered
+from supvisors.core.cluster.directors import Standing
 from supvisors.core.messages import Checkpoint
 from supvisors.core.outputs import EventOutput, EventsBegin, Publish
 from supvisors.core.rulebook import NO_RULES
@@ -32,7 +33,7 @@ from supvisors.publisher.service import EventService
 from supvisors.relay import checkpoints, feed, follower
 from supvisors.relay.checkpoints import CHECKPOINTS_MAX, MARGIN_MS, PERIOD_MS, Checkpoints
 from supvisors.relay.follower import OWN, FeedFollower, RelayHost
-from supvisors.relay.messages import RunCommand
+from supvisors.relay.messages import Follow, RunCommand
 from supvisors.relay.mirror import SiteMirror
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
@@ -61,12 +62,18 @@ class Source:
         self.calls: list[Invocation] = []
         self.name = name
         self.is_partial = name == "m"
+        self.standing = Standing.ADMITTED
         self.relay = self.new_relay()
 
     def new_relay(self) -> RelayService:
         """Return the relay of an agent that has just begun with this journal."""
         services = RelayServices(
-            self.events, self.calls.append, Board, lambda _note: None, lambda: self.is_partial
+            self.events,
+            self.calls.append,
+            Board,
+            lambda _note: None,
+            lambda: self.is_partial,
+            lambda _member: self.standing,
         )
         return RelayService(self.name, ["desk"], 1, services)
 
@@ -307,6 +314,44 @@ def test_a_member_asks_and_only_a_console_orders(
         await until(lambda: answers or director.calls)
         assert [call.by for call in director.calls] == [f"ann at {member}"] * (not words)
         assert [words in json.loads(each)["text"] for each in answers] == [True] * bool(words)
+
+    play(story, tmp_path)
+
+
+@pytest.mark.parametrize("is_queued", [False, True])
+@pytest.mark.parametrize(
+    ("standing", "words"),
+    [
+        (Standing.REMOVED, "desk was removed"),
+        (Standing.FENCED, "desk is fenced"),
+        (Standing.UNCONFIRMED, "has not confirmed"),
+    ],
+)
+def test_a_console_that_is_not_admitted_issues_no_command(
+    tmp_path: Path, standing: Standing, words: str, is_queued: bool
+) -> None:
+    async def story(site: Site) -> None:
+        director, answers = site.sources["d1"], list[bytes]()
+        request = RunCommand("stop_application", ["shop", True], "ann", wall_clock_ms(), "key")
+        director.standing = Standing.ADMITTED if is_queued else standing
+        director.relay.serve("desk", as_json(request), answers.append)
+        director.standing = standing
+        await until(lambda: answers or director.calls)
+        assert director.calls == []
+        assert words in json.loads(answers[0])["text"]
+
+    play(story, tmp_path)
+
+
+def test_a_removed_member_receives_no_events(tmp_path: Path) -> None:
+    async def story(site: Site) -> None:
+        director, refused, served = site.sources["d1"], list[bytes](), list[bytes]()
+        director.standing = Standing.REMOVED
+        director.relay.serve("gone", as_json(Follow("1", 0)), refused.append)
+        director.standing = Standing.ADMITTED
+        director.relay.serve("m", as_json(Follow("2", 0)), served.append)
+        await until(lambda: served)
+        assert refused == []
 
     play(story, tmp_path)
 

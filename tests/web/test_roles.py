@@ -17,6 +17,7 @@ ADMIN |= {"apply_rules"}
 ADMIN |= {"add_address", "remove_address", "invite", "recover_quorum"}
 ADMIN |= {"promote", "demote", "replace_address"}
 ADMIN |= {"check_configuration", "reread_configuration", "update_groups", "get_update"}
+ADMIN.add("remove_addresses")
 VIEW = {"tail_process", "read_output", "get_hooks"}
 PUBLIC = {"sign_in", "get_openapi", "get_health", "get_readiness"}
 ORDER = ["none", "watch", "view", "operate", "admin"]

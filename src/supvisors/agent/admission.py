@@ -74,6 +74,7 @@ class _Ticket:
     """One invitation.
 
     Attributes:
+        name: as in `Invitation`.
         entry: the address that has used it, or is about to.
         is_granted: the master has added that address.
         answer: of the caller that waits.
@@ -81,6 +82,7 @@ class _Ticket:
 
     secret: bytes
     expires_s: int
+    name: str
     entry: RosterEntry | None = None
     is_granted: bool = False
     answer: Answered | None = None
@@ -102,7 +104,7 @@ class Admission:
 
     # --- for operators ---------------------------------------------------------------------
 
-    def invite(self, minutes: int) -> str:
+    def invite(self, minutes: int, name: str) -> str:
         """Return the line of a new invitation.
 
         Raises:
@@ -126,10 +128,13 @@ class Admission:
             ) from error
         expires_s = int(self._services.clock_s()) + 60 * minutes
         secret = secrets.token_bytes(SECRET_BYTES)
-        self._tickets.append(_Ticket(secret, expires_s))
-        self._log.write("info", "invitation created", [("minutes", minutes), ("port", port)])
+        self._tickets.append(_Ticket(secret, expires_s, name))
+        facts = [("name", name or None), ("minutes", minutes), ("port", port)]
+        self._log.write("info", "invitation created", facts)
         key = self._port.key
-        return Invitation(own.name, own.host, port, key, secret, expires_s, self._has_keys).line
+        return Invitation(
+            own.name, own.host, port, key, secret, expires_s, self._has_keys, name
+        ).line
 
     def warnings(self) -> list[str]:
         """Return why hosts were refused lately."""
@@ -195,6 +200,12 @@ class Admission:
             ticket.answer = answer
             self._welcome_if_listed(ticket)
             return
+        if ticket.name not in ("", asked.name):
+            raise CommandRejectedError(
+                "FAILED",
+                f"the invitation is valid only for the name {ticket.name}. Hint: omit --name, or "
+                "run 'supvisors cluster invite NAME' for the other name",
+            )
         if asked.identifier != asked.name and self._listed(asked.identifier) is not None:
             cure = "set a different identifier in [supervisord]"
             raise CommandRejectedError(
@@ -202,7 +213,8 @@ class Admission:
                 f"the identifier {asked.identifier} is already another host's name. Hint: {cure}",
             )
         entry = self._services.entry(asked.name, asked.host, asked.port, asked.key)
-        self._check_name_is_free(entry)
+        if not ticket.name:
+            self._check_name_is_free(entry)
         ticket.entry, ticket.answer = entry, answer
         wanted = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
         reply = partial(self._decided, ticket)
@@ -212,26 +224,26 @@ class Admission:
     def _check_name_is_free(self, entry: RosterEntry) -> None:
         """Raise `CommandRejectedError` if the name is reserved for a host outside the roster.
 
-        The joining host chooses its name. It must not obtain the rights or replace the key of a
-        host that the operator has prepared for. The master rejects names that are in the roster.
+        A host that chooses its own name must not obtain the rights or replace the key of a host
+        that the operator has prepared for. The master rejects names that are in the roster.
         """
         name, settings, keys = entry.name, self._services.settings(), self._services.keys()
-        if keys is None or self._listed(name) or entry.key == keys.peers.get(name):
+        known = keys.peers if keys is not None else {}
+        if self._listed(name) or entry.key == known.get(name):
             return
         if name in (*settings.directors, *settings.consoles):
             reason = (
                 "it is listed in the 'directors' or 'consoles' option, so a host with that name "
                 "may send commands to the cluster"
             )
-        elif name in keys.peers and name not in settings.removed:
+        elif name in known and name not in settings.removed:
             reason = "another key is already known for it"
         else:
             return
         raise CommandRejectedError(
             "FAILED",
             f"the name {name} is reserved, because {reason}. Hint: choose another name with "
-            f"--name, or approve this host with 'supvisors keys add {name} KEY --replace' on "
-            f"{settings.local.name} and join again",
+            f"--name, or run 'supvisors cluster invite {name}' on {settings.local.name}",
         )
 
     def _decided(

@@ -525,6 +525,7 @@ class Agent:
             self._outlet.cluster(),
             newcomers=self._newcomers,
             rules_checker=self._rules,
+            preview_removal=self._core.preview_removal,
         )
 
     def _why(self, namespec: str) -> Why | None:

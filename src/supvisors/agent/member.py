@@ -55,6 +55,7 @@ class MemberServices:
         runs_here: tells by a namespec whether that process is present on this host.
         own_facts: returns the warnings and notes that only this host knows, and its role.
         stream: returns the identity of this agent's publisher.
+        is_removed: returns whether this host was removed from the cluster.
     """
 
     address: str
@@ -64,6 +65,7 @@ class MemberServices:
     runs_here: Callable[[str], bool]
     own_facts: Callable[[], tuple[Sequence[str], Sequence[str], dict[str, object]]]
     stream: Callable[[], str]
+    is_removed: Callable[[], bool]
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +91,10 @@ class MemberCommands:
         is_plain = all(isinstance(param, str | int) for param in call.params)
         if spec is None or not is_plain or self._is_own(call):
             self._services.run(call)
+        elif spec.acts and self._services.is_removed():
+            name = self._services.address
+            fix = f"to let it return, run 'supvisors cluster add {name}' on a director"
+            call.reply(fault="FAILED", text=f"{name} was removed from the cluster. Hint: {fix}")
         elif director is None and spec.acts:
             text = (
                 f"{self._services.address} cannot reach any director (a host that can become "

@@ -17,6 +17,7 @@ from supvisors.bus.validation import ADDRESS_NAME, PORT_MAX
 from supvisors.commands import CommandRejectedError, Deferred
 from supvisors.config import AddressEntry, Settings
 from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
+from supvisors.core.cluster.host_names import why_invalid
 from supvisors.core.messages import RosterEntry
 from supvisors.keys import Keys, KeysError, KeyStore, read_key
 from supvisors.system.log import Log
@@ -55,12 +56,16 @@ class NewcomerDesk:
         self._admission: Admission | None = None
 
     def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
-        """Return the entry of an address; see `checked_entry`."""
+        """Return the entry of an address; see `checked_entry`. A removed host needs no `host`."""
+        before = next((entry for entry in self._roster() if entry.name == name), None)
+        if not host and before is not None and before.removed:
+            host = before.host
+            port = port or before.port
         asked = RosterEntry(name, 0, host, port, key)
         return checked_entry(self._settings(), self._keys(), asked)
 
-    def invite(self, minutes: int) -> str:
-        """Return the line of a new invitation.
+    def invite(self, minutes: int, name: str = "") -> str:
+        """Return the line of a new invitation, which is valid only for `name` if one is given.
 
         Raises:
             CommandRejectedError: this agent cannot invite.
@@ -69,6 +74,13 @@ class NewcomerDesk:
             raise _wrong(f"an invitation must be valid for 1 to {MINUTES_MAX} minutes")
         if why_not := self._why_not_invite(self._settings()):
             raise CommandRejectedError("FAILED", why_not)
+        if name and (why_not := why_invalid(name)):
+            raise _wrong(why_not)
+        if any(entry.name == name and not entry.removed for entry in self._roster()):
+            raise _wrong(
+                f"the name {name} is already in use. Hint: choose another name, or run "
+                f"'supvisors cluster remove {name}' first"
+            )
         if self._admission is None:
             from supvisors.agent.admission import Admission, AdmissionServices
 
@@ -82,7 +94,7 @@ class NewcomerDesk:
                 self._stored_rules,
             )
             self._admission = Admission(used, self._has_keys, self._log)
-        return self._admission.invite(minutes)
+        return self._admission.invite(minutes, name)
 
     def look(self) -> None:
         """Do what is due at each beat, and after a change of the roster."""
@@ -141,9 +153,10 @@ def checked_entry(settings: Settings, keys: Keys | None, asked: RosterEntry) -> 
         CommandRejectedError: it cannot be added.
     """
     name, port = asked.name, asked.port or settings.internal_port
-    if not (is_name(name) and ADDRESS_NAME.fullmatch(name)):
-        cure = "use up to 253 letters, digits, '.', '_' and '-'"
-        raise _wrong(f"{name[:40]!r} is not a valid name for a host. Hint: {cure}")
+    if why_not := why_invalid(name):
+        raise _wrong(why_not)
+    if not is_name(name):
+        raise _wrong(f"{name} is not a valid name for a host. Hint: use a name without ':'")
     if not 0 < port <= PORT_MAX:
         raise _wrong(
             f"{port} is not a valid internal_port. Hint: use a number from 1 to {PORT_MAX}"
@@ -173,7 +186,8 @@ def _host(text: str) -> str:
     if problems or len(entries) > 1 or entries[0].port is not None:
         entries = ()
     if not entries or not ADDRESS_NAME.fullmatch(entries[0].host):
-        raise _wrong(f"{text[:60]!r} is not a valid host name or IP address")
+        problem = f"{text[:60]!r} is not a valid host name or IP address"
+        raise _wrong(f"{problem}. Hint: give the network address of the host after its name")
     return entries[0].host
 
 

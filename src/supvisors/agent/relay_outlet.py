@@ -65,6 +65,7 @@ class RelayOutlet(Outlet):
             services.board,
             services.note,
             lambda: services.core.is_partial,
+            services.core.standing,
         )
         self._relay = RelayService(self._address, settings.consoles, settings.tick_period_s, used)
         self._follower: FeedFollower | None = None
@@ -120,6 +121,7 @@ class RelayOutlet(Outlet):
                     self.cluster(),
                 ),
                 lambda: events.stream,
+                lambda: core.is_removed,
             ),
         )
 
@@ -201,7 +203,7 @@ class RelayOutlet(Outlet):
 
     def warnings(self) -> Sequence[str]:
         """Return why a member shows the last known state, if it does."""
-        if not self._is_alone():
+        if not self._is_alone() or self._services.core.is_removed:  # the core warns of that
             return ()
         names = ", ".join(self._services.core.director_names)
         cause = f"this host cannot reach any director ({names})"

@@ -2,8 +2,8 @@
 
 Must not touch: what a command means; how a request has come.
 Invariants: a member may ask what the role `watch` may. Orders and output are for the members that
-`consoles` names, and no order is done late. No member takes more than a share of the agent's time,
-or keeps another one waiting.
+`consoles` names, and no order is done late. A removed or fenced member is served nothing. No member
+takes more than a share of the agent's time, or keeps another one waiting.
 Tests: tests/relay/test_relay.py, tests/live/test_members.py.
 """
 
@@ -27,6 +27,7 @@ from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered
 from supvisors.bus.codec import ANSWER_BYTES_MAX
+from supvisors.core.cluster.directors import Standing
 from supvisors.core.messages import PastWanted
 from supvisors.core.outputs import EventOutput, LogEntry
 from supvisors.journal import PageRead
@@ -80,7 +81,7 @@ class RelayServices:
 
     Attributes:
         note: takes a line for log and history.
-        is_partial: see `Core`.
+        is_partial, standing: see `Core`.
     """
 
     events: EventService
@@ -88,6 +89,7 @@ class RelayServices:
     board: Callable[[], Board]
     note: Callable[[LogEntry], None]
     is_partial: Callable[[], bool]
+    standing: Callable[[str], Standing]
 
 
 class RelayService:
@@ -132,6 +134,8 @@ class RelayService:
                     LogEntry("cannot decode a request from another host", facts, "warn")
                 )
             return
+        if self._reject_if_excluded(member, asked, answer):
+            return
         if isinstance(asked, Follow) and self._feed.knows(member, asked):
             self._feed.follow(member, asked, answer)
         elif not isinstance(asked, AwaitCommand):
@@ -142,6 +146,20 @@ class RelayService:
                 f"command: {UNKNOWN_OUTCOME}"
             )
             _reply(answer, fault="FAILED", text=text)
+
+    def _reject_if_excluded(self, member: str, asked: RelayCall, answer: Answered) -> bool:
+        """Reject the request of a removed or fenced member, and return whether it is one."""
+        standing = self._services.standing(member)
+        if standing is Standing.REMOVED:
+            cause, fix = "was removed from the cluster", f"cluster add {member}"
+        elif standing is Standing.FENCED:
+            cause, fix = "is fenced", f"unfence {member}"
+        else:
+            return False
+        if isinstance(asked, RunCommand):
+            text = f"{member} {cause}. Hint: run 'supvisors {fix}' on {self._address}"
+            _reply(answer, fault="FAILED", text=text)
+        return True
 
     def _queue(self, member: str, asked: RelayCall, answer: Answered) -> None:
         lane = self._lane_of(member, asked)
@@ -171,6 +189,8 @@ class RelayService:
 
     def _perform(self, member: str, asked: RelayCall, answer: Answered) -> None:
         self._waiting[member] -= 1
+        if self._reject_if_excluded(member, asked, answer):  # while the request was queued
+            return
         events = self._services.events
         match asked:
             case Follow():
@@ -184,6 +204,7 @@ class RelayService:
 
     def _run(self, member: str, asked: RunCommand, answer: Answered) -> None:
         spec, reply = ROUTED.get(asked.method), partial(_reply, answer)
+        is_admitted = self._services.standing(member) is Standing.ADMITTED
         if spec is None or spec.name in OWN_COMMANDS:
             text = (
                 f"{self._address} does not accept '{asked.method}' from hosts that cannot become "
@@ -197,6 +218,12 @@ class RelayService:
                 "option on the directors (the hosts that can become master)"
             )
             reply(fault="FAILED", text=text)
+        elif (spec.acts or spec.role is not Role.WATCH) and not is_admitted:
+            text = (
+                f"{self._address} has not confirmed yet that {member} belongs to the cluster. "
+                "Hint: try again in a few seconds"
+            )
+            reply(fault=UNAVAILABLE, text=text)
         elif spec.acts and wall_clock_ms() > asked.heard_ms + self._order_ms:
             reply(
                 fault=UNAVAILABLE,
@@ -208,7 +235,7 @@ class RelayService:
         else:
             by = f"{printable(asked.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
             # A console filters the result again, for the role of its own caller.
-            role = Role.ADMIN if member in self._consoles else Role.WATCH
+            role = Role.ADMIN if member in self._consoles and is_admitted else Role.WATCH
             call = Invocation(secrets.token_hex(5), asked.method, asked.params, reply, by, role)
             if spec.acts:
                 self._services.note(LogEntry("command received from a member", order_facts(call)))

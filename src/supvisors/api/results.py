@@ -454,6 +454,21 @@ class UpdateBody(TypedDict):
     groups: list[GroupHealthBody]
 
 
+class RemovalBody(TypedDict):
+    """What the removal of one host would mean.
+
+    A host is `dead` if it was lost or shut down. It has not responded for at least `silent_s`
+    seconds. `unconfirmed` lists the managed programs that were running on it when it was lost.
+    `problem` is why it cannot be removed, or empty.
+    """
+
+    address_name: str
+    dead: bool
+    silent_s: int
+    unconfirmed: list[str]
+    problem: str
+
+
 class HookBody(TypedDict):
     """A hook and its delivery counts.
 

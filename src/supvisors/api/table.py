@@ -109,7 +109,9 @@ _FILE = Parameter(
 )
 _SECONDS = Parameter("seconds", int, "How many seconds of history to return.")
 _AT_A_TIME = Parameter("at_a_time", int, "How many processes to restart in each batch.", 1)
-_HOST = Parameter("host", str, "The DNS name or IP address of the host.")
+_HOST = Parameter(
+    "host", str, "The DNS name or IP address of the host; may be empty for a removed host."
+)
 _PORT = Parameter(
     "port",
     int,
@@ -120,6 +122,13 @@ _KEY = Parameter(
     "key", str, "The host's public key; leave it empty to keep the stored key, if any.", ""
 )
 _MINUTES = Parameter("minutes", int, "How many minutes the invitation is valid.", 60)
+_INVITED = Parameter(
+    "name", str, "The name of the new host; leave it empty to let that host choose one.", ""
+)
+_ADDRESSES = Parameter("names", str, "The names of hosts, separated by commas.")
+_ONLY_DEAD = Parameter(
+    "only_dead", bool, "Remove no host unless all of them are dead.", default=False
+)
 _DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configuration`.")
 _TEXT = Parameter("text", str, "The content of a rules file.")
 _RULES_FILE = Parameter("file", str, "The name of that file, for error messages.", "")
@@ -163,7 +172,7 @@ _ROWS: Final = (
                 "Resolve all conflicts.", (_STRATEGY,), only_begins=True),
     CommandSpec("invite", _ADMIN, "POST /site/invite",
                 "Create an invitation with which one new host can join the cluster.",
-                (_MINUTES,), str),
+                (_MINUTES, _INVITED), str),
     CommandSpec("reload_rules", _ADMIN, "POST /rules/reload",
                 "Install this host's rules file on all hosts.", (), str),
     CommandSpec("apply_rules", _ADMIN, "POST /rules/apply",
@@ -214,6 +223,12 @@ _ROWS: Final = (
                 "Remove a host from the cluster.", (_ADDRESS,)),
     CommandSpec("replace_address", _ADMIN, "POST /addresses/{name}/replace",
                 "Let another machine take the name of a host that is dead.", (_ADDRESS,)),
+    CommandSpec("remove_addresses", _ADMIN, "POST /site/remove",
+                "Remove several hosts, or none if one of them cannot be removed.",
+                (_ADDRESSES, _ONLY_DEAD)),
+    CommandSpec("preview_removal", _WATCH, "GET /plans/remove",
+                "Preview the removal of hosts, by default of all that are not RUNNING.",
+                (replace(_ADDRESSES, default=""),), list[results.RemovalBody]),
     # --- the upkeep of a host
     CommandSpec("get_versions", _WATCH, "GET /addresses/{name}/versions",
                 "Return the installed and running versions on a host, and what needs a restart.",

@@ -33,6 +33,7 @@ class Invitation(msgspec.Struct, frozen=True, array_like=True):
         secret: it counts once.
         expires_s: POSIX time.
         has_keys: the agents of the site know each other by keys.
+        name: the only name under which a host can join with it, or '' if the host chooses one.
     """
 
     director: str
@@ -42,6 +43,7 @@ class Invitation(msgspec.Struct, frozen=True, array_like=True):
     secret: bytes
     expires_s: int
     has_keys: bool
+    name: str = ""
 
     @property
     def line(self) -> str:

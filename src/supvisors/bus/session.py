@@ -441,7 +441,8 @@ class BusSession:
     def cut(self, peer: str) -> None:
         """Take nothing of `peer`, nor of its stream from others, until `join`."""
         self._cut.add(peer)
-        self._inboxes[peer].forget()
+        if peer in self._inboxes:  # a host that cannot be linked yet has none
+            self._inboxes[peer].forget()
 
     def join(self, peer: str) -> None:
         """Take what `peer` sends again, from its list on."""

@@ -108,7 +108,7 @@ _NAMED: Final = {
     "drain": 1,
     "undrain": 1,
     "add_address": 1,
-    "remove_address": 1,
+    "remove_address": -1,
     "replace_address": 1,
 }
 
@@ -170,6 +170,7 @@ def check_beat(beat: Heartbeat) -> None:
         masks(sets.unheard, sets.late, sets.unlisted, sets.silent, sets.unknown)
     if beat.vote is not None:
         _check_vote(beat.vote)
+    word("the name of a removed host", *beat.removed)
     for fence in beat.fences:
         count(fence.generation)
         word("the name of a fenced host", fence.address)

@@ -134,6 +134,8 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "add_address": roster.add_address,
     "remove_address": roster.remove_address,
     "replace_address": roster.replace_address,
+    "remove_addresses": roster.remove_addresses,
+    "preview_removal": roster.preview_removal,
     "invite": roster.invite,
     "reload_rules": rules_update.reload_rules,
     "apply_rules": rules_update.apply_rules,

@@ -21,6 +21,7 @@ from supvisors.core.inputs import (
     RequestId,
 )
 from supvisors.core.messages import RosterEntry
+from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
@@ -63,7 +64,7 @@ class Newcomers(Protocol):
     def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
         """Return the entry of an address, as the roster keeps it."""
 
-    def invite(self, minutes: int) -> str:
+    def invite(self, minutes: int, name: str) -> str:
         """Return the line of a new invitation."""
 
 
@@ -105,6 +106,7 @@ class CommandContext:
         history: POSIX time in ms -> what happened since.
         stream: the identity of this agent's publisher.
         cluster: topology, role and server of this agent; none in a mesh.
+        preview_removal: see `Core`.
     """
 
     make_view: Callable[[], ClusterView]
@@ -119,6 +121,7 @@ class CommandContext:
     cluster: Mapping[str, object] | None = None
     newcomers: Newcomers | None = None
     rules_checker: RulesChecker | None = None
+    preview_removal: Callable[[Sequence[str]], Sequence[RemovalPreview]] | None = None
 
     @cached_property
     def view(self) -> ClusterView:

@@ -6,10 +6,19 @@ Tests: tests/agent/test_admission.py, tests/live/test_site_roster.py.
 
 from __future__ import annotations
 
+from typing import Final
+
+from supvisors.api.results import RemovalBody
 from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, Deferred, Newcomers
+from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred, Newcomers
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import Request
+from supvisors.core.operators.removal import ONLY_DEAD
+from supvisors.model import AddressState
+
+#: A request must fit into one message to the master.
+NAMES_LENGTH_MAX: Final = 30_000
+_RUNNING: Final = AddressState.RUNNING
 
 
 def add_address(context: CommandContext, name: str, host: str, port: int, key: str) -> Deferred:
@@ -42,9 +51,45 @@ def demote(context: CommandContext, name: str) -> Deferred:
     return _order(context, Request("demote", (name,)))
 
 
-def invite(context: CommandContext, minutes: int) -> str:
+def remove_addresses(context: CommandContext, names: str, only_dead: bool) -> Deferred:
+    """Remove several hosts, or none if one of them cannot be removed."""
+    hosts = _split(context, names)
+    if not hosts or len(names) > NAMES_LENGTH_MAX:
+        text = f"the list of hosts must have 1 to {NAMES_LENGTH_MAX} characters"
+        raise CommandRejectedError("BAD_ARGUMENTS", f"{text}. Hint: split a longer list")
+    argument = ONLY_DEAD if only_dead else ""
+    return _order(context, Request("remove_address", hosts, argument=argument))
+
+
+def preview_removal(context: CommandContext, names: str) -> list[RemovalBody]:
+    """Return what removing each host would mean; by default, each host that is not RUNNING."""
+    lookup.check_master(context.view)
+    down = (each.address_name for each in context.addresses if each.state is not _RUNNING)
+    assert context.preview_removal is not None, "every agent has it"
+    return [
+        {
+            "address_name": each.name,
+            "dead": each.is_dead,
+            "silent_s": int(each.silent_s),
+            "unconfirmed": list(each.unconfirmed),
+            "problem": each.problem,
+        }
+        for each in context.preview_removal(_split(context, names) or tuple(down))
+    ]
+
+
+def _split(context: CommandContext, names: str) -> tuple[str, ...]:
+    hosts = tuple(dict.fromkeys(names.replace(",", " ").split()))
+    known = {each.address_name for each in context.addresses}
+    for name in hosts:
+        if name not in known:
+            raise lookup.unknown("host", name, known)
+    return hosts
+
+
+def invite(context: CommandContext, minutes: int, name: str) -> str:
     """Return a line by which one new host joins the site."""
-    return _newcomers(context).invite(minutes)
+    return _newcomers(context).invite(minutes, name)
 
 
 def _order(context: CommandContext, wanted: Request) -> Deferred:

@@ -15,6 +15,7 @@ from typing import Final, TypeGuard
 from supvisors.core.clock import Clock
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator, Mastership
+from supvisors.core.cluster.directors import Standing
 from supvisors.core.cluster.identity import OwnName
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.cluster.peer_rpc import MANY_CALLS
@@ -50,6 +51,7 @@ from supvisors.core.inputs import (
     ProcessListLoaded,
     RecoverQuorum,
     RemoteQuery,
+    RemovalReported,
     SetAbsence,
     SetFence,
     SnapshotReceived,
@@ -73,6 +75,7 @@ from supvisors.core.messages import (
     LargeCall,
     Request,
 )
+from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import (
@@ -97,7 +100,13 @@ from supvisors.core.state.process_table import ProcessTable
 from supvisors.core.storage.streamed import StreamStore
 from supvisors.core.storage.table import Table
 from supvisors.core.turn import Turn
-from supvisors.core.view import ClusterView, DirectorHeard, LeaseState, Statuses, Why
+from supvisors.core.view import (
+    ClusterView,
+    DirectorHeard,
+    LeaseState,
+    Statuses,
+    Why,
+)
 from supvisors.model import AddressStatus, Topology
 
 #: Time between two publications of the unchanged status of an address.
@@ -376,6 +385,11 @@ class Core:
         return self._coordinator.own_name
 
     @property
+    def is_removed(self) -> bool:
+        """Whether this host was removed from the cluster."""
+        return self._coordinator.roster.has_left
+
+    @property
     def may_exit(self) -> bool:
         """Whether the voters need this host no longer, if it is shutting down."""
         return self._coordinator.store.may_exit
@@ -418,6 +432,14 @@ class Core:
     def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
         """Return the part of `view().infos` that is about one process, without that cost."""
         return self._report.infos(named)
+
+    def standing(self, name: str) -> Standing:
+        """Return whether this director may serve the requests of a host."""
+        return self._coordinator.standing(name)
+
+    def preview_removal(self, names: Sequence[str]) -> list[RemovalPreview]:
+        """Return what removing each of these hosts of the cluster would mean."""
+        return self._orchestrator.removals.preview(names)
 
     def why(self, named: str) -> Why | None:
         """Return all that is known of a process, by its namespec; None when nobody knows it."""
@@ -556,6 +578,7 @@ class Core:
         if self._member is not None:
             self._hear_stranger_as_member(fact)
             return
+        self._coordinator.enrolment.notify_if_removed(fact.address)
         is_applicant = (
             isinstance(fact, HeartbeatReceived)
             and self._lease is not None
@@ -596,7 +619,14 @@ class Core:
             self._hear_stranger(fact)
             return
         self._coordinator.changed |= peer.bit
+        if self._coordinator.take_removal_notice(peer, fact) and self._member is not None:
+            self._member.invalidate()  # a response will show that it has been added again
+        self._take_fact(peer, fact)
+
+    def _take_fact(self, peer: Address, fact: BusFact) -> None:
         match fact:
+            case RemovalReported():
+                pass
             case HeartbeatReceived() if self._member is not None:
                 self._membership.beat(peer, fact)
                 self._member.greet(peer)

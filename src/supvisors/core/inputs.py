@@ -342,6 +342,13 @@ class LinkCut:
 
 
 @dataclass(frozen=True, slots=True)
+class RemovalReported:
+    """A peer has rejected a connection because this host was removed from the cluster."""
+
+    address: str
+
+
+@dataclass(frozen=True, slots=True)
 class CallReceived:
     """A peer asks for something to be done here."""
 
@@ -600,6 +607,7 @@ BusFact = (
     | SnapshotReceived
     | PastReceived
     | LinkCut
+    | RemovalReported
     | CallReceived
     | CallResultReceived
     | TableMessageReceived

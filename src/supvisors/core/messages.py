@@ -236,6 +236,7 @@ class Heartbeat:
         directors_stamp: of its `DirectorRecord`, or 0 if it follows the option `directors`.
         directors: that record, while it hears a peer that has an older one.
         is_departing: its supervisord is shutting down, and the rest of the cluster is not.
+        removed: as the master, some removed hosts: the latest ones, and those that still send.
         is_starting: it is a director of members, and is still loading the hosts' processes.
         lease_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no lease.
         machine: the supervisord that it serves, and where that runs.
@@ -276,6 +277,7 @@ class Heartbeat:
     lease_s: int = 0
     is_starting: bool = False
     machine: Machine | None = None
+    removed: tuple[str, ...] = ()
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""

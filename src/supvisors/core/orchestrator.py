@@ -19,6 +19,7 @@ from supvisors.core.cluster.system_state import ENDING, StateTrigger
 from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery
 from supvisors.core.messages import Call, Ending, Request, Vote
 from supvisors.core.operators.forwarding import RequestForwarder
+from supvisors.core.operators.removal import HostRemovals
 from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.orchestration.desired_exchange import DesiredExchange
 from supvisors.core.orchestration.host_leases import HostLeases
@@ -104,6 +105,7 @@ class Orchestrator:
             shared, coordinator, self.desired, hosts, policy.starting, policy.conciliation
         )
         self.reconciler = Reconciler(shared, self._table, self._hosts, self.slots)
+        self.removals = HostRemovals(shared, coordinator, self._hosts, self.reconciler)
         self._sender = CommandSender(shared, coordinator, self.desired)
         self.views = Views(shared, self.desired, self.slots, self.reconciler)
         self._requests = Requests(shared, self.desired, self.slots, self.reconciler)
@@ -198,7 +200,9 @@ class Orchestrator:
         records = []
         if request.verb == "restart" or request.verb == "shutdown":
             self.ending = Ending(request.verb, cause_of(request, self.desired.new_timestamp()))
-        elif request.verb == "add_address" or request.verb == "remove_address":
+        elif request.verb == "remove_address":
+            self.removals.execute(request)
+        elif request.verb == "add_address":
             why_not = self._coordinator.director_changes.why_busy(request.names[0])
             if why_not := why_not or self._coordinator.enrolment.take(request):
                 raise RequestRejectedError("FAILED", why_not)

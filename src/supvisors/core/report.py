@@ -132,6 +132,7 @@ class SelfReport:
             directors=self._coordinator.director_changes.announced,
             is_departing=store.is_departing,
             is_starting=self._coordinator.is_starting,
+            removed=self._coordinator.enrolment.notified if leads else (),
             lease_s=self._orchestrator.lease_s,
             ending=self._orchestrator.ending if leads else None,
             peers=None if is_member else self._sets,
@@ -306,7 +307,7 @@ class SelfReport:
 
     def directors(self) -> tuple[DirectorHeard, ...]:
         """Return the directors whose beats come here in time; see `Core.directors`."""
-        if self._coordinator.own_name.is_suspended:
+        if self._coordinator.own_name.is_suspended or self._roster.has_left:
             return ()
         membership = self._membership
         heard = membership.usable & membership.directors & ~(membership.late | membership.leaving)

@@ -42,6 +42,7 @@ KEYS_NAME: Final = "keys"
 OWN_NAME: Final = "self"
 SUFFIX: Final = ".pub"
 COMING_SUFFIX: Final = ".next"
+REMOVED_SUFFIX: Final = ".removed"
 
 #: What addresses are called: a word or an IPv6 address, and so always a file name.
 _NAME = re.compile(r"[\w:][\w.:-]*")
@@ -82,6 +83,7 @@ class Keys:
         clients: name -> public key, for the event interface.
         problems: what is wrong, and the cure, for each file that gives no key.
         coming: address -> the key to which it changes, and which counts beside the other one.
+        removed: the keys of removed hosts. They grant no access.
     """
 
     public: str
@@ -90,6 +92,7 @@ class Keys:
     clients: Mapping[str, str]
     problems: tuple[tuple[str, str], ...] = ()
     coming: Mapping[str, str] = field(default_factory=dict)
+    removed: frozenset[str] = frozenset()
 
 
 class KeyStore:
@@ -187,6 +190,26 @@ class KeyStore:
             make_directory(os.path.dirname(path))
             self._forget_coming(name, kind)
             write_file(path, f"{key}\n".encode())
+            with suppress(FileNotFoundError):
+                os.unlink(path.removesuffix(SUFFIX) + REMOVED_SUFFIX)
+
+    def revoke(self, name: str) -> None:
+        """Revoke the key of a removed host. It is kept so that the host can be told the reason.
+
+        Raises:
+            KeysError: the file cannot be renamed.
+        """
+        path = self._path_of(name, KeyKind.PEER)
+        with as_keys_error(path, "cannot be renamed", WRITE):
+            self._forget_coming(name, KeyKind.PEER)
+            os.rename(path, path.removesuffix(SUFFIX) + REMOVED_SUFFIX)
+            sync_directory(self._peers)
+
+    def forget_revoked(self) -> None:
+        """Delete the keys of all removed hosts; raises `KeysError`."""
+        for _, path in _key_files(self._peers, REMOVED_SUFFIX):
+            with as_keys_error(path, "cannot be removed", WRITE):
+                os.unlink(path)
 
     def remove(self, name: str, kind: KeyKind = KeyKind.PEER) -> None:
         """Forget a key.
@@ -254,14 +277,17 @@ class KeyStore:
 
     def coming(self) -> dict[str, str]:
         """Return address -> the key to which it changes; files that give no key are left out."""
-        coming = {}
-        for name, path in _key_files(self._peers, COMING_SUFFIX):
+        return self._peer_keys(COMING_SUFFIX)
+
+    def _peer_keys(self, suffix: str) -> dict[str, str]:
+        keys = {}
+        for name, path in _key_files(self._peers, suffix):
             try:
                 with opened(path) as stream:
-                    coming[name] = read_key(stream.read(FILE_BYTES_MAX).decode("ascii", "replace"))
+                    keys[name] = read_key(stream.read(FILE_BYTES_MAX).decode("ascii", "replace"))
             except (OSError, ValueError):
                 continue
-        return coming
+        return keys
 
     def _coming_path(self, name: str) -> str:
         return self._path_of(name, KeyKind.PEER).removesuffix(SUFFIX) + COMING_SUFFIX
@@ -319,7 +345,8 @@ class KeyStore:
         coming = {name: key for name, key in self.coming().items() if name in peers}
         uses.update(coming.values())
         coming = {name: key for name, key in coming.items() if uses[key] == 1}
-        return Keys(public, secret, peers, clients, tuple(problems), coming)
+        removed = frozenset(self._peer_keys(REMOVED_SUFFIX).values())
+        return Keys(public, secret, peers, clients, tuple(problems), coming, removed)
 
     def _read_all(
         self, kind: KeyKind, problems: list[tuple[str, str]], own: str = ""

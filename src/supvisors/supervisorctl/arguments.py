@@ -59,6 +59,7 @@ FLAGS = {
     "port": Flag("--port=NUMBER", 0, int),
     "key": Flag("--key=KEY", "", str),
     "minutes": Flag("--minutes=NUMBER", 60, int),
+    "only_dead": Flag("--only-dead", value=False),
     "role": Flag("--role=ROLE", "operate", str),
     "user": Flag("--user=NAME", "local", str),
     "seconds": Flag("--seconds=NUMBER", 8 * 3600, int),
@@ -67,7 +68,13 @@ FLAGS = {
 }
 READ = {"conciliation_strategy": _strategy, "path": _content}
 #: Words that may be left out, and what holds then; the rest of the line are the arguments.
-OPTIONAL = {"arguments": "", "channel": "stdout", "conciliation_strategy": ""}
+OPTIONAL = {
+    "arguments": "",
+    "channel": "stdout",
+    "conciliation_strategy": "",
+    "names": "",
+    "new_name": "",
+}
 
 
 def usage(params: str) -> str:

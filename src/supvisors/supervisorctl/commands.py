@@ -241,7 +241,16 @@ COMMANDS = {
     "sreplace_address": Command(
         "replace_address", "Let another machine take a dead host's name.", "address", "released"
     ),
-    "sinvite": Command("invite", "Print an invitation for one new host.", "minutes"),
+    "sinvite": Command("invite", "Print an invitation for one new host.", "minutes new_name"),
+    "sremove_addresses": Command(
+        "remove_addresses",
+        "Remove several hosts, whose names are separated by commas.",
+        "addresses only_dead",
+        "removed",
+    ),
+    "spreview_removal": Command(
+        "preview_removal", "Show which hosts are dead, and what may still run on them.", "names"
+    ),
     "sfence": Command("fence", "Isolate a host from the cluster.", "address", "fenced"),
     "sunfence": Command("unfence", "Allow a fenced host to rejoin.", "address", "unfenced"),
     "sabsent": Command(

@@ -274,9 +274,10 @@ def test_the_master_of_a_hub_admits_all_new_members_in_one_change() -> None:
     assert core.view().master == "alpha"
     beat = Heartbeat(1, SupvisorsState.INITIALIZATION)
     members = [f"m{number:02}" for number in range(50)]
-    for name in members:
+    for name in (*members, "Alpha", "m" * 250):
         turn(29, HeartbeatReceived(name, 0, 0, "1", replace(beat, endpoint=(name, 65001))))
     turn(29, HeartbeatReceived("nowhere", 0, 0, "1", beat))
     (changed,) = of(RosterChanged, turn(30, LocalTick("alpha", 30_000, 30_000)))
     assert [each.name for each in changed.entries] == ["alpha", *members]
+    assert sum("cannot join the cluster" in line for line in core.view().warnings) == 2
     assert core.view().master == "alpha"

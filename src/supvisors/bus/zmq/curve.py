@@ -32,7 +32,7 @@ from typing import Any, Final
 import zmq
 from zmq.utils import z85
 
-from supvisors.bus.zmq.handshakes import HandshakeFailure, HandshakeLog, failure_of
+from supvisors.bus.zmq.handshakes import REMOVED_STATUS, HandshakeFailure, HandshakeLog, failure_of
 from supvisors.bus.zmq.monitor import HandshakeMonitor, read_always
 from supvisors.keys import Keys
 from supvisors.system.log import Log
@@ -106,6 +106,7 @@ class CurveSecurity:
         self._turned: set[str] = set()
         self._changed_over: dict[str, str] = {}
         self._changed_s = -CHANGE_S
+        self._removed_by: set[str] = set()
         self._set_keys(keys)
         self._zap = context.socket(zmq.REP)
         self._zap.setsockopt(zmq.LINGER, 0)
@@ -197,6 +198,12 @@ class CurveSecurity:
         found, self._changed_over = self._changed_over, {}
         return found
 
+    def take_removal_reports(self) -> list[str]:
+        """Return the peers that have rejected this host as removed since the last call."""
+        peers = sorted(self._removed_by)
+        self._removed_by.clear()
+        return peers
+
     def close(self) -> None:
         """Let go of everything but the sockets that were armed, which are their owner's."""
         for watched in self._watched.values():
@@ -250,6 +257,9 @@ class CurveSecurity:
             return [b"400", b"no key", b"", b""]
         key = z85.encode(frames[6]).decode("ascii")
         name = self._resolver.get(domain, {}).get(key)
+        if name is None and domain == BUS_DOMAIN and key in self._keys.removed:
+            self._handshake_log.refuse_removed(key, ip)
+            return [b"%d" % REMOVED_STATUS, b"removed", b"", b""]
         if name is None:
             self._handshake_log.refuse(
                 domain.decode("ascii", "replace"), key, ip, self._name_of(key)
@@ -315,6 +325,8 @@ class CurveSecurity:
                 watched.retry = self._loop.call_later(TURN_S, self._turn, watched)
             return
         failure = failure_of(event, value, bool(watched.peer), watched.failures or 0)
+        if failure is HandshakeFailure.REMOVED:
+            self._removed_by.add(watched.peer)
         is_late = failure in (HandshakeFailure.OTHER_KEY_OF_OURS, HandshakeFailure.LEFT)
         if is_late and self._loop.time() < self._changed_s + CHANGE_S:
             return

@@ -24,6 +24,7 @@ from supvisors.bus.zmq.gate import Gate, OwnUsers
 from supvisors.bus.zmq.peer_link import LocalEnd
 from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
+from supvisors.core.inputs import RemovalReported
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import LeaseOutput, TableStreamOutput
 from supvisors.keys import Keys, KeysError, KeyStore
@@ -78,6 +79,7 @@ class ZmqEngine:
         self._loop = asyncio.get_running_loop()
         self._key_look: asyncio.TimerHandle | None = None
         self._recent = RecentCounts()
+        self._take = agent.take
         self._keys = keys[0] if keys else None
         self._store = keys[1] if keys else None
         self._peers = dict.fromkeys(peer.name for peer in peers)
@@ -135,6 +137,8 @@ class ZmqEngine:
         for peer in list(self._pending.values()):
             self._link(peer)
         refused = self._security.refused if self._security is not None else 0
+        for name in self._security.take_removal_reports() if self._security is not None else ():
+            self._loop.call_soon(self._take, RemovalReported(name))
         if self._peers:
             self._gate.look()
         cuts = {(whose, _CUT): count for whose, count in self._gate.cut_counts.items()}
@@ -247,7 +251,7 @@ class ZmqEngine:
 
     def _remove_key(self, name: str) -> None:
         if self._store is not None and name in self._store.peers():
-            self._store.remove(name)
+            self._store.revoke(name)
 
     # --- for operators ---------------------------------------------------------------------
 

@@ -23,6 +23,9 @@ SUBJECTS_MAX: Final = 20
 #: Handshakes in a row that break off before a word is lost about it: any restart breaks one.
 BROKEN_OFF_MIN: Final = 2
 
+#: The ZAP status for the key of a removed host. The status is all that libzmq tells that host.
+REMOVED_STATUS: Final = 500
+
 _LEFT: Final = (errno.EPIPE, errno.ECONNRESET)
 
 
@@ -45,6 +48,11 @@ class HandshakeFailure(Enum):
     REFUSED = (
         "another host rejected this host's key",
         "on that host: supvisors keys add {local} '{own_key}'",
+    )
+    REMOVED = (
+        "another host rejected this host because it was removed from the cluster",
+        "on this host: supvisors cluster leave; or on a director: supvisors cluster add {local} "
+        "HOST '{own_key}'",
     )
     BROKEN_OFF = (
         "another host aborted the handshake: either the key stored for it on this host is wrong, "
@@ -91,7 +99,7 @@ def failure_of(event: int, value: int, connects: bool, failures: int) -> Handsha
         is_left = event == zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL and value in _LEFT
         return HandshakeFailure.LEFT if is_left else None
     if event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
-        return HandshakeFailure.REFUSED
+        return HandshakeFailure.REMOVED if value == REMOVED_STATUS else HandshakeFailure.REFUSED
     if failures < BROKEN_OFF_MIN:
         return None
     return HandshakeFailure.NO_ANSWER if value == errno.EAGAIN else HandshakeFailure.BROKEN_OFF
@@ -141,6 +149,12 @@ class HandshakeLog:
             cure = _ADD.get(domain, _ADD_PEER).format(key=key)
             reason = "rejected an unknown key"
             self._write(domain, key, reason, [*facts, ("fix", cure)])
+
+    def refuse_removed(self, key: str, ip: str) -> None:
+        """Log that a removed host has tried to connect."""
+        self.refused += 1
+        facts = [("key", key), ("from", ip), ("fix", "run 'supvisors cluster leave' on that host")]
+        self._write("removed", key, "rejected a host that was removed from the cluster", facts)
 
     def forget(self) -> None:
         """Tell all of it again if it is still so: the keys have changed."""

@@ -57,6 +57,7 @@ def join_site(
         CommandError: this host has not joined, or `reload` failed after it had.
     """
     invitation = _invitation(line)
+    asked = replace(asked, name=asked.name or invitation.name)
     setup = HostSetup(conf)
     local = setup.local_options(asked.port or 0)
     site = setup.key_target(local)
@@ -358,6 +359,7 @@ def _forget(site: KeyTarget) -> None:
     with site.open() as store:
         for name in store.peers():
             store.remove(name)
+        store.forget_revoked()
         tables = table_file.FILE_NAME, table_file.DAMAGED_NAME
         for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name, *tables):
             path = os.path.join(site.settings.state_dir or "", file)

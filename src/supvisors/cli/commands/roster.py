@@ -23,7 +23,8 @@ from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import complain
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
-from supvisors.cli.remote.names import AddressArgument, JsonOption
+from supvisors.cli.remote.names import AddressArgument, JsonOption, complete_address
+from supvisors.cli.show.question import YesOption
 
 
 def add(
@@ -33,11 +34,12 @@ def add(
     place: Annotated[
         str,
         typer.Argument(
-            metavar="HOST[:PORT]",
+            metavar="[HOST[:PORT]]",
             help="The new host's network address and internal_port. The default port is that of "
-            "this host.",
+            "this host. Omit both for a removed host that returns at its previous address.",
+            show_default=False,
         ),
-    ],
+    ] = "",
     key: Annotated[
         str,
         typer.Argument(
@@ -55,21 +57,60 @@ def add(
     Every host saves the new host's name, address and key. If NAME is already in the cluster, its
     key is replaced. The new host also needs a configuration and the keys of the other hosts.
     'supvisors cluster invite' is easier, because it sets up all of this for you.
+
+    This command also lets a removed host return. If the host was fenced, it stays fenced.
     """
-    host, port = parse_place(place)
+    host, port = parse_place(place or None)
     key = sys.stdin.read().strip() if key == "-" else key
     done = server.call(conf, "add_address", name, host, port, key)
     confirm("add_address", done, f"{name} was added to the cluster", as_json)
 
 
-def remove(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Remove a host from the running cluster.
+def remove(
+    names: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[HOST]...",
+            help="The hosts to remove.",
+            show_default=False,
+            autocompletion=complete_address,
+        ),
+    ] = None,
+    dead: Annotated[
+        bool, typer.Option("--dead", help="Remove all hosts that were lost or shut down.")
+    ] = False,
+    older_than: Annotated[
+        str | None,
+        typer.Option(
+            metavar="DURATION",
+            help="With --dead, remove only hosts that have been silent for this long, such as "
+            "30m, 12h or 7d.",
+        ),
+    ] = None,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Show what would be removed, and change nothing.")
+    ] = False,
+    yes: YesOption = False,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Remove hosts from the running cluster.
 
-    The command fails if a program that the rules manage may still be running on that host, so run
-    'supvisors drain' first. All other hosts delete the key of the removed host.
+    The command fails, and removes no host, if a program that the rules manage is running on one of
+    them. Run 'supvisors drain' first. A lost host can be removed, with a warning about the programs
+    that were running on it. All other hosts revoke the key of a removed host.
+
+    With --dead, the command lists the dead hosts and asks for confirmation. It skips directors,
+    hosts that you have fenced, and hosts whose supervisord still responds.
     """
-    done = server.call(conf, "remove_address", address)
-    confirm("remove_address", done, f"{address} was removed from the cluster", as_json)
+    from supvisors.cli.commands.removal import remove_hosts
+
+    if bool(names) == dead:
+        raise typer.BadParameter("give either the names of hosts or --dead")
+    if older_than is not None and not dead:
+        raise typer.BadParameter("--older-than requires --dead")
+    where = server.find_server(conf)
+    remove_hosts(where, names or [], older_than, dry_run=dry_run, yes=yes, as_json=as_json)
 
 
 def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
@@ -85,6 +126,15 @@ def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
 
 
 def invite(
+    name: Annotated[
+        str,
+        typer.Argument(
+            metavar="[NAME]",
+            help="The name of the new host. Without it, that host chooses any name that is not in "
+            "use or reserved for a director or console.",
+            show_default=False,
+        ),
+    ] = "",
     minutes: Annotated[
         int,
         typer.Option(min=1, max=10_080, help="The number of minutes until the invitation expires."),
@@ -97,12 +147,12 @@ def invite(
     Pass the invitation to 'supvisors cluster join' on the new host, for example:
 
     \b
-      supvisors cluster invite | ssh HOST supvisors cluster join -
+      supvisors cluster invite NAME | ssh HOST supvisors cluster join -
 
     Keep the invitation secret, because anyone who has it can add a host. It works only once, and
     it becomes invalid if the agent on this host restarts.
     """
-    line = server.call(conf, "invite", minutes)
+    line = server.call(conf, "invite", minutes, name)
     print(json.dumps({"command": "invite", "result": line}) if as_json else line)
     if not as_json and sys.stdout.isatty():
         complain(

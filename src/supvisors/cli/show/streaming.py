@@ -55,14 +55,20 @@ AddressOption = Annotated[
 ]
 
 
+def as_duration(text: str) -> timedelta | None:
+    """Return the duration that a text such as `30m` means, or None if it is none."""
+    match = _AGO.fullmatch(text)
+    return timedelta(**{_UNITS[match[2]]: int(match[1])}) if match else None
+
+
 def as_since(text: str) -> datetime | timedelta:
     """The time that an option means.
 
     Raises:
         typer.BadParameter: it is no time.
     """
-    if match := _AGO.fullmatch(text):
-        return timedelta(**{_UNITS[match[2]]: int(match[1])})
+    if (duration := as_duration(text)) is not None:
+        return duration
     try:
         return datetime.fromisoformat(text)
     except ValueError:

@@ -61,9 +61,9 @@ class CommandMethods:
         """Resolve all conflicts."""
         await self._call("conciliate", strategy)
 
-    async def invite(self, *, minutes: int = 60) -> str:
+    async def invite(self, *, minutes: int = 60, name: str = "") -> str:
         """Create an invitation with which one new host can join the cluster."""
-        return cast(str, await self._call("invite", minutes))
+        return cast(str, await self._call("invite", minutes, name))
 
     async def reload_rules(self) -> str:
         """Install this host's rules file on all hosts."""
@@ -153,6 +153,14 @@ class CommandMethods:
     async def replace_address(self, name: str) -> None:
         """Let another machine take the name of a host that is dead."""
         await self._call("replace_address", name)
+
+    async def remove_addresses(self, names: str, *, only_dead: bool = False) -> None:
+        """Remove several hosts, or none if one of them cannot be removed."""
+        await self._call("remove_addresses", names, only_dead)
+
+    async def preview_removal(self, *, names: str = "") -> list[results.RemovalBody]:
+        """Preview the removal of hosts, by default of all that are not RUNNING."""
+        return cast(list[results.RemovalBody], await self._call("preview_removal", names))
 
     async def get_versions(self, name: str) -> results.VersionsBody:
         """Return the installed and running versions on a host, and what needs a restart."""

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.director_changes import DirectorChanges
-from supvisors.core.cluster.directors import Directors
+from supvisors.core.cluster.directors import Directors, Standing
 from supvisors.core.cluster.enrolment import Enrolment
 from supvisors.core.cluster.failure_detector import FailureDetector
 from supvisors.core.cluster.heartbeat import HeartbeatSender
@@ -27,6 +27,7 @@ from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.roster import Roster
 from supvisors.core.cluster.system_state import ENDING, StateTrigger, SystemState
 from supvisors.core.cluster.witnesses import Witnesses
+from supvisors.core.inputs import BusFact, HeartbeatReceived, RemovalReported
 from supvisors.core.messages import SavedTable
 from supvisors.core.records import Machine
 from supvisors.core.shared import Shared
@@ -170,6 +171,8 @@ class Coordinator:
         self.own_name.review()
         has_quorum = self.has_quorum
         self.changed |= changed
+        if not self.directors.is_member and membership.usable & membership.directors:
+            self.roster.is_reported_removed = False  # that director's roster has arrived
         self.leadership.hear(changed & membership.directors)
         self.leadership.hear_obeyed(changed, membership.directors, membership.usable)
         usable = 0 if self.own_name.is_suspended else membership.usable
@@ -189,6 +192,36 @@ class Coordinator:
         store.is_departing = is_shutting_down and self.system_state.state not in ENDING
         away = self.absences.absent | membership.departing | self._local.bit * store.is_departing
         store.advance(membership.present, away, is_tick=is_tick)
+
+    def take_removal_notice(self, peer: Address, fact: BusFact) -> bool:
+        """Take what a fact says about the removal of this host; return whether it reports one."""
+        name = self._local.name
+        if isinstance(fact, RemovalReported):
+            # If another director accepts this host, the sender has missed that it was added again.
+            is_accepted = self.membership.usable & self.membership.directors
+            is_notice = self.directors.may(peer.name) and not is_accepted
+        elif isinstance(fact, HeartbeatReceived) and fact.beat.leads:
+            is_notice = name in fact.beat.removed
+            if any(fence.fenced and fence.address == name for fence in fact.beat.fences):
+                self.roster.is_reported_removed = False  # its only sign of having been added
+        else:
+            return False
+        self.roster.is_reported_removed |= is_notice
+        return is_notice
+
+    def standing(self, name: str) -> Standing:
+        """Return whether this director may serve a host."""
+        entry = self.roster.get(name)
+        host = self._addresses.get(name)
+        if host is self._local:
+            return Standing.ADMITTED
+        if entry is not None and entry.removed:
+            return Standing.REMOVED
+        if self.membership.fences.is_fenced(name):
+            return Standing.FENCED
+        # A director that follows a master has merged its roster and its fences.
+        is_current = self.leadership.master is not None or self.membership.assembled
+        return Standing.ADMITTED if host is not None and is_current else Standing.UNCONFIRMED
 
     @property
     def has_quorum(self) -> bool:

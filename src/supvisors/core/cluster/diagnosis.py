@@ -54,8 +54,9 @@ def diagnose(
     if coordinator.roster.has_left:
         yield (
             f"{local.name} was removed from the cluster and no longer starts processes "
-            "automatically. Hint: run 'supvisors cluster leave' on this host, or add it again with "
-            "'supvisors cluster add' on a director"
+            "automatically. It cannot see or control the other hosts. Hint: run 'supvisors cluster "
+            f"leave' on this host, or add it again with 'supvisors cluster add {local.name}' on a "
+            "director"
         )
         return
     if coordinator.leadership.master is None:
@@ -75,11 +76,19 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
             yield _about_agent(agents[peer.name], peer.liveness.heard_s, now)
         elif not (peer.is_orphaned or peer.liveness.is_forsaken):  # of those `Orphans` tells
             yield from _about_missing(peer, membership, absences, now)
+    for name, why_not in coordinator.enrolment.rejected.items():
+        yield f"{name} has a NATS credential but cannot join the cluster: {why_not}"
     for name, count in sorted(membership.dropped.items()):
+        if now >= membership.dropped_s[name] + RECENT_S:
+            continue
         entry = coordinator.roster.get(name)
-        # its last words are expected; on a hub they go on until its credential is revoked
-        is_parting = entry is not None and entry.removed and coordinator.lease is None
-        if now < membership.dropped_s[name] + RECENT_S and not is_parting:
+        if entry is not None and entry.removed:
+            if coordinator.lease is not None:  # elsewhere, it is disconnected in a few seconds
+                yield (
+                    f"{name} was removed from the cluster but is still connected to NATS. Hint: "
+                    f"revoke its credential, or run 'supvisors cluster add {name}' to let it return"
+                )
+        else:
             yield (
                 f"{count} messages from {name} were dropped because that host is isolated or is "
                 "not in address_list"

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from enum import Enum
 
 from supvisors.core.inputs import (
     CallReceived,
@@ -34,6 +35,16 @@ from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import CompleteRequest, SendCallResult
 from supvisors.core.records import DesiredState, DirectorRecord
 from supvisors.model import Topology
+
+
+class Standing(Enum):
+    """Whether a director serves the requests of a member."""
+
+    ADMITTED = "admitted"
+    #: It has not joined yet, or the director may have missed its removal or its fence.
+    UNCONFIRMED = "unconfirmed"
+    FENCED = "fenced"
+    REMOVED = "removed"
 
 
 class Directors:

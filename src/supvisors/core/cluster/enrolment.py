@@ -1,8 +1,7 @@
 """Adds addresses to the site and removes them, while all agents run.
 
 Must not touch: the rule by which registers merge (`roster.py`); links, keys and files.
-Invariants: only a master changes the roster. No address is removed on which a managed process may
-run, since the master would start it a second time. A new address never unseats the master.
+Invariants: only a master changes the roster. A new address never unseats the master.
 Tests: tests/core/cluster/test_roster.py, tests/live/test_site_roster.py.
 
 Source: semantics, section 3.
@@ -10,13 +9,14 @@ Source: semantics, section 3.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
 from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.host_loss import HostLosses
+from supvisors.core.cluster.host_names import skeleton, why_invalid
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import ENTRIES_MAX, Roster
 from supvisors.core.cluster.witnesses import Witnesses
@@ -30,10 +30,28 @@ from supvisors.model import AddressState
 ONLY_NEW: Final = "new"
 #: An agent uses ports up to so many above its first one.
 PORT_SPAN: Final = 4
+#: The most removed hosts that one heartbeat names.
+NOTIFIED_MAX: Final = 16
+
+
+def _why_not_name(name: str, taken: Mapping[str, str]) -> str:
+    """Return why a new host cannot have a name, given the other names by their skeletons."""
+    similar = taken.get(skeleton(name), name)
+    if similar == name:
+        return why_invalid(name)
+    return (
+        f"the name {name} could be confused with {similar}. Hint: choose a name that differs in "
+        "more than case, punctuation, '0' for 'o' or '1' for 'l'"
+    )
 
 
 class Enrolment:
-    """The changes of the roster, and what follows from them in the other parts."""
+    """The changes of the roster, and what follows from them in the other parts.
+
+    Attributes:
+        rejected: why each applicant of the last tick cannot join.
+        notified: the removed hosts that the master's heartbeat names, the latest one last.
+    """
 
     def __init__(
         self,
@@ -53,12 +71,16 @@ class Enrolment:
         #: the members that beat on the hub and are not in the roster, with their endpoints
         self._applicants: dict[str, tuple[str, int]] = {}
         self._moved: dict[str, tuple[str, int]] = {}
+        self.rejected: dict[str, str] = {}
+        self.notified: tuple[str, ...] = ()
 
     def load(self, entries: Iterable[RosterEntry]) -> None:
         """Take the roster with which the agent begins, before anything is published."""
         for entry in self._roster.merge(entries):
             if entry.removed and (peer := self._addresses.peer(entry.name)) is not None:
                 self._addresses.remove(peer)
+        for entry in sorted(self._roster.all(), key=lambda entry: entry.stamp):
+            self._update_notice(entry)
         self._roster.seal([address.name for address in self._addresses.slots])
 
     def merge(self, entries: Sequence[RosterEntry]) -> None:
@@ -68,10 +90,23 @@ class Enrolment:
             return
         for entry in changed:
             self._apply(entry)
+            self._update_notice(entry)
         self._roster.seal([address.name for address in self._addresses.slots])
         self._absences.recount()
         self._membership.compare_lists()
         self._outbox.emit(RosterChanged(self._roster.all(), tuple(changed)))
+        # The bus has now linked these hosts, so the links of fenced ones must be cut again.
+        self._membership.apply_fences({entry.name for entry in changed})
+
+    def notify_if_removed(self, name: str) -> None:
+        """Name the sender of a heartbeat in the master's heartbeat, if it has been removed."""
+        entry = self._roster.get(name)
+        if entry is not None and name not in self.notified:
+            self._update_notice(entry)
+
+    def _update_notice(self, entry: RosterEntry) -> None:
+        others = tuple(name for name in self.notified if name != entry.name)
+        self.notified = (*others, entry.name)[-NOTIFIED_MAX:] if entry.removed else others
 
     # --- members that come by their credentials --------------------------------------------
 
@@ -111,6 +146,14 @@ class Enrolment:
         """As the master: add the members that have beaten since the last tick, all at once."""
         applicants, self._applicants = self._applicants, {}
         new = [name for name in sorted(applicants) if self._roster.get(name) is None]
+        taken = self._names_by_skeleton() if new else {}
+        self.rejected = {}
+        for name in new:
+            if why_not := _why_not_name(name, taken):
+                self.rejected[name] = why_not
+            else:
+                taken[skeleton(name)] = name
+        new = [name for name in new if name not in self.rejected]
         if leads and new:
             self._write(RosterEntry(name, 0, *applicants[name]) for name in new)
 
@@ -137,28 +180,29 @@ class Enrolment:
     # --- what operators ask of the master --------------------------------------------------
 
     def take(self, request: Request) -> str:
-        """Add or remove an address; return why not, '' when it was done."""
+        """Add an address; return why not, '' when it was done."""
         (name,) = request.names
         entry, peer = request.entry, self._addresses.get(name)
+        assert entry is not None, "the bus checks it"
         if peer is not None and request.argument == ONLY_NEW:
             return f"the name {name} is already in use. Hint: choose another name with --name"
-        why_not = (
-            self._why_not_add(peer, entry) if entry is not None else self._why_not_remove(name)
-        )
-        if why_not:
+        if why_not := self._why_not_add(peer, entry):
             return why_not
-        if entry is None:
-            before = self._roster.get(name)
-            assert before is not None, "every address has an entry"
-            entry = replace(before, removed=True)
         self._write([entry])
         if peer is None:  # it may be days until it is started
             self._absences.write(name, True, self._clock.wall_ns)
         return ""
 
+    def remove(self, names: Iterable[str]) -> None:
+        """Remove hosts of the roster in one change."""
+        entries = filter(None, map(self._roster.get, names))
+        self._write([replace(entry, removed=True) for entry in entries])
+
     def _why_not_add(self, peer: Address | None, entry: RosterEntry) -> str:
         if peer is None and len(self._roster) >= ENTRIES_MAX:
             return f"a cluster can have at most {ENTRIES_MAX} hosts, including removed ones"
+        if peer is None and (why_not := _why_not_name(entry.name, self._names_by_skeleton())):
+            return why_not
         before = self._roster.get(entry.name)
         if peer is not None and before is not None:
             is_same = (before.host, before.port) == (entry.host, entry.port)
@@ -177,10 +221,8 @@ class Enrolment:
                 )
         return ""
 
-    def _why_not_remove(self, name: str) -> str:
-        address = self._addresses.get(name)
-        if address is None:
-            return f"{name} is not a host of this cluster: 'supvisors status' lists the hosts"
+    def why_not_remove(self, name: str) -> str:
+        """Return why the role of a host prevents its removal, or ''."""
         if name in self._directors.names:
             fix = "first delete it from the 'directors' option on all hosts"
             if self._directors.has_members:
@@ -188,18 +230,13 @@ class Enrolment:
             return f"{name} is a director and cannot be removed. Hint: {fix}"
         if len(self._addresses) == 1:
             return f"{name} cannot be removed because it is the last host of the cluster"
-        known = self._processes.known_to(address)
-        alive = [p.namespec for p in known if p.managed and p.is_alive_at(address)]
-        if alive:
-            return (
-                f"{', '.join(alive)} may still be running on {name}, and removing the host could "
-                f"cause a second copy to start elsewhere. Hint: run 'supvisors drain {name}' "
-                "first, then stop any "
-                "processes that remain there"
-            )
         return ""
 
     # --- parts -----------------------------------------------------------------------------
+
+    def _names_by_skeleton(self) -> dict[str, str]:
+        names = (*self._addresses.names, *self._directors.names, *sorted(self._directors.consoles))
+        return {skeleton(name): name for name in names}
 
     def _write(self, entries: Iterable[RosterEntry]) -> None:
         self.merge(self._roster.stamp(entries, self._clock.wall_ns))

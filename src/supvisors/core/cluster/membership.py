@@ -11,6 +11,7 @@ Source: semantics, section 3. Times are those of `Clock.now`, in s.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -175,6 +176,12 @@ class Membership(Reachability):
                 self._read_report(peer, peer.beat)
                 self.unlike = with_member(self.unlike, peer.bit, self._differs(peer, peer.beat))
                 self._review(peer)
+
+    def apply_fences(self, names: Collection[str]) -> None:
+        """Isolate those of these hosts that are fenced. A fence outlasts a removal."""
+        for fence in self.fences.all():
+            if fence.fenced and fence.address in names:
+                self._obey(fence)
 
     def compare_lists(self) -> None:
         """Find the peers anew that have another address list than ours, which has changed."""

@@ -34,7 +34,8 @@ class Roster:
     Attributes:
         digests: those that peers compare with theirs now; only addresses and options are kept up.
         mark: the highest stamp and a checksum, as beats have them.
-        has_left: this very address was removed.
+        is_reported_removed: a director says that this host was removed. A removed host cannot
+            fetch the roster, and a member never has it.
     """
 
     def __init__(
@@ -50,10 +51,16 @@ class Roster:
         self._entries: dict[str, RosterEntry] = {}
         self.digests = digests
         self.mark = UNCHANGED
-        self.has_left = False
+        self.is_reported_removed = False
+        self._is_unlisted = False
 
     def __len__(self) -> int:
         return len(self._entries)
+
+    @property
+    def has_left(self) -> bool:
+        """Whether this host was removed."""
+        return self._is_unlisted or self.is_reported_removed
 
     @property
     def has_changed(self) -> bool:
@@ -108,7 +115,7 @@ class Roster:
             unlisted = [entry for entry in self._entries.values() if not entry.stamp]
             higher += [replace(self._entries.pop(e.name), removed=True) for e in unlisted]
         own = self._entries.get(self._local)
-        self.has_left = bool(self._entries) and (own is None or own.removed)
+        self._is_unlisted = bool(self._entries) and (own is None or own.removed)
         return sorted(higher, key=lambda entry: (entry.slot, entry.name))
 
     def seal(self, order: Sequence[str]) -> None:

@@ -37,6 +37,7 @@ class MemberState:
     ) -> None:
         self._local = shared.addresses.local
         self._clock = shared.clock
+        self._roster = coordinator.roster
         self._outbox = shared.outbox
         self._membership = coordinator.membership
         self._leadership = coordinator.leadership
@@ -96,6 +97,7 @@ class MemberState:
 
     def take(self, response: SnapshotReceived) -> None:
         """Take a director's response. One that lacks our newest programs is fetched again."""
+        self._roster.is_reported_removed = False  # a removed member gets no response
         snapshot = response.peer_list
         if snapshot.roster:  # only a promoted member asks for it
             self._director_changes.take_roster(response)

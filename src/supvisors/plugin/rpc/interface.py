@@ -536,7 +536,7 @@ class SupvisorsRPCInterface:
         """Add a host to the cluster, or replace its key.
 
         @param string address_name  The name of the host in the cluster.
-        @param string host  The DNS name or IP address of the host.
+        @param string host  The DNS name or IP address of the host; may be empty for a removed host.
         @param int port  The host's internal_port; 0 for the same as on the called host.
         @param string key  The host's public key; empty to keep the stored key, if any.
         @return boolean result  Always true unless there is a fault.
@@ -559,13 +559,31 @@ class SupvisorsRPCInterface:
         """
         return self._control("replace_address", (address_name,))
 
-    def invite(self, minutes: Any = 60) -> Any:
+    def remove_addresses(self, address_names: Any, only_dead: Any = False) -> Any:
+        """Remove several hosts, or none if one of them cannot be removed.
+
+        @param string address_names  The names of the hosts, separated by commas.
+        @param boolean only_dead  Whether to remove no host unless all of them are dead.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("remove_addresses", (address_names, only_dead))
+
+    def preview_removal(self, address_names: Any = "") -> Any:
+        """Preview the removal of hosts, without changing anything.
+
+        @param string address_names  Names separated by commas; empty for all hosts not RUNNING.
+        @return array result  For each host, whether it is dead, and what may still run on it.
+        """
+        return self._inform("preview_removal", (address_names,))
+
+    def invite(self, minutes: Any = 60, address_name: Any = "") -> Any:
         """Create an invitation with which one new host can join the cluster.
 
         @param int minutes  How many minutes the invitation is valid.
+        @param string address_name  The name of the new host; empty to let that host choose one.
         @return string result  The invitation. Keep it secret.
         """
-        return self._control("invite", (minutes,))
+        return self._control("invite", (minutes, address_name))
 
     def fence(self, address_name: Any) -> Any:
         """Isolate a host from the cluster until it is unfenced. The host itself keeps running.

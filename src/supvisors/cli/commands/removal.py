@@ -1,0 +1,95 @@
+"""The work of `supvisors cluster remove`: the preview, the confirmation and the removal."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Sequence
+from datetime import timedelta
+
+import typer
+
+from supvisors.cli.errors import CommandError, complain, until_reader_leaves
+from supvisors.cli.remote import server
+from supvisors.cli.remote.server import Server
+from supvisors.cli.show.question import ask_user
+from supvisors.cli.show.streaming import as_duration
+from supvisors.cli.show.tables import Body, open_console, print_table
+
+
+def remove_hosts(
+    where: Server,
+    names: Sequence[str],
+    older_than: str | None,
+    *,
+    dry_run: bool,
+    yes: bool,
+    as_json: bool,
+) -> None:
+    """Remove the named hosts, or all dead hosts if none is named."""
+    silent_s = _seconds(older_than)
+    hosts = server.ask(where, "preview_removal", ",".join(names))
+    if not names:
+        hosts = [host for host in hosts if _is_selected(host, silent_s)]
+    if problem := next((host["problem"] for host in hosts if host["problem"]), ""):
+        raise CommandError(f"{problem}. No host was removed" if len(hosts) > 1 else problem)
+    if not as_json and (dry_run or not names):
+        _print_hosts(hosts)
+    at_risk = [host for host in hosts if host["unconfirmed"]]
+    for host in at_risk:
+        complain(
+            f"warning: {', '.join(host['unconfirmed'])} may still be running on "
+            f"{host['address_name']}, which was lost, and the cluster cannot stop programs on a "
+            "removed host. Hint: make sure that the host is switched off"
+        )
+    chosen = [host["address_name"] for host in hosts]
+    if chosen and not dry_run:
+        # A script that names its hosts has already confirmed them.
+        if not yes and (not names or (at_risk and sys.stdin.isatty())):
+            ask_user(f"{', '.join(chosen)} will be removed from the cluster.")
+        server.ask(where, "remove_addresses", ",".join(chosen), not names)
+    with until_reader_leaves():
+        if as_json:
+            is_done = bool(chosen) and not dry_run
+            print(json.dumps({"command": "remove_address", "result": is_done, "hosts": hosts}))
+        else:
+            print(_summary(chosen, dry_run=dry_run))
+
+
+def _seconds(text: str | None) -> float:
+    duration = as_duration(text) if text is not None else timedelta()
+    if duration is None:
+        raise typer.BadParameter(f"{text!r} is not a valid duration. Use 90s, 30m, 2h or 7d")
+    return duration.total_seconds()
+
+
+def _is_selected(host: Body, silent_s: float) -> bool:
+    """Return whether --dead removes a host, and report any reason other than its age."""
+    if host["dead"] and host["silent_s"] < silent_s:
+        return False
+    problem = host["problem"]
+    if not problem and not host["dead"]:
+        problem = "it is fenced, or it may be alive. Hint: to remove it anyway, give its name"
+    if problem:
+        complain(f"skipping {host['address_name']}: {problem}")
+    return not problem
+
+
+def _print_hosts(hosts: Sequence[Body]) -> None:
+    rows = (
+        (
+            host["address_name"],
+            str(timedelta(seconds=host["silent_s"])),
+            ", ".join(host["unconfirmed"]),
+        )
+        for host in hosts
+    )
+    with until_reader_leaves():
+        print_table(open_console(), ("HOST", "SILENT FOR", "RAN WHEN LOST"), rows, is_first=True)
+
+
+def _summary(names: Sequence[str], *, dry_run: bool) -> str:
+    if not names:
+        return "there is no dead host to remove"
+    verb = "would be" if dry_run else "was" if len(names) == 1 else "were"
+    return f"{', '.join(names)} {verb} removed from the cluster"

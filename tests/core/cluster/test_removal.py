@@ -1,0 +1,144 @@
+"""The removal of hosts, their return, and fences that outlast both."""
+
+from __future__ import annotations
+
+import pytest
+
+from supvisors.core.cluster.directors import Standing
+from supvisors.core.inputs import RemovalReported, SetFence
+from supvisors.core.messages import Request
+from supvisors.core.operators.removal import ONLY_DEAD
+from supvisors.core.outputs import CutLink, RosterChanged, RunLocal
+from supvisors.model import ProcessState
+from tests.core.linked import Linked
+from tests.core.stage import of
+
+DIRECTORS = ("d1", "d2", "d3")
+
+
+def star(*members: str) -> Linked:
+    return Linked(*DIRECTORS, *members, directors=DIRECTORS, is_star=True, consoles=("desk",))
+
+
+def is_told(cluster: Linked, name: str) -> bool:
+    return any(f"{name} was removed" in line for line in cluster.view(name).warnings)
+
+
+def remove(cluster: Linked, *names: str, argument: str = "") -> str:
+    return cluster.ask("d2", Request("remove_address", names, argument=argument))
+
+
+def test_a_removed_member_reports_its_removal_until_it_is_added_again() -> None:
+    cluster = star("m1", "m2")
+    assert remove(cluster, "m1") == ""
+    cluster.seconds(20)
+    assert (is_told(cluster, "m1"), is_told(cluster, "m2")) == (True, False)
+    assert cluster.add("d3", "m1") == ""
+    cluster.seconds(8)
+    assert cluster.view("m1").warnings == ()
+    assert cluster.states("d1")["m1"] == "RUNNING"
+
+
+def test_a_host_that_was_down_at_its_removal_does_not_elect_itself() -> None:
+    cluster = Linked("alpha", "beta")
+    cluster.nodes["beta"].is_up = False
+    cluster.seconds(30)
+    assert cluster.remove("alpha", "beta") == ""
+    cluster.seconds(10)
+    cluster.start("beta")
+    cluster.turn("beta", RemovalReported("alpha"))
+    cluster.seconds(30)
+    assert is_told(cluster, "beta")
+    assert cluster.view("beta").master is None
+    assert not of(RunLocal, cluster.nodes["beta"].outputs)
+    assert cluster.add("alpha", "beta") == ""
+    cluster.seconds(10)
+    cluster.agree("alpha", "beta")
+
+
+def test_the_report_of_a_host_with_an_old_roster_does_not_unseat_the_master() -> None:
+    cluster = Linked(*DIRECTORS)
+    cluster.turn("d1", RemovalReported("d3"))
+    assert cluster.agree(*DIRECTORS) == "d1"
+
+
+@pytest.mark.parametrize("is_star", [False, True])
+def test_a_fence_survives_remove_and_add(is_star: bool) -> None:
+    cluster = star("desk") if is_star else Linked(*DIRECTORS, "desk")
+    cluster.turn("d1", SetFence("desk", fenced=True))
+    cluster.seconds(2)
+    assert remove(cluster, "desk") == ""
+    cluster.start("d3")
+    cluster.seconds(10)
+    assert cluster.add("d2", "desk") == ""
+    cluster.seconds(10)
+    for name in DIRECTORS:
+        assert cluster.states(name)["desk"] in ("ISOLATING", "ISOLATED")
+        assert cluster.nodes[name].core.standing("desk") is Standing.FENCED
+        links = [o for o in cluster.nodes[name].outputs if isinstance(o, CutLink | RosterChanged)]
+        assert links[-1] == CutLink("desk")
+    assert not is_told(cluster, "desk")
+    cluster.turn("d1", SetFence("desk", fenced=False))
+    cluster.seconds(10)
+    assert all(cluster.states(name)["desk"] == "RUNNING" for name in DIRECTORS)
+
+
+@pytest.mark.parametrize("standing", [Standing.REMOVED, Standing.FENCED])
+def test_a_director_that_missed_the_exclusion_of_a_console_never_admits_it(
+    standing: Standing,
+) -> None:
+    cluster = star("desk")
+    assert cluster.nodes["d3"].core.standing("desk") is Standing.ADMITTED
+    cluster.nodes["d3"].is_up = False
+    cluster.seconds(10)
+    if standing is Standing.REMOVED:
+        assert remove(cluster, "desk") == ""
+    else:
+        cluster.turn("d1", SetFence("desk", fenced=True))
+    cluster.start("d3")
+    for _ in range(5):
+        assert cluster.nodes["d3"].core.standing("desk") is not Standing.ADMITTED
+        cluster.seconds(1)
+    assert cluster.nodes["d3"].core.standing("desk") is standing
+
+
+def test_dead_members_are_removed_in_one_change_or_not_at_all() -> None:
+    cluster = star("m1", "m2", "alive", "fenced")
+    cluster.turn("m1", cluster.nodes["m1"].tap.change("shop", "web", ProcessState.RUNNING, pid=7))
+    cluster.seconds(2)
+    assert "shop:web may still be running on m1" in remove(cluster, "m2", "m1")
+    cluster.turn("d1", SetFence("fenced", fenced=True))
+    cluster.nodes["m1"].is_up = False
+    cluster.seconds(20)
+    cluster.nodes["m2"].is_up = False
+    cluster.seconds(20)
+    previews = cluster.nodes["d2"].core.preview_removal(["m1", "m2", "alive", "fenced"])
+    assert [each.is_dead for each in previews] == [True, True, False, False]
+    assert [round(each.silent_s) for each in previews[:3]] == [40, 20, 0]
+    for name in ("alive", "fenced"):
+        assert "not known to be dead" in remove(cluster, "m1", name, argument=ONLY_DEAD)
+    assert "d3 is a director" in remove(cluster, "m1", "d3")
+    assert not of(RosterChanged, cluster.nodes["d1"].outputs)
+    assert remove(cluster, "m1", "m2", argument=ONLY_DEAD) == ""
+    assert len(of(RosterChanged, cluster.nodes["d1"].outputs)) == 1
+    assert list(cluster.states("d3")) == [*DIRECTORS, "alive", "fenced"]
+
+
+def test_a_removal_that_would_lose_the_quorum_is_rejected() -> None:
+    cluster = Linked(*DIRECTORS)
+    assert "too few running hosts" in remove(cluster, "d2", "d3")
+    cluster.nodes["d3"].is_up = False
+    cluster.seconds(20)
+    assert "too few running hosts" in remove(cluster, "d2")
+    assert remove(cluster, "d3") == ""
+    cluster.agree("d1", "d2")
+
+
+@pytest.mark.parametrize(
+    ("name", "similar"),
+    [("D1", "d1"), ("dl", "d1"), ("Desk", "desk"), ("desk.", "desk"), ("web_1O", "web-10")],
+)
+def test_a_name_that_can_be_confused_is_rejected(name: str, similar: str) -> None:
+    cluster = star("web-10")
+    assert f"could be confused with {similar}" in cluster.add("d1", name)
+    assert cluster.add("d1", "desk") == ""
