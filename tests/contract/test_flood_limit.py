@@ -14,13 +14,17 @@ import pytest
 import zmq
 
 from supvisors.bus import Interest, flood_limit
+from supvisors.bus.codec import HeartbeatEnvelope
 from supvisors.bus.flood_limit import MESSAGES_MAX, MUTE_MAX_S, WINDOW_S, FloodLimit
 from supvisors.bus.network_transport import FLOODED
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.inputs import HeartbeatReceived
-from tests.contract.drivers import MeshDriver, MeshPuppet
+from supvisors.core.messages import Heartbeat
+from supvisors.model import SupvisorsState
+from tests.contract.drivers import CODEC, MeshDriver, MeshPuppet
 from tests.contract.hub_hosts import DIRECTORS, HubHost, HubHosts
 from tests.contract.raw_user import RawUser
+from tests.live.cluster import pause
 from tests.live.hub import servers
 from tests.live.nats_flooder import allowed_subjects
 from tests.ports import free_port
@@ -213,6 +217,32 @@ def test_directors_do_not_wait_for_the_backlog_of_members(
     cluster.wait_for_heartbeat(beta)
     assert hosts.lease(alpha).outcome == "done"
     assert sum(alpha.bus.counts.values()) < backlog
+
+
+@pytest.mark.slow
+def test_silence_is_not_timed_while_a_backlog_delays_the_heartbeats_of_members(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The lease is renewed meanwhile, so the master could otherwise declare the members lost."""
+    hosts = cluster.hosts
+    seed = str(cluster.hub.seed_of("beta"))
+    cluster.alpha.close()
+    beta = hosts.up("beta", cluster.hub.urls, credentials=seed, inactivity_s=2)
+    monkeypatch.setattr(beta, "facts", SlowList())
+    for number in range(1, 301):
+        beat = HeartbeatEnvelope("b1", 0, number, Heartbeat(number, SupvisorsState.OPERATION))
+        cluster.flooder.publish(hosts.subjects.say("m", "beat"), CODEC.encode(beat))
+    hosts.until(lambda: len(beta.links) > 1)
+    assert all(link.is_up for link in beta.links)
+    assert len(beta.of(HeartbeatReceived, "m")) < 300
+
+
+class SlowList(list[Any]):
+    """Makes an agent as slow as one that is starved of CPU."""
+
+    def append(self, fact: Any) -> None:
+        pause(0.01)
+        super().append(fact)
 
 
 @pytest.mark.slow

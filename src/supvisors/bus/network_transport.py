@@ -85,6 +85,7 @@ class NetworkTransport(ABC):
             agent.names,
         )
         self._flood_limit = FloodLimit()
+        self._is_director = agent.interest is Interest.DIRECTOR
         #: by peer, the connection of its latest claim, until the verdict is sent
         self._claim_replies: dict[str, Callable[[bytes], None]] = {}
         self._is_closed = False
@@ -185,7 +186,7 @@ class NetworkTransport(ABC):
 
     def _is_within_limit(self, peer: str, size: int, weight: float = 1) -> bool:
         """Count a message of a member, and mute the member if it has sent too many."""
-        if self._agent.interest is not Interest.DIRECTOR or not peer:
+        if not self._is_director or not peer:
             return True
         if peer in self._flood_limit.muted:
             return False

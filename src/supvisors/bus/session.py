@@ -43,6 +43,7 @@ from supvisors.bus.codec import (
     TablePart,
     VerdictEnvelope,
 )
+from supvisors.bus.heartbeat_cache import HeartbeatCache
 from supvisors.bus.stream import INBOX_RECORDS_MAX, StreamInbox, StreamOutbox
 from supvisors.bus.table_channel import TableChannel
 from supvisors.core.inputs import (
@@ -123,6 +124,7 @@ class BusSession:
         assert address not in peers, f"{address} is its own peer"
         self.address = address
         self.codec = codec or Codec()
+        self._heartbeats = HeartbeatCache(self.codec)
         self._lists = lists
         self._names = names
         self._noticed, self._kept = noticed, kept
@@ -177,7 +179,7 @@ class BusSession:
         is_allowed = self._allowances[peer].take(len(data), local_ms)
         try:
             if is_allowed or _BEAT_MARK in data[:_HEAD_BYTES]:
-                envelope = self.codec.decode(data)
+                envelope = self._heartbeats.decode(peer, data)
                 if is_allowed or isinstance(envelope, HeartbeatEnvelope):
                     return self.screen(peer, envelope, local_ms)
         except PeerMessageError as error:
@@ -470,7 +472,8 @@ def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
                 return False
             epoch = beat.vote.epoch if beat.vote is not None else 0
             counts = is_count(max(epoch, beat.obeyed), wall_ns) and is_wait(beat.grace_s)
-            return counts and are_plausible((*beat.fences, *beat.absences), wall_ns)
+            registers = (*beat.fences, *beat.absences)
+            return counts and (not registers or are_plausible(registers, wall_ns))
         case CallEnvelope(call):
             if call.run is not None and not is_plausible_run(call.run, wall_ns):
                 return False

@@ -404,7 +404,8 @@ class NameMessageReceived:
 class HubLink:
     """The connection to a server of the hub was made, or has ended.
 
-    An engine with a hub tells its end before the silence of all peers could be judged.
+    An engine with a hub tells its end before the silence of all peers could be judged. It repeats
+    that the connection is up after it has discarded messages, and while it receives them late.
 
     Attributes:
         why: the server that answers; or why none does.

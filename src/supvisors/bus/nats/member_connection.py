@@ -30,18 +30,21 @@ class Subscriber:
     Attributes:
         subjects: returns the subjects to subscribe to.
         take: receives the messages.
+        read_pause_s: returns how long messages may wait so that they are read in batches.
     """
 
     subjects: Callable[[], Iterable[str]]
     take: Take
+    read_pause_s: Callable[[], float] = float
 
 
 class MemberConnection:
     """Stays connected to the server of the main connection. Requires a running event loop.
 
     Args:
-        changed: is called with '' when the subscriptions are in place, and with the reason when
-            the connection is lost.
+        changed: is called with the reason when the connection is lost, and with '' when the
+            subscriptions are in place. It is also called with '' repeatedly while a backlog delays
+            the messages, because the silence of a member then means as little as after an outage.
         failed: is called with the reason if the server cannot be used. There is no further attempt.
     """
 
@@ -67,6 +70,7 @@ class MemberConnection:
         self._client = HubClient(subscriber.take, self._work.set, troubles)
         self._is_closed = False
         self._probing: asyncio.Task[None] | None = None
+        self._looks_since_response = 0
         self._needs_subscriptions = True
         self.is_up = False
         self._task = start_task(self._run())
@@ -85,13 +89,17 @@ class MemberConnection:
         client = self._client
         if self._probing is None:  # still connecting
             return
+        client.nats.read_pause_s = self._subscriber.read_pause_s()
         client.quiet_looks += 1
+        self._looks_since_response += 1
         if not client.nats.is_connected:
             client.fail(errors.UnexpectedEOF())
         elif client.quiet_looks > 2 * QUIET_LOOKS:
             client.end(NO_RESPONSE)
-        elif client.quiet_looks == QUIET_LOOKS and self._probing.done():
+        elif self._probing.done():
             self._probing = start_task(self._probe(client))
+        if self.is_up and not client.ending and self._looks_since_response >= QUIET_LOOKS:
+            self._changed("")
 
     async def close(self) -> None:
         """Disconnect."""
@@ -135,10 +143,14 @@ class MemberConnection:
                 await self._work.wait()
 
     async def _probe(self, client: HubClient) -> None:
-        """Ping the server. Its first response shows that it has accepted the subscriptions."""
+        """Ping the server, which responds after all earlier messages.
+
+        The first response shows that the server has accepted the subscriptions.
+        """
         with contextlib.suppress(OSError, errors.Error):
             await client.nats.flush(math.ceil(self._options.inactivity_s))
             client.quiet_looks = 0
+            self._looks_since_response = 0
             if not self.is_up and not client.ending:
                 self.is_up = True
                 self._changed("")

@@ -24,11 +24,11 @@ from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 
 from nats import errors
-from nats.aio.client import Client
+from nats.aio.client import DEFAULT_BUFFER_SIZE, Client
 from nats.protocol.parser import Parser
 
 #: After delivering messages for this long, the parser lets other connections and timers run.
-TIME_SLICE_S: Final = 0.01
+TIME_SLICE_S: Final = 0.05
 _END: Final = b"\r\n"
 _DENIED: Final = b"-ERR 'Permissions Violation"
 
@@ -63,17 +63,31 @@ class PatchedClient(Client):
         take: receives the messages of all subscriptions in the server's order. The library's own
             callbacks and `request` receive nothing.
         denied: receives each permission error.
+
+    Attributes:
+        read_pause_s: how long the socket is not read after all its messages have been delivered.
     """
 
     def __init__(self, take: Take, denied: Callable[[errors.Error], Awaitable[None]]) -> None:
         super().__init__()
         self._ps = _MessageParser(self, take, denied)
+        self.read_pause_s = 0.0
 
     @property
     def socket(self) -> asyncio.Transport | None:
         """The TCP connection, below TLS. It is None until the server accepts the connection."""
         writer = getattr(self._transport, "_bare_io_writer", None)
         return None if writer is None else writer.transport
+
+    async def pause_reading(self) -> None:
+        """Let messages accumulate in the socket for `read_pause_s`."""
+        socket = self.socket
+        if self.read_pause_s and socket is not None and socket.is_reading():
+            socket.pause_reading()
+            try:
+                await asyncio.sleep(self.read_pause_s)
+            finally:
+                socket.resume_reading()
 
     async def _close(self, status: int, do_cbs: bool = True) -> None:
         with contextlib.suppress(OSError):
@@ -84,9 +98,10 @@ class _MessageParser(Parser):
     """Parses messages and permission errors, and passes all other lines to the library."""
 
     def __init__(
-        self, client: Client, take: Take, denied: Callable[[errors.Error], Awaitable[None]]
+        self, client: PatchedClient, take: Take, denied: Callable[[errors.Error], Awaitable[None]]
     ) -> None:
         super().__init__(client)
+        self._client = client
         self._take = take
         self._denied = denied
         self._unparsed = bytearray()
@@ -115,6 +130,8 @@ class _MessageParser(Parser):
             if time.monotonic() > yield_s:
                 await asyncio.sleep(0)
                 yield_s = time.monotonic() + TIME_SLICE_S
+        if len(data) < DEFAULT_BUFFER_SIZE and not unparsed:  # else there is a backlog
+            await self._client.pause_reading()
 
 
 def _fields(line: bytes) -> tuple[str, int, int]:

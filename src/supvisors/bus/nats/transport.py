@@ -35,15 +35,20 @@ PEERS_MAX: Final = 10_000
 PART: Final = "Sv-Part"
 _PART_VALUE: Final = re.compile(rb"\r\n%b: ?([^\r]*)" % PART.encode())
 HEADER_BYTES: Final = 128
-#: The last token of an empty message that a member sends with every fifth heartbeat.
+#: The last token of an empty message that a member sends with every tenth heartbeat.
 HELLO: Final = "hello"
-HELLO_TICKS: Final = 5
+HELLO_TICKS: Final = 10
 #: Long answers of which parts are held at a time.
 PARTIAL_MAX: Final = 4
 #: An agent that hears no director for this share of the inactivity limit tries another server: its
 #: own may be cut off from the others. The time doubles up to the second number, in s.
 DEAF_SHARE: Final = 0.6
 DEAF_MAX_S: Final = 120.0
+#: Waking up for a message costs several times as much as processing it in a batch. A director
+#: therefore pauses between reads of the members' messages: 5 ms for every 190 hosts, up to 25 ms.
+READ_PAUSE_S: Final = 0.005
+READ_PAUSE_PEERS: Final = 190
+READ_PAUSES_MAX: Final = 5
 #: The beginnings of what a server says itself. Any user can have that sent to any subject, by
 #: naming it for the reply; so it is not held against the host whose subject that is.
 _OF_A_SERVER: Final = (b'{"type":', b'{"stream":', b'{"error":', b'{"server":')
@@ -84,7 +89,9 @@ class NatsTransport(NetworkTransport):
         self._director_s = self._ticked_s = self._loop.time()
         is_member = agent.interest is Interest.MEMBER
         main = Subscriber(self._director_subjects, self._take_from_director)
-        members = None if is_member else Subscriber(self._member_subjects, self._take_from_member)
+        members = None
+        if not is_member:
+            members = Subscriber(self._member_subjects, self._take_from_member, self._read_pause_s)
         identity = HubIdentity(
             address, agent.incarnation, subjects.claim(own), subjects.inbox(own), self._place
         )
@@ -172,6 +179,9 @@ class NatsTransport(NetworkTransport):
             if peer not in self._directors and not self._is_excluded(peer):
                 yield from self._subjects_of(token)
 
+    def _read_pause_s(self) -> float:
+        return READ_PAUSE_S * min(len(self._session) // READ_PAUSE_PEERS, READ_PAUSES_MAX)
+
     def _subjects_of(self, sender: str) -> tuple[str, ...]:
         subjects = self._subjects
         own = self._own
@@ -226,7 +236,8 @@ class NatsTransport(NetworkTransport):
     # --- in --------------------------------------------------------------------------------
 
     def _changed(self, link: HubLink) -> None:
-        self._partial.clear()
+        if not link.is_up:
+            self._partial.clear()
         self._ticks_since_connected = 0
         self._director_s = self._loop.time()
         self._agent.take_hub(link)
@@ -320,9 +331,7 @@ class NatsTransport(NetworkTransport):
 
 def _kind_and_sender(subject: str) -> tuple[str, str]:
     """Return `ask`, `ans`, `HELLO` or another word for a broadcast, and the sender's token."""
-    match subject.split(".")[2:]:
-        case ["ask" | "ans" as kind, _, sender]:
-            return kind, sender
-        case [kind, sender, *rest]:
-            return HELLO if rest == [HELLO] else kind, sender
-    return "", ""
+    _, _, kind, first, *rest = subject.split(".")
+    if kind in ("ask", "ans"):
+        return kind, rest[-1]
+    return HELLO if rest == [HELLO] else kind, first

@@ -97,6 +97,7 @@ class ZmqTransport(NetworkTransport):
         super().__init__(own.name, [peer.name for peer in peers], agent, log, codec)
         self._local = replace(local, topic=_TOPICS[agent.interest])
         self._peers = {peer.name: peer for peer in peers}
+        self._directors = frozenset(agent.directors)
         self._security = security
         self._resolver = Resolver(lookup)
         self._links: dict[str, PeerLink] = {}
@@ -146,6 +147,10 @@ class ZmqTransport(NetworkTransport):
     def tick(self, beat: Heartbeat) -> None:
         super().tick(beat)
         self._wake()
+
+    def set_directors(self, names: Sequence[str]) -> None:
+        super().set_directors(names)
+        self._directors = frozenset(names)
 
     def cut(self, address: str) -> None:
         super().cut(address)
@@ -273,7 +278,7 @@ class ZmqTransport(NetworkTransport):
             self._link(self._peers[peer])
 
     def _is_allowed(self, peer: str, size: int) -> bool:
-        is_member = peer in self._session and peer not in self._agent.directors
+        is_member = peer in self._session and peer not in self._directors
         return not is_member or self._is_within_limit(peer, size)
 
     def _take_if_allowed(self, take: Take, peer: str, data: bytes) -> None:

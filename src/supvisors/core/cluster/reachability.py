@@ -73,8 +73,9 @@ class Reachability:
         now, steady = self._clock.now, self._steady
         while steady and now >= (first := next(iter(steady))).liveness.heard_s + self._steady_s:
             self._review(first)
-        for peer in self._addresses.of(self._reviews.take_due(now)):
-            self._review(peer)
+        if due := self._reviews.take_due(now):
+            for peer in self._addresses.of(due):
+                self._review(peer)
 
     def take_changed(self) -> Mask:
         """Return the peers of which anything may have changed since the last call."""

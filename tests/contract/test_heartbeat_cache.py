@@ -1,0 +1,61 @@
+"""The cache of heartbeats returns what the codec would return."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from supvisors.bus.codec import Codec, HeartbeatEnvelope, PeerMessageError
+from supvisors.bus.heartbeat_cache import HeartbeatCache
+from supvisors.core.messages import Heartbeat, Vote
+from supvisors.model import SupvisorsState
+
+CODEC = Codec()
+BEAT = Heartbeat(7, SupvisorsState.OPERATION, vote=Vote(3, "alpha", "a1"), heard=("alpha",))
+FIRST = CODEC.encode(HeartbeatEnvelope("b1", 5, 1_800_000_000_000, BEAT))
+
+
+@pytest.fixture
+def cache() -> HeartbeatCache:
+    made = HeartbeatCache(CODEC)
+    made.decode("beta", FIRST)
+    return made
+
+
+def test_a_heartbeat_with_only_new_numbers_is_not_decoded_again(cache: HeartbeatCache) -> None:
+    following = HeartbeatEnvelope("b1", 60, 1_800_000_001_000, replace(BEAT, number=8))
+    first, second = (cache.decode("beta", data) for data in (FIRST, CODEC.encode(following)))
+    assert isinstance(first, HeartbeatEnvelope)
+    assert isinstance(second, HeartbeatEnvelope)
+    assert second == following
+    assert second.beat.vote is first.beat.vote
+
+
+@pytest.mark.parametrize(
+    "changed",
+    [
+        HeartbeatEnvelope("b2", 5, 1, BEAT),
+        HeartbeatEnvelope("b1", 5, 1, replace(BEAT, vote=Vote(4, "alpha", "a1"))),
+        HeartbeatEnvelope("b1", 5, 1, replace(BEAT, table_batch=1)),
+        HeartbeatEnvelope("b1", 5, 1, replace(BEAT, heard=())),
+    ],
+)
+def test_any_other_change_is_noticed(cache: HeartbeatCache, changed: HeartbeatEnvelope) -> None:
+    assert cache.decode("beta", CODEC.encode(changed)) == changed
+
+
+@pytest.mark.parametrize(
+    ("valid", "invalid"),
+    [
+        (b'"number":7', b'"number":-7'),
+        (b'"number":7', b'"number":07'),
+        (b"1800000000000", b"%d" % 2**53),
+        (b'"since":', b'"since":9'),
+    ],
+)
+def test_an_invalid_number_is_rejected_after_a_valid_heartbeat(
+    cache: HeartbeatCache, valid: bytes, invalid: bytes
+) -> None:
+    with pytest.raises(PeerMessageError):
+        cache.decode("beta", FIRST.replace(valid, invalid))
