@@ -15,6 +15,8 @@ DURATION_S: Final = (0.5, 15.0)
 AFFECTED_HOSTS: Final = (2, 5)
 #: The probability that an affected host gets a second fault before the first one has ended.
 SECOND_FAULT: Final = 0.25
+#: The share of storms with a flood, unless it is the only selected kind of fault.
+FLOOD_SHARE: Final = 0.3
 CLOCK_OFFSETS_S: Final = (-300, -40, -3, 3, 40, 300)
 
 
@@ -47,6 +49,8 @@ class Kind(StrEnum):
     PORT_TAKEN = "port-taken"  # another process listens on `event_port` when its agent starts
     LATE_ADDRESS = "late-address"  # after a power cut, it boots without its IP address
     CLONED = "cloned"  # a copy of its disk boots elsewhere, and its own agent is then restarted
+
+    FLOOD = "flood"  # a member sends empty messages as fast as it can
 
 
 NETWORK_KINDS: Final = frozenset(
@@ -95,6 +99,7 @@ def host_faults(
     """Return the faults of the hosts in a storm, ordered by time."""
     rng = random.Random(f"{seed}/{storm}")
     possible = [kind for kind in kinds if len(hosts) > 1 or kind not in PEER_KINDS]
+    possible = [kind for kind in possible if kind is not Kind.FLOOD]
     if not possible:
         return []
     faults = []
@@ -119,6 +124,16 @@ def server_faults(
         (kind,) = rng.choices(possible, weights)
         faults.append(_fault(rng, rng.uniform(0, WINDOW_S), kind, server, (*servers, *hosts)))
     return faults
+
+
+def member_faults(
+    seed: int, storm: int, members: Sequence[str], kinds: Sequence[Kind]
+) -> list[PlannedFault]:
+    """Return the faults in a storm that only a member of a star or a NATS cluster can have."""
+    rng = random.Random(f"{seed}/{storm}/members")
+    if Kind.FLOOD not in kinds or (len(kinds) > 1 and rng.random() >= FLOOD_SHARE):
+        return []
+    return [_fault(rng, rng.uniform(0, WINDOW_S), Kind.FLOOD, rng.choice(members), members)]
 
 
 def _fault(

@@ -19,7 +19,7 @@ from typing import Any, Final
 from tests.chaos.checks import Blackout, Check, Finding, Observation, findings
 from tests.chaos.clients import Client
 from tests.chaos.commands import UNDO, PlannedCommand, Verb, calm_commands, storm_commands
-from tests.chaos.faults import Kind, PlannedFault, host_faults, server_faults
+from tests.chaos.faults import Kind, PlannedFault, host_faults, member_faults, server_faults
 from tests.chaos.health import ErrorLogs, Usage, usage_of
 from tests.chaos.host import UNAVAILABLE
 from tests.chaos.testbed import HOSTILE, Engine, Layout, Testbed, testbed_in_namespaces
@@ -53,6 +53,8 @@ class Storm:
         faults = host_faults(seed, number, layout.hosts, kinds)
         if layout.engine is Engine.NATS:
             faults += server_faults(seed, number, SERVERS, layout.hosts, kinds)
+        if layout.engine is not Engine.MESH:
+            faults += member_faults(seed, number, layout.hosts[3:], kinds)
         return cls(
             seed,
             number,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.chaos.faults import PEER_KINDS, Kind, host_faults
+from tests.chaos.faults import PEER_KINDS, Kind, host_faults, member_faults
 
 HOSTS = ("alpha", "beta", "gamma", "delta", "epsilon")
 
@@ -15,7 +15,7 @@ def test_each_seed_and_storm_has_its_own_reproducible_faults() -> None:
 
 def test_every_kind_of_fault_is_generated() -> None:
     faults = [fault for seed in range(200) for fault in host_faults(seed, 0, HOSTS)]
-    assert {fault.kind for fault in faults} == set(Kind)
+    assert {fault.kind for fault in faults} == set(Kind) - {Kind.FLOOD}
     assert all((fault.peer != "") == (fault.kind is Kind.LINK_DOWN) for fault in faults)
     assert all(fault.peer != fault.host for fault in faults)
     assert min(f.ahead_s for f in faults) <= -60 < 60 <= max(f.ahead_s for f in faults)
@@ -31,10 +31,18 @@ def test_a_second_fault_of_a_host_overlaps_the_first() -> None:
 
 def test_a_single_host_gets_every_fault_except_those_that_need_peers() -> None:
     kinds = {fault.kind for seed in range(200) for fault in host_faults(seed, 0, HOSTS[:1])}
-    assert kinds == set(Kind) - PEER_KINDS
+    assert kinds == set(Kind) - PEER_KINDS - {Kind.FLOOD}
 
 
 def test_only_the_selected_kinds_of_fault_are_generated() -> None:
     selected = [Kind.REBOOT, Kind.FROZEN]
     assert {f.kind for n in range(50) for f in host_faults(1, n, HOSTS, selected)} == set(selected)
     assert host_faults(1, 0, HOSTS, []) == []
+
+
+def test_some_storms_have_a_flood_of_one_member() -> None:
+    storms = [member_faults(1, n, HOSTS[3:], tuple(Kind)) for n in range(50)]
+    assert {len(faults) for faults in storms} == {0, 1}
+    floods = {(fault.kind, fault.host) for faults in storms for fault in faults}
+    assert floods == {(Kind.FLOOD, member) for member in HOSTS[3:]}
+    assert not any(member_faults(1, n, HOSTS[3:], [Kind.REBOOT]) for n in range(50))

@@ -17,6 +17,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
+from supvisors.bus.flood_limit import MUTE_MAX_S, MUTE_MIN_S
 from supvisors.cli.demo.servers import NatsServers
 from tests.chaos import recorder
 from tests.chaos.checks import DISK_MB_MAX
@@ -32,6 +33,8 @@ from tests.disks import Disk, mounted_disk
 from tests.live.clones import CLONE, booted_clone, wait_for_rejection
 from tests.live.cluster import Cluster, pause
 from tests.live.harness import wait_for
+from tests.live.hub import SITE
+from tests.live.nats_flooder import allowed_subjects, flood
 from tests.live.nethub import SERVERS, are_routed, net_servers
 from tests.live.netkeys import NAMES, make_keys
 from tests.live.netns import INTERNAL_PORT, Net, net_cluster
@@ -123,6 +126,7 @@ class Testbed:
         self._lock = threading.Lock()
         self._faults: list[Fault] = []
         self._broken_links: dict[PlannedFault, set[tuple[str, str]]] = {}
+        self._flooded_s = 0.0
         self._losses: list[HostLoss] = []
         self._seen_losses: set[tuple[str, str, int]] = set()
         self._losses_read_s = dict.fromkeys(self._configuration.voters, time.monotonic())
@@ -193,6 +197,8 @@ class Testbed:
         """Inject a fault, and return when it is over."""
         if fault.kind in NETWORK_KINDS:
             self._break_links(fault)
+        elif fault.kind is Kind.FLOOD:
+            self._flood(fault)
         elif fault.host in SERVERS:
             self._break_server(fault)
         else:
@@ -269,6 +275,35 @@ class Testbed:
             Kind.LATE_ADDRESS: lambda duration_s: host.delay_address(self.net, duration_s),
         }
         injectors[fault.kind](fault.duration_s)
+
+    def _flood(self, fault: PlannedFault) -> None:
+        """Flood with a member's credential, and wait until the directors receive from it again."""
+        with self._unreachable([fault.host]):
+            with self._flooder(fault.host):
+                pause(fault.duration_s)
+            # The mutes double, so the last one is no longer than all that came before it.
+            self._flooded_s += fault.duration_s
+            muted_s = min(self._flooded_s + MUTE_MIN_S, MUTE_MAX_S)
+            self._flooded_s += muted_s
+            pause(muted_s)
+
+    @contextmanager
+    def _flooder(self, member: str) -> Iterator[None]:
+        inside = ("ip", "netns", "exec", self.net.space(member))
+        if self._servers is not None:
+            subjects = allowed_subjects(SITE, member, self.layout.directors)
+            with flood(self._servers.urls[0], self._servers.seed_of(member), subjects, inside):
+                yield
+            return
+        state_dir = str(self.directory / "keys" / member / "state")
+        directors = [f"{name}={self.net.ip(name)}" for name in self.layout.directors]
+        command = [*inside, sys.executable, "-m", "tests.chaos.star_flooder", state_dir, *directors]
+        with subprocess.Popen(command, cwd=ROOT) as process:
+            try:
+                yield
+                assert process.poll() is None, "the flood has ended by itself"
+            finally:
+                process.kill()
 
     def _break_server(self, fault: PlannedFault) -> None:
         assert self._servers is not None

@@ -82,7 +82,7 @@ class Plan:
 
 #: The faults that may hide the hosts that they name.
 HIDES_HOSTS: Final = frozenset(
-    {"cut", "cut one way", "freeze host", "freeze agent", "freeze supervisord"}
+    {"flood", "cut", "cut one way", "freeze host", "freeze agent", "freeze supervisord"}
 )
 #: The faults that may hide any host from any other.
 HIDES_ALL: Final = frozenset(

@@ -174,6 +174,14 @@ class Hub:
         connection.director_s = self._scheduler.now_s
         agent.turn(HubLink(True, connection.server))
 
+    def confirm(self, name: str) -> None:
+        """Report to a director that it has reopened its connection for the members."""
+        connection = self._connections.get(name)
+        if connection is None or not connection.agent.alive or connection.agent.pause.frozen:
+            return
+        if self._server_of(name):
+            connection.agent.turn(HubLink(True, connection.server))
+
     def _break(self, connection: _Connection, notice_s: float) -> None:
         def notice() -> None:
             left, connection.server, connection.is_broken = connection.server, "", False

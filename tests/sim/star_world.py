@@ -14,6 +14,7 @@ from supvisors.bus.memory import DeliveryRule
 from supvisors.core.cluster.lease import HOLD_S
 from supvisors.model import Topology
 from tests.sim.faults import SERVERS, Fault
+from tests.sim.floods import Floods
 from tests.sim.host import Setting
 from tests.sim.hub import LOOK_S, Hub
 from tests.sim.invariant import InvariantError
@@ -43,9 +44,11 @@ class StarWorld(World):
     def _make_network(self) -> DeliveryRule:
         self.hub = Hub(self._rng, self.scheduler, self.weather, self.hosts)
         if self.plan.topology is not Topology.HUB:
-            return self.weather.law
+            self._floods = Floods(self.plan, self.scheduler, self.weather.law, None)
+            return self._floods.rule
         self._every(LOOK_S, self.hub.look)
-        return self.hub.law
+        self._floods = Floods(self.plan, self.scheduler, self.hub.law, self.hub.confirm)
+        return self._floods.rule
 
     def _make_watch(self) -> Watch:
         hub = self.hub if self.plan.topology is Topology.HUB else None
@@ -67,6 +70,9 @@ class StarWorld(World):
         self._cut(fault, [pair for a in fault.who for b in others for pair in ((a, b), (b, a))])
 
     _fault_cut_off = _fault_split = _fault_partition
+
+    def _fault_flood(self, fault: Fault) -> None:
+        self._floods.start(fault)
 
     def _fault_lone_server(self, fault: Fault) -> None:
         """Cut the routes of a server; all hosts still reach it."""

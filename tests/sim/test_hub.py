@@ -13,7 +13,7 @@ import pytest
 from supvisors.core import Core, PeerLimits
 from supvisors.core.inputs import HubLink, Input, SnapshotReceived, Wake
 from supvisors.core.outputs import Output
-from supvisors.model import ApplicationRule, ProcessRule, Topology
+from supvisors.model import AddressState, ApplicationRule, ProcessRule, Topology
 from tests.checker.history import Action
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.invariant import InvariantError
@@ -60,6 +60,27 @@ def test_a_member_that_outlives_all_directors_obeys_again_and_never_less(
     world.run()
     look()
     assert 1 < obeyed[0] < obeyed[1]
+
+
+@pytest.mark.parametrize("topology", [Topology.STAR, Topology.HUB])
+def test_a_flooding_member_becomes_silent_but_is_not_lost_and_the_master_stays(
+    topology: Topology,
+) -> None:
+    world = scripted(Fault(15.0, "flood", ("delta",), 30.0), topology=topology)
+    seen: list[tuple[object, bool]] = []
+
+    def look() -> None:
+        agent = world.hosts["alpha"].agent
+        assert agent is not None
+        states = {each.address_name: each.state for each in agent.view.addresses}
+        seen.append(((agent.view.master, agent.view.epoch), states["delta"] is AddressState.SILENT))
+
+    for at_s in range(14, 46):
+        world.scheduler.schedule(at_s, look)
+    world.run()
+    assert len({master for master, _ in seen}) == 1
+    assert any(is_silent for _, is_silent in seen)
+    assert world.history.losses == []
 
 
 # --- each rule is seen broken ----------------------------------------------------------------

@@ -27,6 +27,7 @@ from tests.sim.deaths import SHUT_OUT
 from tests.sim.durability import Durability
 from tests.sim.equivalence import check_equivalence, is_reconciled
 from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh
+from tests.sim.floods import with_flood
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.invariant import InvariantError
 from tests.sim.operators import Operators
@@ -98,7 +99,7 @@ class World:
         has_machines: bool = False,
     ) -> None:
         self._rng = Random(seed)
-        self.plan: Plan = plans(self._rng)
+        self.plan: Plan = with_flood(plans(self._rng), seed)
         names = tuple(self.plan.lists)
         self.site = site or random_site(
             Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents
