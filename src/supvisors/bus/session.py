@@ -472,8 +472,9 @@ def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
                 return False
             epoch = beat.vote.epoch if beat.vote is not None else 0
             counts = is_count(max(epoch, beat.obeyed), wall_ns) and is_wait(beat.grace_s)
-            registers = (*beat.fences, *beat.absences)
-            return counts and (not registers or are_plausible(registers, wall_ns))
+            if not beat.fences and not beat.absences:  # as in nearly every heartbeat
+                return counts
+            return counts and are_plausible((*beat.fences, *beat.absences), wall_ns)
         case CallEnvelope(call):
             if call.run is not None and not is_plausible_run(call.run, wall_ns):
                 return False
