@@ -126,6 +126,27 @@ async def test_one_that_lives_says_so_and_what_became_of_its_agent(host: str) ->
         assert set(peer.told) <= {LIVES, refused, SILENT}
 
 
+@pytest.mark.parametrize(
+    ("name", "reported_ip"), [("-beta.invalid", HOST), ("127.0.0.2", HOST), (HOST, "127.0.0.2")]
+)
+@story
+async def test_the_probe_tries_the_reported_ip_address_and_the_name(
+    name: str, reported_ip: str
+) -> None:
+    port = internal_port()
+    supervisord = Supervisord(port)
+    clone = Supervisord(port, "127.0.0.2")
+    clone._witness.secret = "another"
+    peer = Peer(port, name)
+    try:
+        peer.attendant.attend(AttendedWitness("beta", SECRET, True, reported_ip, port))
+        await peer.until_told(LIVES)
+    finally:
+        peer.attendant.close()
+        supervisord.kill()
+        clone.kill()
+
+
 @story
 async def test_one_that_is_only_held_says_nothing_until_it_dies() -> None:
     async with two() as (supervisord, peer):

@@ -55,7 +55,7 @@ def db_pid(site: Site) -> int:
 
 
 @pytest.mark.parametrize(
-    ("topology", "name"), [("mesh", "alpha"), ("star", "beta"), ("nats", "beta")]
+    ("topology", "name"), [("mesh", "alpha"), ("star", "beta"), ("nats", "alpha"), ("nats", "beta")]
 )
 def test_a_clone_gets_nothing_while_the_agents_restart(
     tmp_path: Path, topology: str, name: str

@@ -255,7 +255,7 @@ def test_registers_merge_to_the_same_in_any_order() -> None:
         assert roster.all() == (written[1],)
 
 
-def test_the_master_of_a_hub_admits_all_new_members_in_one_change() -> None:
+def test_the_master_of_a_hub_admits_all_new_members_in_one_change_and_follows_moves() -> None:
     options = CoreOptions(quorum=None, directors=("alpha",), topology=Topology.HUB)
     core = Core(["alpha"], "alpha", options, incarnation="1")
     core.handle(0, Started(roster=(entry("alpha"),)))
@@ -281,3 +281,7 @@ def test_the_master_of_a_hub_admits_all_new_members_in_one_change() -> None:
     assert [each.name for each in changed.entries] == ["alpha", *members]
     assert sum("cannot join the cluster" in line for line in core.view().warnings) == 2
     assert core.view().master == "alpha"
+
+    turn(30, HeartbeatReceived("m07", 0, 0, "2", replace(beat, endpoint=("moved", 65011))))
+    (changed,) = of(RosterChanged, turn(31, LocalTick("alpha", 31_000, 31_000)))
+    assert [(e.name, e.host, e.port) for e in changed.changed] == [("m07", "moved", 65011)]

@@ -185,6 +185,8 @@ class Coordinator:
             self.is_starting = awaited & (self.losses.unlisted | self._local.bit) != 0
         if is_tick and self.leadership.leads:
             self.absences.expect(membership.usable & ~membership.judges, self._clock.wall_ns)
+        if self.lease is not None and self.leadership.leads:
+            self.enrolment.note_endpoints(self._addresses.others if is_new else changed)
         self.detector.judge(changed, has_quorum=has_quorum, is_new=is_new, is_tick=is_tick)
         if is_tick:
             self.last_reports.tick()

@@ -24,6 +24,7 @@ from supvisors.core.messages import FIRST_STAMP, Heartbeat, Request, RosterEntry
 from supvisors.core.outputs import RosterChanged
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.mask import Mask
 from supvisors.model import AddressState
 
 #: The argument of a request that may add an address, and may change none.
@@ -118,17 +119,18 @@ class Enrolment:
             self._applicants[name] = beat.endpoint
         return True
 
-    def note_endpoint(self, peer: Address) -> None:
-        """As the master, remember a member whose heartbeats report a new endpoint.
+    def note_endpoints(self, hosts: Mask) -> None:
+        """As the master, remember those of these hosts whose heartbeats report a new endpoint.
 
         An endpoint that an operator has written, in `address_list` or with a key, is kept.
         """
-        entry = self._roster.get(peer.name)
-        endpoint = peer.beat.endpoint if peer.beat is not None else None
-        if entry is None or endpoint is None or entry.stamp <= FIRST_STAMP or entry.key:
-            return
-        if endpoint != (entry.host, entry.port):
-            self._moved[peer.name] = endpoint
+        for peer in self._addresses.of(hosts & self._addresses.others):
+            entry = self._roster.get(peer.name)
+            endpoint = peer.beat.endpoint if peer.beat is not None else None
+            if entry is None or endpoint is None or entry.stamp <= FIRST_STAMP or entry.key:
+                continue
+            if endpoint != (entry.host, entry.port):
+                self._moved[peer.name] = endpoint
 
     def update_endpoints(self, leads: bool) -> None:
         """As the master, write the endpoints that have changed since the last tick."""

@@ -205,7 +205,6 @@ class Hosts:
             host = self.get(address.name)
             is_local = address is self._addresses.local
             secret = self._probe_secret if is_local else address.secret
-            self._coordinator.enrolment.note_endpoint(address)
             heard = address.beat.machine if address.beat is not None else None
             machine = self._coordinator.own_name.machine if is_local else heard
             record = HostRecord(address.name, host.incarnation, secret, machine)
