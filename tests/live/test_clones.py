@@ -69,16 +69,18 @@ def test_a_clone_gets_nothing_while_the_agents_restart(
         other.ctl("restart", "supvisors")
         with booted_clone(original, hosts.net, tmp_path / CLONE) as clone:
             wait_for_rejection(clone, *ips)
-            wait_for_rejection(other, *ips)
+            if (topology, name) != ("nats", "alpha"):  # there is no second director to warn
+                wait_for_rejection(other, *ips)
             assert ips[0] in (clone.directory / "agent.log").read_text()
 
             original.ctl("start", "supvisors")
             hosts.wait_operation()
+            director = hosts.sites["alpha"].rpc().supvisors
             with pytest.raises(Fault, match="still running"):
-                other.rpc().supvisors.replace_address(name)
+                director.replace_address(name)
             assert db_pid(original) == pid
 
-            other.rpc().supvisors.restart_application("CONFIG", "shop")
+            director.restart_application("CONFIG", "shop")
             assert db_pid(original) not in (0, pid)
             assert "spawned: 'db'" not in clone.log()
 
