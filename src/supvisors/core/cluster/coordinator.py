@@ -175,8 +175,7 @@ class Coordinator:
             self.roster.is_reported_removed = False  # that director's roster has arrived
         self.leadership.hear(changed & membership.directors)
         self.leadership.hear_obeyed(changed, membership.directors, membership.usable)
-        usable = 0 if self.own_name.is_suspended else membership.usable
-        is_new = self._find_master(usable & membership.directors, has_quorum)
+        is_new = self._find_master(membership.usable & membership.directors, has_quorum)
         self._take_masters_state(is_new)
         if self.directors.is_member:
             return
@@ -259,6 +258,8 @@ class Coordinator:
 
     def _find_master(self, usable: Mask, has_quorum: bool) -> bool:
         leadership, assembled = self.leadership, self.membership.assembled
+        if self.own_name.is_suspended:
+            usable = 0
         if self.directors.is_member:
             return leadership.follow(usable, None)
         if self.lease is None:
