@@ -80,7 +80,9 @@ ALLOWED = {
         f"{_CORE_BASE} core.view core.cluster core.storage core.reconciler core.rulebook "
         "core.plausibility"
     ),
-    "core.operators": _core(f"{_CORE_BASE} core.cluster core.orchestration core.reconciler"),
+    "core.operators": _core(
+        f"{_CORE_BASE} core.cluster core.orchestration core.reconciler core.rulebook"
+    ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
     "core": _core("model"),
     "dump": _allow("core.reconciler", "msgspec", PURE | {"tomllib"}),

@@ -35,6 +35,7 @@ from supvisors.core.inputs import (
     SupervisordLeaving,
 )
 from supvisors.core.messages import (
+    Backup,
     Call,
     CallResult,
     Digests,
@@ -202,6 +203,8 @@ def _request(verb: RequestVerb) -> st.SearchStrategy[Request]:
     """Return requests of a verb: of one, of some or of no names."""
     if verb == "add_address":
         return st.just(Request(verb, ("beta",), entry=RosterEntry("beta", 1, "beta", 65001)))
+    if verb == "restore":
+        return st.just(Request(verb, backup=Backup(1, 2)))
     if verb == "apply_rules":
         return st.just(Request(verb, rules=RulesRecord(data="x", digest="1d")))
     is_one = verb.endswith("application") or verb in ("drain", "undrain", "remove_address")

@@ -39,12 +39,15 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import (
     Absence,
+    Backup,
     Batch,
     Call,
     CallResult,
     Ending,
     Fence,
     HostLost,
+    HostSets,
+    LargeCall,
     Location,
     Past,
     PastEvent,
@@ -65,6 +68,11 @@ from supvisors.core.records import (
     Cause,
     ClusterRecord,
     DesiredState,
+    Director,
+    DirectorRecord,
+    HostRecord,
+    Machine,
+    RulesRecord,
     RunRecord,
 )
 from supvisors.model import ExitFacts, ProcessEvent, ProcessInfo
@@ -125,6 +133,7 @@ def samples() -> list[Any]:
         HeartbeatEnvelope(BOOT, 0, 1, beat),
         *(RecordEnvelope(BOOT, 1, record) for record in records),
         StreamRequest(1, "alpha", BOOT, 0),
+        StreamRequest(1, "alpha", BOOT, None, HostSets(member=NAME, rules_timestamp=1)),
         RecordsReply(1, NAME, BOOT, 0, records[:1]),
         NothingYet(1, NAME),
         CallEnvelope(Call("1", "request", "", "", None, BOOT, 2, 5, request=request)),
@@ -151,11 +160,16 @@ def table_messages() -> list[TableMessage]:
         Assignment("shop:web", "", RunRecord(NAME, "tap-1", 1)),
         ApplicationRecord("shop"),
         ClusterRecord(),
+        RulesRecord(1),
+        HostRecord(NAME, "tap-1", machine=Machine("run", "127.0.0.1", 7000)),
+        DirectorRecord(1, (Director(NAME, "localhost", 7000),)),
     )
+    restore = Request("restore", by=f"{NAME}#1", backup=Backup(1, 2, rules=RulesRecord(1)))
     return [
         TableProbe(rival, version),
         TableState(master, Version(1, 1, "alpha", BOOT), "disk"),
         TableFetch(master, version),
+        LargeCall(Call("1", "request", "", "", None, BOOT, 2, 5, request=restore)),
         *(TableUpdate(rival, Batch(None, version, (record,))) for record in records),
     ]
 

@@ -117,7 +117,7 @@ class Managed(Stage):
             LOCAL,
             options,
             rules=book,
-            parse_rules=lambda record: self.books[record.digest],
+            parse_rules=lambda record: self.books.get(record.digest),
             incarnation="1",
         )
         super().__init__(core, actors)

@@ -286,6 +286,7 @@ def test_every_method_is_tried(hosts: Cluster) -> None:
     tried_here |= {"start_on_host", "stop_on_host", "restart_on_host", "plan_on_host"}
     tried_here |= {"move_process", "keep_copy"}
     tried_here.add("apply_rules")  # tests/live/test_rules_apply.py
+    tried_here |= {"get_backup", "restore_backup"}  # tests/live/test_backup.py
     tried_here.add("recover_quorum")  # tests/live/test_recovery.py
     # tests/live/test_fleet.py
     methods -= {

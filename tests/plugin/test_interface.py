@@ -313,7 +313,7 @@ def test_who_waits_for_processes_may_wait_long(name: str, wait: bool) -> None:
 
 #: What a server where strangers may call lets through.
 INFORMS = {name for name in METHODS if name.startswith(("get_", "plan_", "why"))}
-INFORMS -= {"get_hooks", "get_update"}
+INFORMS -= {"get_hooks", "get_update", "get_backup"}
 
 
 @pytest.mark.parametrize("name", METHODS)

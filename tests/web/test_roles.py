@@ -13,7 +13,7 @@ from tests.web.harness import PROGRAMS, Answer, Caller, Host
 
 #: Written out, and not read off the table: a wrong row there shall fail here.
 ADMIN = set("fence unfence absent restart shutdown reload_rules test_hook".split())
-ADMIN |= {"apply_rules"}
+ADMIN |= {"apply_rules", "get_backup", "restore_backup"}
 ADMIN |= {"add_address", "remove_address", "invite", "recover_quorum"}
 ADMIN |= {"promote", "demote", "replace_address"}
 ADMIN |= {"check_configuration", "reread_configuration", "update_groups", "get_update"}

@@ -22,6 +22,7 @@ import msgspec
 import zmq
 
 from supvisors import __version__, commands
+from supvisors.agent.backup_file import BackupFile
 from supvisors.agent.command_runner import CommandRunner, Invocation
 from supvisors.agent.desk import Desk, DeskServices, order_facts
 from supvisors.agent.director_role import check_director, with_public_keys
@@ -526,6 +527,7 @@ class Agent:
             newcomers=self._newcomers,
             rules_checker=self._rules,
             preview_removal=self._core.preview_removal,
+            backups=BackupFile(self._core.backups, settings.cluster_name),
         )
 
     def _why(self, namespec: str) -> Why | None:

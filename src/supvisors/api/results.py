@@ -410,6 +410,19 @@ class RulesBody(TypedDict):
     hosts: dict[str, str]
 
 
+class RestoreBody(TypedDict):
+    """The changes of a restore, and the parts of the backup that it leaves out.
+
+    While `waiting_for` names hosts that have not reported, only the list of hosts, the fences and
+    the absences are restored. Repeat the call when these hosts are RUNNING or marked as absent.
+    """
+
+    taken_ms: int
+    changes: list[str]
+    skipped: list[str]
+    waiting_for: list[str]
+
+
 class RereadBody(TypedDict):
     """The groups that an update would change. `notes` lists changes that need a manual step."""
 

@@ -133,6 +133,7 @@ _DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configurati
 _TEXT = Parameter("text", str, "The content of a rules file.")
 _RULES_FILE = Parameter("file", str, "The name of that file, for error messages.", "")
 _DRY_RUN = Parameter("dry_run", bool, "Only return what would change.", default=False)
+_FORCE = Parameter("force", bool, "Accept a backup of another cluster.", default=False)
 _HOOK = Parameter("name", str, "The name of a hook.")
 _ROLE = Parameter(
     "role", str, "The role of the browser session, which sets its permissions.", "operate"
@@ -178,6 +179,12 @@ _ROWS: Final = (
     CommandSpec("apply_rules", _ADMIN, "POST /rules/apply",
                 "Validate the text of a rules file, and install it on all hosts.",
                 (_TEXT, _RULES_FILE, _DRY_RUN), results.RulesBody, takes_file=True),
+    CommandSpec("get_backup", _ADMIN, "GET /backup",
+                "Return the text of a backup of the cluster's state, without secrets.", (), str),
+    CommandSpec("restore_backup", _ADMIN, "POST /backup/restore",
+                "Restore a backup, keeping everything that is newer.",
+                (replace(_TEXT, help="The content of a backup file."), _DRY_RUN, _FORCE),
+                results.RestoreBody, takes_file=True),
     CommandSpec("restart", _ADMIN, "POST /site/restart",
                 "Stop all applications in stop order, then restart every supervisord.",
                 only_begins=True),

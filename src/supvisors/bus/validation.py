@@ -24,6 +24,7 @@ from supvisors.core.inputs import (
     TapRecord,
 )
 from supvisors.core.messages import (
+    Backup,
     Batch,
     Call,
     Heartbeat,
@@ -275,6 +276,26 @@ def _check_documents(request: Request) -> None:
         raise InvalidValueError("an 'apply_rules' request must carry rules, and others must not")
     if request.rules is not None:
         _check_table_record(request.rules)
+    if (request.verb == "restore") != (request.backup is not None):
+        raise InvalidValueError("a 'restore' request must carry a backup, and others must not")
+    if request.backup is not None:
+        check_backup(request.backup)
+
+
+def check_backup(backup: Backup) -> None:
+    """Reject a backup that no agent writes."""
+    count(backup.cluster_id, backup.taken_ns)
+    for entry in backup.roster:
+        _check_entry(entry)
+    for fence in backup.fences:
+        count(fence.generation)
+        word("the name of a fenced host", fence.address)
+    for record in backup.desired:
+        check_desired(record)
+    for assignment in backup.completed:
+        _check_table_record(assignment)
+    if backup.rules is not None:
+        _check_table_record(backup.rules)
 
 
 def _check_entry(entry: RosterEntry) -> None:

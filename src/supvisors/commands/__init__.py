@@ -18,6 +18,7 @@ from typing import Any, Final
 from supvisors.api.table import API_VERSION
 from supvisors.commands import (
     administration,
+    backup,
     control,
     door,
     explain,
@@ -139,6 +140,8 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "invite": roster.invite,
     "reload_rules": rules_update.reload_rules,
     "apply_rules": rules_update.apply_rules,
+    "get_backup": backup.get_backup,
+    "restore_backup": backup.restore_backup,
     "tail_process": remote.tail_process,
     "read_output": remote.read_output,
     "get_host_statistics": remote.host_statistics,

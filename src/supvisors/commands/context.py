@@ -20,7 +20,8 @@ from supvisors.core.inputs import (
     RemoteQuery,
     RequestId,
 )
-from supvisors.core.messages import RosterEntry
+from supvisors.core.messages import Backup, RosterEntry
+from supvisors.core.operators.backups import RestorePlan
 from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
@@ -93,6 +94,16 @@ class RulesChecker(Protocol):
         """Validate this host's `rules_file`; return None if the option is not set."""
 
 
+class BackupFiles(Protocol):
+    """Backups as texts. Both methods raise `CommandRejectedError`."""
+
+    def make(self) -> str:
+        """Return a backup of the cluster."""
+
+    def plan(self, text: str, *, is_forced: bool) -> tuple[Backup, RestorePlan]:
+        """Validate a backup, and return it with the effect that restoring it would have."""
+
+
 @dataclass(frozen=True)
 class CommandContext:
     """All that a command sees, at one instant.
@@ -122,6 +133,7 @@ class CommandContext:
     newcomers: Newcomers | None = None
     rules_checker: RulesChecker | None = None
     preview_removal: Callable[[Sequence[str]], Sequence[RemovalPreview]] | None = None
+    backups: BackupFiles | None = None
 
     @cached_property
     def view(self) -> ClusterView:

@@ -75,6 +75,7 @@ from supvisors.core.messages import (
     LargeCall,
     Request,
 )
+from supvisors.core.operators.backups import Backups
 from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
@@ -388,6 +389,11 @@ class Core:
     def is_removed(self) -> bool:
         """Whether this host was removed from the cluster."""
         return self._coordinator.roster.has_left
+
+    @property
+    def backups(self) -> Backups:
+        """Makes backups and previews restores. A restore itself is a `MasterRequest`."""
+        return self._orchestrator.backups
 
     @property
     def may_exit(self) -> bool:

@@ -11,6 +11,7 @@ from operator import attrgetter
 from typing import Final, Literal
 
 from supvisors.core.records import (
+    Assignment,
     Cause,
     DesiredState,
     DirectorRecord,
@@ -443,10 +444,34 @@ RequestVerb = Literal[
     "promote",
     "demote",
     "apply_rules",
+    "restore",
     "add_address",
     "remove_address",
     "replace_address",
 ]
+
+
+@dataclass(frozen=True, slots=True)
+class Backup:
+    """The stored state of a cluster, without secrets; see `core/operators/backups.py`.
+
+    Attributes:
+        cluster_id: see `ClusterRecord.created_ns`.
+        taken_ns: when it was made, in POSIX ns.
+        desired: only the starts, stops, disables and drains that are in force.
+        completed: the runs that have completed and are not to be repeated.
+    """
+
+    cluster_id: int
+    taken_ns: int
+    cluster_name: str = ""
+    roster: tuple[RosterEntry, ...] = ()
+    directors: tuple[str, ...] = ()
+    fences: tuple[Fence, ...] = ()
+    absent: tuple[str, ...] = ()
+    rules: RulesRecord | None = None
+    desired: tuple[DesiredState, ...] = ()
+    completed: tuple[Assignment, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -463,6 +488,7 @@ class Request:
         address: the host to which a start, stop, restart, move or keep applies, or '' for any.
         operator: the name that the operator gave, if any.
         rules: for `apply_rules`, the new rules without their timestamp.
+        backup: for `restore`.
     """
 
     verb: RequestVerb
@@ -475,11 +501,12 @@ class Request:
     address: str = ""
     operator: str = ""
     rules: RulesRecord | None = None
+    backup: Backup | None = None
 
     @property
     def is_large(self) -> bool:
         """Whether it may exceed the size limit of a call, so that it travels as a `LargeCall`."""
-        return self.rules is not None
+        return self.rules is not None or self.backup is not None
 
 
 # --- the assignment table --------------------------------------------------------------------

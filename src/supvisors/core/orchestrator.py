@@ -18,6 +18,7 @@ from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
 from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery
 from supvisors.core.messages import Call, Ending, Request, Vote
+from supvisors.core.operators.backups import HOSTS_ONLY, Backups
 from supvisors.core.operators.forwarding import RequestForwarder
 from supvisors.core.operators.removal import HostRemovals
 from supvisors.core.operators.waiting import WaitingRequests
@@ -36,6 +37,7 @@ from supvisors.core.orchestration.sender import CommandSender
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.orchestration.system_stop import SystemStop
 from supvisors.core.orchestration.views import Views
+from supvisors.core.plausibility import is_plausible_backup
 from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.records import ClusterRecord, DesiredState, Key, RulesRecord, slot_key
 from supvisors.core.shared import Shared
@@ -109,6 +111,14 @@ class Orchestrator:
         self._sender = CommandSender(shared, coordinator, self.desired)
         self.views = Views(shared, self.desired, self.slots, self.reconciler)
         self._requests = Requests(shared, self.desired, self.slots, self.reconciler)
+        self.backups = Backups(
+            shared,
+            coordinator,
+            desired=self.desired,
+            rules=rules,
+            slots=self.slots,
+            reconciler=self.reconciler,
+        )
         self._forwarder = RequestForwarder(
             shared,
             coordinator,
@@ -195,8 +205,8 @@ class Orchestrator:
         """Carry out a request as the master, and return the records that it has written."""
         self._reconcile()
         self._check_can_execute(request)
-        if request.rules is not None:
-            return [self._store_rules(request.rules)]
+        if request.is_large:
+            return self._store_document(request)
         records = []
         if request.verb == "restart" or request.verb == "shutdown":
             self.ending = Ending(request.verb, cause_of(request, self.desired.new_timestamp()))
@@ -220,14 +230,24 @@ class Orchestrator:
             self.desired.write(records)
         return records
 
-    def _store_rules(self, rules: RulesRecord) -> RulesRecord:
+    def _store_document(self, request: Request) -> Sequence[DesiredState | RulesRecord]:
+        """Write the rules or the backup that a request carries to the table."""
         if not self._table.is_writable:
             raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
+        if request.backup is not None:
+            if not is_plausible_backup(request.backup, self._shared.clock.wall_ns):
+                text = "the backup is dated too far in the future. Hint: check the master's clock"
+                raise RequestRejectedError("FAILED", text)
+            return self.backups.restore(
+                request.backup, is_hosts_only=request.argument == HOSTS_ONLY
+            )
+        rules = request.rules
+        assert rules is not None, "a large request has rules or a backup"
         latest = self._table.get(rules.key)
         previous = latest.timestamp if isinstance(latest, RulesRecord) else 0
         record = replace(rules, timestamp=max(previous + 1, self._shared.clock.wall_ns))
         self._table.write(record)
-        return record
+        return [record]
 
     def _check_can_execute(self, request: Request) -> None:
         if request.verb in MASTERLESS:
@@ -440,11 +460,18 @@ class Orchestrator:
             return self._has_taken_over
         is_cold_start = self._hosts.is_cold_start()
         if is_cold_start is not None:
-            if is_cold_start:
-                self._table.write(ClusterRecord(self.slots.cluster(may_act=False).cold_starts + 1))
+            self._write_cluster_record(is_cold_start=is_cold_start)
             self._hosts.write_records(self._shared.addresses)
             self._has_taken_over = True
         return self._has_taken_over
+
+    def _write_cluster_record(self, *, is_cold_start: bool) -> None:
+        stored = self._table.get(ClusterRecord().key)
+        first = ClusterRecord(created_ns=self._shared.clock.wall_ns)
+        record = stored if isinstance(stored, ClusterRecord) else first
+        record = replace(record, cold_starts=record.cold_starts + is_cold_start)
+        if record != stored:
+            self._table.write(record)
 
     def _next_state(self, state: SupvisorsState) -> StateTrigger | None:
         reconciler = self.reconciler

@@ -16,7 +16,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.messages import Absence, Fence, RosterEntry
+from supvisors.core.messages import Absence, Backup, Fence, RosterEntry
 from supvisors.core.records import (
     ApplicationRecord,
     Assignment,
@@ -90,6 +90,15 @@ def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
     if isinstance(record, DesiredState | Assignment | RulesRecord):
         return is_stamp(record.timestamp, wall_ns)
     return True
+
+
+def is_plausible_backup(backup: Backup, wall_ns: int) -> bool:
+    """Return whether the timestamps of a backup leave room for higher ones."""
+    records: list[TableRecord] = [*backup.desired, *backup.completed]
+    if backup.rules is not None:
+        records.append(backup.rules)
+    are_valid = all(is_plausible_table_record(record, wall_ns) for record in records)
+    return are_valid and are_plausible(backup.fences, wall_ns)
 
 
 def are_plausible(

@@ -35,6 +35,8 @@ class CauseKind(StrEnum):
     DISABLE = "disable"
     DRAIN = "drain"
     UNDRAIN = "undrain"
+    #: A drain from a backup. It prevents new starts on the host, but moves no running program.
+    RESTORED_DRAIN = "restored_drain"
     CLUSTER_END = "cluster_end"
 
     # Actions on one host.
@@ -314,9 +316,12 @@ class ClusterRecord:
 
     Attributes:
         cold_starts: how often the supervisords of all directors were down together.
+        created_ns: when the first master of this table took over, in POSIX ns. It identifies the
+            cluster in backups.
     """
 
     cold_starts: int = 0
+    created_ns: int = 0
 
     @property
     def key(self) -> Key:

@@ -65,6 +65,7 @@ FLAGS = {
     "seconds": Flag("--seconds=NUMBER", 8 * 3600, int),
     "name": Flag("--name=NAME", "", str),
     "dry_run": Flag("--dry-run", value=False),
+    "force": Flag("--force", value=False),
 }
 READ = {"conciliation_strategy": _strategy, "path": _content}
 #: Words that may be left out, and what holds then; the rest of the line are the arguments.

@@ -270,6 +270,8 @@ COMMANDS = {
     "sapply_rules": Command(
         "apply_rules", "Install a rules file on all hosts.", "path name dry_run"
     ),
+    "sbackup": Command("get_backup", "Print a backup of the cluster's state."),
+    "srestore": Command("restore_backup", "Restore a backup from a file.", "path dry_run force"),
     "srestart": Command(
         "restart",
         "Stop all applications in stop order, then restart every supervisord.",

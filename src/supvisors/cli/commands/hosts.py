@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import typer
 
-from supvisors.cli.commands import directors, fleet, roster
+from supvisors.cli.commands import backup, directors, fleet, roster
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm, order, requested
@@ -31,6 +31,8 @@ for _verb in (
     cluster.command()(_verb)
 for _asks in (fleet.reread, fleet.update, fleet.versions, fleet.check):
     cluster.command()(_asks)
+cluster.command()(backup.backup)
+cluster.command()(backup.restore)
 
 
 def drain(

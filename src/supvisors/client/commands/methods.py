@@ -75,6 +75,16 @@ class CommandMethods:
         """Validate the text of a rules file, and install it on all hosts."""
         return cast(results.RulesBody, await self._call("apply_rules", text, file, dry_run))
 
+    async def get_backup(self) -> str:
+        """Return the text of a backup of the cluster's state, without secrets."""
+        return cast(str, await self._call("get_backup"))
+
+    async def restore_backup(
+        self, text: str, *, dry_run: bool = False, force: bool = False
+    ) -> results.RestoreBody:
+        """Restore a backup, keeping everything that is newer."""
+        return cast(results.RestoreBody, await self._call("restore_backup", text, dry_run, force))
+
     async def restart(self) -> None:
         """Stop all applications in stop order, then restart every supervisord."""
         await self._call("restart")

@@ -200,6 +200,10 @@ class Enrolment:
         entries = filter(None, map(self._roster.get, names))
         self._write([replace(entry, removed=True) for entry in entries])
 
+    def restore(self, entries: Iterable[RosterEntry]) -> None:
+        """Write entries from a backup. They get new stamps, and new slots if they are unknown."""
+        self._write(entries)
+
     def _why_not_add(self, peer: Address | None, entry: RosterEntry) -> str:
         if peer is None and len(self._roster) >= ENTRIES_MAX:
             return f"a cluster can have at most {ENTRIES_MAX} hosts, including removed ones"

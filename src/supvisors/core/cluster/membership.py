@@ -177,6 +177,10 @@ class Membership(Reachability):
                 self.unlike = with_member(self.unlike, peer.bit, self._differs(peer, peer.beat))
                 self._review(peer)
 
+    def restore_fences(self, fences: tuple[Fence, ...]) -> None:
+        """Take the fences of a backup, including those of removed hosts."""
+        self._merge(self._local, fences)
+
     def apply_fences(self, names: Collection[str]) -> None:
         """Isolate those of these hosts that are fenced. A fence outlasts a removal."""
         for fence in self.fences.all():

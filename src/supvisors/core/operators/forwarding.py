@@ -43,11 +43,16 @@ _Written = Sequence[DesiredState | RulesRecord]
 
 @dataclass(frozen=True, slots=True)
 class _Uncommitted:
-    """A request that this agent has executed as the master, and whose records are uncommitted."""
+    """A request that this agent has executed as the master, and whose records are uncommitted.
+
+    Attributes:
+        is_large: its records are only in the table, so a change of master can discard them.
+    """
 
     records: _Written
     done: _Done
     deadline_s: float
+    is_large: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +109,7 @@ class RequestForwarder:
                 timestamp = min((record.timestamp for record in each.records), default=0)
                 result = CallResult("", result=str(timestamp))
             elif self._clock.now >= each.deadline_s:
-                result = CallResult("", "FAILED", self._why_uncommitted(each.records))
+                result = CallResult("", "FAILED", self._why_uncommitted(is_large=each.is_large))
             else:
                 continue
             self._uncommitted.remove(each)
@@ -125,10 +130,10 @@ class RequestForwarder:
         # A master that has stepped down keeps its last batch, although that may be discarded.
         return self._table.is_writable and self._rules.stored.timestamp >= record.timestamp
 
-    def _why_uncommitted(self, records: _Written) -> str:
-        if any(isinstance(record, RulesRecord) for record in records):
+    def _why_uncommitted(self, *, is_large: bool) -> str:
+        if is_large:
             why = self._table.problem or "the master has changed. Hint: run the command again"
-            return f"the new rules may or may not take effect, because they are not stored: {why}"
+            return f"the command may or may not take effect, because it is not stored yet: {why}"
         why = self._table.problem or "the master has changed. Hint: check 'supvisors plans'"
         return f"the command takes effect when it is stored, which is still pending: {why}"
 
@@ -311,13 +316,15 @@ class RequestForwarder:
 
     def _take_as_master(self, request: Request, done: _Done) -> None:
         try:
-            self._await_commit(self._execute(request), done)
+            self._await_commit(self._execute(request), done, is_large=request.is_large)
         except RequestRejectedError as error:
             done(CallResult("", error.fault, str(error)))
 
-    def _await_commit(self, records: _Written, done: _Done) -> None:
+    def _await_commit(self, records: _Written, done: _Done, *, is_large: bool = False) -> None:
         # The response must arrive before the caller gives up.
-        self._uncommitted.append(_Uncommitted(records, done, self._clock.now + TIMEOUT_S / 2))
+        self._uncommitted.append(
+            _Uncommitted(records, done, self._clock.now + TIMEOUT_S / 2, is_large)
+        )
 
     def _start(self, call: Call) -> None:
         """Start a program with the arguments that were given here, where others may add none."""

@@ -185,6 +185,8 @@ def _relocation_cause(
 def drain_of(cluster: Cluster, run: RunRecord) -> Cause | None:
     """Return the drain of a run's host, unless the run was started there by hand afterwards."""
     drain = cluster.host(run.address).drain
+    if drain is not None and drain.kind is CauseKind.RESTORED_DRAIN:
+        return None  # a restore never restarts a program
     is_manual = run.cause.kind is CauseKind.MANUAL_START
     return None if drain and is_manual and run.cause.timestamp > drain.timestamp else drain
 

@@ -633,6 +633,23 @@ class SupvisorsRPCInterface:
         """
         return self._control("apply_rules", (text, file, dry_run), wait=True)
 
+    def get_backup(self) -> Any:
+        """Return a backup of the cluster's state, without secrets.
+
+        @return string result  The text of a backup file.
+        """
+        return self._control("get_backup", ())
+
+    def restore_backup(self, text: Any, dry_run: Any = False, force: Any = False) -> Any:
+        """Restore a backup, keeping everything that is newer.
+
+        @param string text  The content of a backup file.
+        @param boolean dry_run  Only return what would change.
+        @param boolean force  Accept a backup of another cluster.
+        @return struct result  The changes, the skipped parts, and the hosts that must report first.
+        """
+        return self._control("restore_backup", (text, dry_run, force), wait=True)
+
     def read_output(
         self,
         namespec: Any,

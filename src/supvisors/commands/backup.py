@@ -1,0 +1,38 @@
+"""The commands that back up the stored state of the cluster, and restore it."""
+
+from __future__ import annotations
+
+from supvisors.api.results import RestoreBody
+from supvisors.commands import lookup
+from supvisors.commands.context import BackupFiles, CommandContext, Deferred
+from supvisors.core.inputs import MasterRequest
+from supvisors.core.messages import Request
+from supvisors.core.operators.backups import HOSTS_ONLY
+
+
+def get_backup(context: CommandContext) -> str:
+    """Return the text of a backup file."""
+    lookup.check_master(context.view)
+    return _files(context).make()
+
+
+def restore_backup(context: CommandContext, text: str, dry_run: bool, force: bool) -> object:
+    """Restore a backup. While some hosts have not reported, restore only its list of hosts."""
+    lookup.check_master(context.view)
+    backup, plan = _files(context).plan(text, is_forced=force)
+    is_hosts_only = bool(plan.waiting_for) and not dry_run
+    body = RestoreBody(
+        taken_ms=backup.taken_ns // 1_000_000,
+        changes=plan.host_changes + ([] if is_hosts_only else plan.changes),
+        skipped=plan.skipped,
+        waiting_for=plan.waiting_for,
+    )
+    if dry_run or not body["changes"]:
+        return body
+    wanted = Request("restore", argument=HOSTS_ONLY if is_hosts_only else "", backup=backup)
+    return Deferred(lambda request: MasterRequest(request, wanted, wait=False), lambda _: body)
+
+
+def _files(context: CommandContext) -> BackupFiles:
+    assert context.backups is not None, "every agent has them"
+    return context.backups

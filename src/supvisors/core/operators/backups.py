@@ -1,0 +1,445 @@
+"""Selects what a backup contains, and decides which parts of it a restore may write.
+
+After the loss of all state directories, the hosts' reports are the only evidence of what has
+happened since the backup. A restore therefore cannot simply merge the old records: it compares
+them with these reports, and adds the records that protect the newer facts. A backup has no restart,
+move, enable or undrain, so a restore can never cause one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from supvisors.core.cluster.active_rules import ActiveRules
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.messages import Backup, Fence, RosterEntry
+from supvisors.core.orchestration.incremental import Reconciler
+from supvisors.core.orchestration.requests import RequestRejectedError
+from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.reconciler.model import HostState, Outcome, Reason, State
+from supvisors.core.reconciler.observe import is_operator_stop
+from supvisors.core.records import (
+    NO_CAUSE,
+    RULES,
+    Assignment,
+    Cause,
+    CauseKind,
+    ClusterRecord,
+    DesiredState,
+    Key,
+    RulesRecord,
+    slot_key,
+)
+from supvisors.core.rulebook import RuleBook, is_automatic
+from supvisors.core.shared import Shared
+from supvisors.core.state.process import Process
+from supvisors.model import AddressState, RunningFailureStrategy
+from supvisors.runs import ACTIVE_PHASES, Phase, Run
+
+#: The argument of a request that restores only the hosts, their fences and their absences.
+HOSTS_ONLY: Final = "hosts"
+
+_STOPPED_PHASES: Final = frozenset({Phase.STOPPED_BY_COMMAND, Phase.STOPPED_LOCALLY})
+
+
+@dataclass(slots=True)
+class RestorePlan:
+    """The effect that a restore would have now.
+
+    Attributes:
+        entries, fenced, absent: the changes of the hosts, which are always safe to make.
+        rules, desired, assignments: the records that are committed together.
+        waiting_for: the hosts that must report first, because these records could start a program
+            that is already running there.
+        host_changes, changes, skipped: the same for operators, and the parts that are left out.
+    """
+
+    entries: list[RosterEntry] = field(default_factory=list)
+    fenced: dict[str, Fence] = field(default_factory=dict)
+    absent: list[str] = field(default_factory=list)
+    rules: RulesRecord | None = None
+    desired: dict[Key, DesiredState] = field(default_factory=dict)
+    assignments: list[Assignment] = field(default_factory=list)
+    waiting_for: list[str] = field(default_factory=list)
+    host_changes: list[str] = field(default_factory=list)
+    changes: list[str] = field(default_factory=list)
+    skipped: list[str] = field(default_factory=list)
+
+    def add(self, record: DesiredState) -> None:
+        """Merge a record into `desired`."""
+        self.desired[record.key] = self.desired.get(record.key, record).merge(record)
+
+
+class Backups:
+    """Makes and restores backups, on a host that has the table."""
+
+    def __init__(
+        self,
+        shared: Shared,
+        coordinator: Coordinator,
+        *,
+        desired: DesiredStates,
+        rules: ActiveRules,
+        slots: Slots,
+        reconciler: Reconciler,
+    ) -> None:
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._reports = shared.reports
+        self._clock = shared.clock
+        self._coordinator = coordinator
+        self._table = coordinator.table
+        self._desired = desired
+        self._rules = rules
+        self._slots = slots
+        self._reconciler = reconciler
+
+    def _cluster_id(self) -> int:
+        """Return `ClusterRecord.created_ns`, after checking that the table is up to date."""
+        record = self._table.stored.get(ClusterRecord().key)
+        if not self._table.is_current or not isinstance(record, ClusterRecord):
+            text = (
+                f"{self._addresses.local.name} does not have the master's latest state. Hint: run "
+                "'supvisors status' to see whether there is a master, then try again"
+            )
+            raise RequestRejectedError("FAILED", text)
+        return record.created_ns
+
+    # --- making a backup -------------------------------------------------------------------
+
+    def make(self) -> Backup:
+        """Return a backup of the cluster; raises `RequestRejectedError`."""
+        cluster_id = self._cluster_id()
+        coordinator = self._coordinator
+        names = self._reconciler.applications
+        outcomes = [each for name in names for each in self._reconciler.of_application(name)]
+        unrepeatable = {
+            scope
+            for outcome in outcomes
+            if self._is_unrepeatable(outcome)
+            for scope in _scopes(outcome.slot.namespec, outcome.slot.replica)
+        }
+        records = [
+            *(self._saved(record, unrepeatable) for record in self._desired),
+            *filter(None, map(_local_stop, outcomes)),
+        ]
+        return Backup(
+            cluster_id=cluster_id,
+            taken_ns=self._clock.wall_ns,
+            roster=coordinator.roster.all(),
+            directors=coordinator.directors.names,
+            fences=tuple(each for each in coordinator.membership.fences.all() if each.fenced),
+            absent=tuple(each.address for each in coordinator.absences.all() if each.absent),
+            rules=self._rules.stored if self._rules.stored.timestamp else None,
+            desired=tuple(record for record in records if record.timestamp),
+            completed=tuple(filter(None, map(_completion, outcomes))),
+        )
+
+    def _is_unrepeatable(self, outcome: Outcome) -> bool:
+        """Return whether restoring the start of a slot could repeat a job or drop its arguments."""
+        slot = outcome.slot
+        is_wanted = slot.desired.start > RULES and not slot.desired.is_stopped
+        is_open_job = slot.rule.wait_exit and outcome.own_status.reason is not Reason.COMPLETED
+        has_arguments = slot.run is not None and self._desired.arguments(
+            slot.namespec, slot.run.address
+        )
+        return is_wanted and (is_open_job or bool(has_arguments))
+
+    def _saved(self, record: DesiredState, unrepeatable: set[Key]) -> DesiredState:
+        """Return the commands of a record that are in force and may be restored."""
+        is_managed = self._slots.is_managed(application_of(record.name))
+        is_started = is_managed and not record.is_stopped and record.key not in unrepeatable
+        return DesiredState(
+            record.name,
+            record.address,
+            start=record.start if is_started else NO_CAUSE,
+            stop=record.stop if record.is_stopped else NO_CAUSE,
+            disable=record.disable if record.is_disabled else NO_CAUSE,
+        )
+
+    # --- restoring -------------------------------------------------------------------------
+
+    def restore(self, backup: Backup, *, is_hosts_only: bool) -> list[DesiredState | RulesRecord]:
+        """As the master, restore a backup, and return the records whose commit confirms it."""
+        plan = self.plan(backup)
+        if plan.waiting_for and not is_hosts_only:
+            text = f"{', '.join(plan.waiting_for)} has stopped reporting. Hint: try again"
+            raise RequestRejectedError("FAILED", text)
+        coordinator = self._coordinator
+        if plan.entries:
+            coordinator.enrolment.restore(plan.entries)
+        coordinator.membership.restore_fences(tuple(plan.fenced.values()))
+        for name in plan.absent:
+            coordinator.absences.write(name, True, self._clock.wall_ns)
+        if is_hosts_only:
+            return []
+        # One batch makes all records take effect together, under this master or the next one.
+        written: list[DesiredState | RulesRecord] = [plan.rules] if plan.rules else []
+        for key, record in plan.desired.items():
+            latest = self._table.get(key)
+            written.append(latest.merge(record) if isinstance(latest, DesiredState) else record)
+            # A command or the end of a run that comes before the commit must count as later.
+            self._desired.raise_timestamp(record.timestamp)
+        for each in (*written, *plan.assignments):
+            self._table.write(each)
+        for assignment in plan.assignments:
+            self._reconciler.mark(assignment.key)
+        return written
+
+    def plan(self, backup: Backup) -> RestorePlan:
+        """Return what a restore would change; raises `RequestRejectedError`."""
+        is_same_table = self._cluster_id() == backup.cluster_id
+        plan = RestorePlan()
+        rules = self._plan_rules(plan, backup.rules)
+        self._plan_roster(plan, backup)
+        self._plan_fences(plan, backup, rules)
+        for record in backup.desired:
+            if not (is_same_table and record.stop.kind is CauseKind.MANUAL_STOP):
+                self._plan_record(plan, record, rules)
+        for assignment in backup.completed:
+            self._plan_completion(plan, assignment)
+        if plan.rules is not None or any(each.start.timestamp for each in plan.desired.values()):
+            plan.waiting_for = self._silent_hosts(plan)
+        for process in self._processes if plan.rules or plan.desired else ():
+            if rules.is_managed(process.group):
+                is_single = rules.process(process.group, process.name).single
+                for replica in [""] if is_single else [host.name for host in sorted(process.infos)]:
+                    self._protect(plan, process, replica, rules)
+        return plan
+
+    def _plan_rules(self, plan: RestorePlan, saved: RulesRecord | None) -> RuleBook:
+        """Return the rules that are active after the restore."""
+        latest = self._table.get(RulesRecord().key)
+        if saved is None:
+            return self._processes.rules
+        if isinstance(latest, RulesRecord) and latest.timestamp >= saved.timestamp:
+            if latest.digest != saved.digest:
+                plan.skipped.append(f"the rules {saved.digest}: newer rules were applied since")
+            return self._processes.rules
+        rules = self._rules.rules_of(saved)
+        if rules is None:
+            text = "the rules in the backup are invalid. Hint: use another backup"
+            raise RequestRejectedError("INCORRECT_PARAMETERS", text)
+        plan.rules = saved
+        plan.changes.append(f"apply the rules {saved.digest} from {saved.file}")
+        return rules
+
+    # --- hosts -----------------------------------------------------------------------------
+
+    def _is_known(self, host: str) -> bool:
+        """Return whether a host has reported to this cluster."""
+        return self._table.get(("host", "", host)) is not None
+
+    def _plan_roster(self, plan: RestorePlan, backup: Backup) -> None:
+        coordinator = self._coordinator
+        for entry in backup.roster:
+            name = entry.name
+            current = coordinator.roster.get(name)
+            if current is None:
+                plan.entries.append(entry)
+                plan.host_changes.append(f"{'remove' if entry.removed else 'add'} the host {name}")
+            elif entry.removed and not current.removed:
+                is_newer = current.stamp > entry.stamp
+                if is_newer or self._is_known(name) or name in coordinator.directors.names:
+                    plan.skipped.append(
+                        f"the removal of {name}: it is in use again. Hint: run 'supvisors cluster "
+                        f"remove {name}' if it should not be"
+                    )
+                else:
+                    plan.entries.append(entry)
+                    plan.host_changes.append(f"remove the host {name}")
+        if set(backup.directors) != set(coordinator.directors.names):
+            plan.skipped.append(
+                f"the directors, which were {', '.join(backup.directors) or 'all hosts'}: a "
+                "restore never changes them"
+            )
+        for name in backup.absent:
+            host = self._addresses.get(name)
+            is_up = host is not None and host.state is AddressState.RUNNING
+            is_marked = any(each.address == name for each in coordinator.absences.all())
+            if name in self._hosts_after(plan) and not is_up and not is_marked:
+                plan.absent.append(name)
+                plan.host_changes.append(f"mark {name} as absent")
+
+    def _hosts_after(self, plan: RestorePlan) -> set[str]:
+        added = {entry.name for entry in plan.entries if not entry.removed}
+        removed = {entry.name for entry in plan.entries if entry.removed}
+        return {*self._addresses.names, *added} - removed
+
+    def _plan_fences(self, plan: RestorePlan, backup: Backup, rules: RuleBook) -> None:
+        # A host that has a register is fenced already, or was unfenced on purpose.
+        decided = {each.address for each in self._coordinator.membership.fences.all()}
+        master = self._coordinator.leadership.master
+        for fence in (each for each in backup.fences if each.address not in decided):
+            name = fence.address
+            if master is not None and name == master.name:
+                why = "it is the master. Hint: run 'supvisors fence {0}' on another host"
+            elif self._would_fail_over(name, rules):
+                why = (
+                    "its programs would start a second time elsewhere. Hint: run 'supvisors drain "
+                    "{0}' and then 'supvisors fence {0}'"
+                )
+            else:
+                plan.fenced[name] = replace(fence, auto=False)  # it applies to a running host too
+                plan.host_changes.append(f"fence {name}")
+                continue
+            plan.skipped.append(f"the fence of {name}: {why.format(name)}")
+
+    def _would_fail_over(self, name: str, rules: RuleBook) -> bool:
+        host = self._addresses.get(name)
+        for process in self._processes.known_to(host) if host is not None else ():
+            rule = rules.process(process.group, process.name)
+            is_only_copy = [each.name for each in process.alive] == [name]
+            if is_only_copy and rules.is_managed(process.group) and rule.single:
+                # Without an assignment, the master would not know that the program has run.
+                is_assigned = self._slots.assignment(slot_key(process.namespec)) is not None
+                stays = rule.running_failure_strategy is RunningFailureStrategy.CONTINUE
+                if not (is_assigned and stays):
+                    return True
+        return False
+
+    def _silent_hosts(self, plan: RestorePlan) -> list[str]:
+        """Return the hosts whose programs are unknown, unless an operator has given them up."""
+        coordinator = self._coordinator
+        silent = []
+        for name in sorted(self._hosts_after(plan).difference(plan.absent, plan.fenced)):
+            host = self._slots.hosts.get(name)
+            state = host.state if host is not None else HostState.LATE
+            is_gone = state in (HostState.LOST, HostState.SHUT_DOWN) and self._is_known(name)
+            is_fenced = coordinator.membership.fences.is_fenced(name)
+            is_given_up = is_fenced or coordinator.absences.is_absent(name)
+            if state is not HostState.REPORTING and not is_gone and not is_given_up:
+                silent.append(name)
+        return silent
+
+    # --- programs --------------------------------------------------------------------------
+
+    def _plan_record(self, plan: RestorePlan, saved: DesiredState, rules: RuleBook) -> None:
+        current = self._desired.get(saved.name, saved.address)
+        blank = DesiredState(saved.name, saved.address)
+        name = " on ".join(filter(None, (saved.name, saved.address)))
+        if saved.stop.timestamp > max(current.start.timestamp, current.stop.timestamp):
+            stop = saved.stop if saved.name else replace(saved.stop, kind=CauseKind.RESTORED_DRAIN)
+            plan.add(replace(blank, stop=stop))
+            plan.changes.append(
+                f"stop {name}, unless it was started again since" if saved.name else f"drain {name}"
+            )
+            plan.skipped += () if saved.name else self._programs_left_on(name, rules)
+        if saved.disable.timestamp > max(current.enable.timestamp, current.disable.timestamp):
+            plan.add(replace(blank, disable=saved.disable))
+            plan.changes.append(f"disable {name}")
+        is_later = saved.start.timestamp > current.start.timestamp
+        if is_later and rules.is_managed(application_of(saved.name)) and not current.is_stopped:
+            plan.add(replace(blank, start=saved.start))
+            plan.changes.append(f"start {name}, unless it is running or has completed")
+
+    def _programs_left_on(self, name: str, rules: RuleBook) -> Iterator[str]:
+        host = self._addresses.get(name)
+        for process in self._processes.known_to(host) if host is not None else ():
+            is_single = rules.process(process.group, process.name).single
+            if host in process.alive and rules.is_managed(process.group) and is_single:
+                yield (
+                    f"moving {process.namespec} off the drained host {name}: that would restart "
+                    f"it. Hint: run 'supvisors move {process.namespec} HOST'"
+                )
+
+    def _plan_completion(self, plan: RestorePlan, saved: Assignment) -> None:
+        """Restore the completion of a job of which the cluster knows no run and no later start."""
+        namespec = saved.namespec
+        if self._table.get(saved.key) is not None or self._runs(namespec, saved.replica):
+            return
+        if self._desired.of_slot(namespec, saved.replica).generation > saved.run.generation:
+            return
+        run = replace(saved.run, round=self._slots.record(application_of(namespec)).round)
+        plan.assignments.append(Assignment(namespec, saved.replica, run))
+        plan.changes.append(f"record that {namespec} has completed on {run.address}")
+
+    def _runs(self, namespec: str, replica: str) -> list[Run]:
+        """Return the last run that each host reports for a slot."""
+        reports = self._reports.of(namespec)
+        hosts = [replica] if replica else sorted(reports)
+        accepted = (h for h in hosts if h in reports and self._slots.accepts_reports(namespec, h))
+        return [run for host in accepted if (run := reports[host].run) is not None]
+
+    def _protect(self, plan: RestorePlan, process: Process, replica: str, rules: RuleBook) -> None:
+        """Add the records that keep the plan from overriding what has happened to a slot since."""
+        namespec = process.namespec
+        name = f"{namespec} on {replica}" if replica else namespec
+        blank = DesiredState(namespec, replica)
+        before = self._desired.of_slot(namespec, replica)
+        after = self._after(plan, process, replica, rules)
+        runs = self._runs(namespec, replica)
+        newest = max(runs, key=lambda run: run.generation, default=None)
+        if after.is_stopped:
+            if before.is_stopped or newest is None or newest.generation <= after.stop.timestamp:
+                return
+            if newest.phase in _STOPPED_PHASES:
+                return
+            start = Cause(newest.generation, CauseKind.START, subject=namespec)
+            plan.add(replace(blank, start=start))
+            plan.skipped.append(f"the stop of {name}: it was started again since")
+            after = replace(after, start=start)
+        is_active = any(run.phase in ACTIVE_PHASES for run in runs)
+        if after.start.timestamp <= before.start.timestamp or (is_active and not before.is_stopped):
+            return
+        assignment = self._slots.assignment(slot_key(namespec, replica))
+        if before.is_stopped or _was_stopped(assignment, runs):
+            stop = before.stop if before.is_stopped else Cause(0, CauseKind.STOP, subject=namespec)
+            plan.add(replace(blank, stop=replace(stop, timestamp=after.start.timestamp + 1)))
+            plan.skipped.append(f"the start of {name}: it was stopped since")
+        elif assignment is not None and assignment.run.phase is Phase.COMPLETED:
+            run = replace(
+                assignment.run,
+                generation=max(assignment.run.generation, after.start.timestamp),
+                ended_at=max(assignment.run.ended_at, after.start.timestamp),
+            )
+            plan.assignments.append(replace(assignment, run=run))
+
+    def _after(
+        self, plan: RestorePlan, process: Process, replica: str, rules: RuleBook
+    ) -> DesiredState:
+        """Return what `DesiredStates.of_slot` returns after the restore, under its rules."""
+        is_sequenced = rules.process(process.group, process.name).start_sequence > 0
+        start = RULES if is_automatic(rules, process.group, process.name) else NO_CAUSE
+        result = DesiredState(process.namespec, replica, start=start)
+        for key in _scopes(process.namespec, replica):
+            record = self._desired.get(*key[1:])
+            record = record.merge(plan.desired.get(key, record))
+            is_skipped = record.name == process.group and not is_sequenced
+            result = result.merge(replace(record, start=NO_CAUSE) if is_skipped else record)
+        return result
+
+
+def _scopes(namespec: str, replica: str) -> list[Key]:
+    """Return the keys of the desired state of a slot's application, program and replica."""
+    scopes = [(application_of(namespec), ""), (namespec, ""), (namespec, replica)]
+    return [DesiredState(name, address).key for name, address in scopes]
+
+
+def _was_stopped(assignment: Assignment | None, runs: Sequence[Run]) -> bool:
+    """Return whether a slot is down because of a stop that the desired state does not have."""
+    if assignment is not None:
+        run = assignment.run
+        return is_operator_stop(run) or (run.phase in _STOPPED_PHASES and not run.stop_requested)
+    newest = max((run.generation for run in runs), default=0)
+    return any(run.phase in _STOPPED_PHASES for run in runs if run.generation == newest)
+
+
+def _local_stop(outcome: Outcome) -> DesiredState | None:
+    """Return a record for a stop with `supervisorctl`, which only the assignment knows about."""
+    slot = outcome.slot
+    if outcome.own_status.state is not State.STOPPED_BY_OPERATOR or slot.run is None:
+        return None
+    timestamp = max(slot.run.ended_at, slot.run.generation, slot.desired.start.timestamp) + 1
+    stop = Cause(timestamp, CauseKind.MANUAL_STOP, address=slot.run.address)
+    return DesiredState(slot.namespec, slot.replica, stop=stop)
+
+
+def _completion(outcome: Outcome) -> Assignment | None:
+    slot = outcome.slot
+    if outcome.own_status.reason is not Reason.COMPLETED or slot.run is None:
+        return None
+    return Assignment(slot.namespec, slot.replica, slot.run)

@@ -1,0 +1,73 @@
+"""A restore neither moves nor duplicates programs, and waits for hosts that may run them."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from supvisors.core.inputs import MasterRequest
+from supvisors.core.messages import Backup, Fence, Request, RosterEntry
+from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.model import ProcessRule, RunningFailureStrategy
+from tests.core.managed import Managed
+
+WEB: Final = "shop:web"
+TOOL: Final = "shop:tool"
+#: A timestamp of the lost cluster, whose clock was ahead.
+OLD_NS: Final = 10**15
+
+
+def rebuilt() -> Managed:
+    """Return a cluster without history, in which WEB runs on beta."""
+    web = ProcessRule(
+        addresses=("beta", "gamma"),
+        start_sequence=1,
+        running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
+    )
+    cluster = Managed({WEB: web, TOOL: ProcessRule()})
+    cluster.obey()
+    assert cluster.where(WEB) == ("beta",)
+    return cluster
+
+
+def restore(cluster: Managed, **content: Any) -> list[str]:
+    """Restore a backup, and return the starts and stops that follow."""
+    cluster.turn(MasterRequest(99, Request("restore", backup=Backup(1, 2, **content)), wait=False))
+    return cluster.live(3)
+
+
+def start(name: str) -> DesiredState:
+    return DesiredState(name, start=Cause(OLD_NS, CauseKind.START))
+
+
+def test_a_start_is_restored_unless_the_program_is_running() -> None:
+    assert restore(rebuilt(), desired=(start(WEB), start(TOOL))) == [f"start {TOOL} at alpha"]
+
+
+def test_a_stop_stays_even_if_the_restored_start_has_a_higher_timestamp() -> None:
+    cluster = rebuilt()
+    cluster.wish("stopped", WEB)
+    cluster.obey()
+    assert restore(cluster, desired=(start("shop"), start(WEB))) == []
+
+
+def test_a_restored_drain_moves_nothing_but_keeps_new_runs_away() -> None:
+    cluster = rebuilt()
+    drain = DesiredState("", "beta", stop=Cause(OLD_NS, CauseKind.DRAIN, address="beta"))
+    assert restore(cluster, desired=(drain,)) == []
+    cluster.turn(MasterRequest(100, Request("restart_process", (WEB,))))
+    assert cluster.live(3) == [f"stop {WEB} at beta", f"start {WEB} at gamma"]
+
+
+def test_a_host_is_not_fenced_if_its_program_would_start_elsewhere() -> None:
+    cluster = rebuilt()
+    assert restore(cluster, fences=(Fence("beta", 0, True), Fence("gamma", 0, True))) == []
+    assert [fence.address for fence in cluster.core.view().fences] == ["gamma"]
+
+
+def test_nothing_starts_before_a_restored_host_has_reported() -> None:
+    cluster = rebuilt()
+    roster = (RosterEntry("delta", 3, "delta", 65001),)
+    assert restore(cluster, roster=roster, desired=(start(TOOL),)) == []
+    response = cluster.response(99)
+    assert response is not None
+    assert "delta" in response.text
