@@ -47,6 +47,9 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "port": (0, 65001),
     "key": ("",),
     "minutes": (60,),
+    "text": ("<root/>",),
+    "dry_run": (True, False),
+    "force": (True, False),
     "names": ("", "gamma", "beta,gamma"),
     "only_dead": (True, False),
     "strategy": ("", "CONFIG", "LESS_LOADED", "SENICIDE", 1),
@@ -96,6 +99,22 @@ class _NoNewcomers:
 
     def invite(self, minutes: int, name: str) -> NoReturn:
         raise CommandRejectedError("FAILED", "nobody is invited here")
+
+
+class _NoFiles:
+    """A host that accepts neither a rules file nor a backup; their parsers are tested elsewhere."""
+
+    def check(self, text: bytes, file: str) -> NoReturn:
+        raise CommandRejectedError("FAILED", "no rules are accepted here")
+
+    def check_local_file(self) -> None:
+        return None
+
+    def make(self) -> NoReturn:
+        raise CommandRejectedError("FAILED", "no backup is made here")
+
+    def plan(self, text: str, *, is_forced: bool) -> NoReturn:
+        raise CommandRejectedError("FAILED", "no backup is accepted here")
 
 
 class Supervisord:
@@ -158,6 +177,8 @@ class XmlRpc(Door):
             lambda _: (),
             STRATEGIES,
             newcomers=_NoNewcomers(),
+            rules_checker=_NoFiles(),
+            backups=_NoFiles(),
             preview_removal=core.preview_removal,
         )
         try:

@@ -124,9 +124,8 @@ def test_status_and_clients_of_a_member_have_the_whole_site(site: tuple[Cluster,
     line = subprocess.check_output(words, text=True, timeout=60).splitlines()[1]
     hub = r"; server nats://127\.0\.0\.1:\d+; "
     hub += r"master lease held by d\d, token \d+, renewed \d+\.\d s ago"
-    assert re.fullmatch(
-        rf"this host is a member in (star|NATS) mode; status from d\d({hub})?", line
-    )
+    role = r"this host is a member in (star|NATS) mode"
+    assert re.fullmatch(rf"{role}; status from d\d({hub})?; directors d1, d2, d3", line)
     assert ("NATS mode" in line) == ("lease held" in line)
     door.wait_ready()
     with door.stream() as messages:
