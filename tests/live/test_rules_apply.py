@@ -193,3 +193,15 @@ def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
         assert f"{files['alpha']} is not in use" in warnings(hosts, "alpha")
         files["alpha"].unlink()
         wait_for(lambda: "not in use" not in warnings(hosts, "alpha"), hosts.logs)
+
+
+@pytest.mark.long("live-long")
+def test_warns_in_nats_mode_if_the_rules_file_names_an_unknown_host(tmp_path: Path) -> None:
+    (tmp_path / "rules.xml").write_text(rules(1, "bta"))
+    with servers(tmp_path, 1) as hub:
+        options = f"{on_hub(hub, 'alpha')}\nrules_file = {tmp_path}/rules.xml"
+        with cluster(tmp_path, names=("alpha",), options=options) as hosts:
+            hosts.start()
+            assert "have not joined the cluster: bta" in warnings(hosts, "alpha")
+            hosts.sites["alpha"].rpc().supvisors.apply_rules(rules(1, "alpha"))
+            assert "have not joined" not in warnings(hosts, "alpha")
