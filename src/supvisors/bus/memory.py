@@ -251,6 +251,13 @@ class MemoryTransport:
             data = self._session.request(address, request, answered)
             self._network.ask(self._session.address, address, data)
 
+    def add(self, peer: str) -> None:
+        """Exchange messages with an address that is new."""
+        if peer not in self._session and peer != self._session.address:
+            self._session.add(peer)
+            self._peers = (*self._peers, peer)
+            self._waiting_count[peer] = 0
+
     def set_directors(self, names: Sequence[str]) -> None:
         self._session.set_directors(names)
 

@@ -170,7 +170,7 @@ class Enrolment:
         if self._directors.is_member:
             for peer in self._addresses.peers:
                 if not self._directors.may(peer.name):
-                    self._remove(peer)
+                    self._membership.forget(peer)  # it is still a host of the cluster
         elif added:
             self._roster.seal([address.name for address in self._addresses.slots])
 

@@ -85,6 +85,11 @@ class HeartbeatSender:
         return self._last.state if self._last is not None else None
 
     @property
+    def said_directors_stamp(self) -> int:
+        """The stamp of the directors' record in the last heartbeat, or 0."""
+        return self._last.directors_stamp if self._last is not None else 0
+
+    @property
     def next_number(self) -> int:
         """The number that the next beat has."""
         return self._last.number + 1 if self._last is not None else 1

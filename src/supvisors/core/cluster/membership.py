@@ -159,6 +159,10 @@ class Membership(Reachability):
         """Hear an address no more that was removed from the site."""
         self.step(peer, AddressTrigger.REMOVED)
         self._publisher.removed(peer)
+        self.forget(peer)
+
+    def forget(self, peer: Address) -> None:
+        """Stop tracking an address without publishing anything about it."""
         self._addresses.remove(peer)
         self._take_report(peer, PeerReport())
         peer.forget()
@@ -422,7 +426,11 @@ class Membership(Reachability):
     def _read_report(self, peer: Address, beat: Heartbeat) -> None:
         ours = self._roster.digests
         if not self._are_judges(peer):
-            self._take_report(peer, member_report(peer, beat, self._addresses, self.directors))
+            report = member_report(peer, beat, self._addresses, self.directors)
+            if shares_indexes(beat, ours):  # it takes itself for a director, and so names no hosts
+                unheard = report_of(peer, beat, self._addresses, ours).unheard
+                report = PeerReport(unheard & self.directors)
+            self._take_report(peer, report)
         elif not self._roster.is_changing(beat) or shares_indexes(beat, ours) or beat.running:
             self._take_report(peer, report_of(peer, beat, self._addresses, ours))
         # else its indexes are of another roster, and it names addresses as soon as it hears us

@@ -92,12 +92,24 @@ class RoleChanges:
             return f"the master has not confirmed the new role of {name} within {TIMEOUT_S:.0f} s"
         if name == self._addresses.local.name:  # this agent is about to restart
             return ""
-        host = self._addresses.mask([name])
-        why = self._changes.why_unfinished()
-        if not why and is_director and not host & parts.membership.usable & parts.quorum.voters:
-            why = f"{name} does not count for the quorum yet"
-        if not why and (
-            not parts.table.is_current or parts.system_state.state is SupvisorsState.INITIALIZATION
-        ):
-            why = "no master has taken over yet"
+        why = self._changes.why_unfinished() or self._why_not_ready(name)
         return why and f"the new role of {name} is stored, but {why}"
+
+    def _why_not_ready(self, name: str) -> str:
+        """Return why the host or the master could not take the next command yet, or ''."""
+        parts = self._coordinator
+        is_initialising = parts.system_state.state is SupvisorsState.INITIALIZATION
+        if not parts.table.is_current or is_initialising:
+            return "no master has taken over yet"
+        if parts.heartbeats.said_directors_stamp != parts.directors.stamp:
+            return "this host has not confirmed it to the master yet"
+        host = self._addresses.get(name)
+        is_director = name in parts.directors.names
+        if host is None or not (is_director or host.bit & parts.membership.vouched):
+            return ""  # a demoted host may be down
+        beat = host.beat
+        if beat is None or not parts.membership.is_usable(host) or not (beat.follows or beat.leads):
+            return f"{name} has not rejoined the cluster yet"
+        if is_director and not host.bit & parts.quorum.voters:
+            return f"{name} does not count for the quorum yet"
+        return ""
