@@ -49,6 +49,7 @@ class Kind(StrEnum):
     PORT_TAKEN = "port-taken"  # another process listens on `event_port` when its agent starts
     LATE_ADDRESS = "late-address"  # after a power cut, it boots without its IP address
     CLONED = "cloned"  # a copy of its disk boots elsewhere, and its own agent is then restarted
+    ROLE_CHANGED = "role-changed"  # it is promoted or demoted, and that is undone afterwards
 
     FLOOD = "flood"  # a member sends empty messages as fast as it can
 
@@ -99,7 +100,7 @@ def host_faults(
     """Return the faults of the hosts in a storm, ordered by time."""
     rng = random.Random(f"{seed}/{storm}")
     possible = [kind for kind in kinds if len(hosts) > 1 or kind not in PEER_KINDS]
-    possible = [kind for kind in possible if kind is not Kind.FLOOD]
+    possible = [kind for kind in possible if kind not in (Kind.FLOOD, Kind.ROLE_CHANGED)]
     if not possible:
         return []
     faults = []
@@ -134,6 +135,20 @@ def member_faults(
     if Kind.FLOOD not in kinds or (len(kinds) > 1 and rng.random() >= FLOOD_SHARE):
         return []
     return [_fault(rng, rng.uniform(0, WINDOW_S), Kind.FLOOD, rng.choice(members), members)]
+
+
+def role_faults(
+    seed: int, storm: int, hosts: Sequence[str], kinds: Sequence[Kind]
+) -> list[PlannedFault]:
+    """Return the promotions and demotions of a storm in a star or in NATS mode."""
+    rng = random.Random(f"{seed}/{storm}/roles")
+    count = (
+        rng.choice((1, 2) if len(kinds) == 1 else (0, 1, 2)) if Kind.ROLE_CHANGED in kinds else 0
+    )
+    return [
+        _fault(rng, rng.uniform(0, WINDOW_S), Kind.ROLE_CHANGED, host, hosts)
+        for host in rng.sample(list(hosts), count)
+    ]
 
 
 def _fault(

@@ -192,6 +192,11 @@ class Host:
                 self._start_agent()
                 pause(duration_s if is_misconfigured else 0)
 
+    def change_role(self, command: Callable[[], None]) -> None:
+        """Run a promotion or a demotion of this host, for which its agent restarts."""
+        with self._recorded(FaultKind.AGENT_DOWN):
+            command()
+
     def _stop_agent(self) -> None:
         self._retry(lambda supervisor: supervisor.stopProcess(_AGENT), Faults.NOT_RUNNING)
 

@@ -19,7 +19,14 @@ from typing import Any, Final
 from tests.chaos.checks import Blackout, Check, Finding, Observation, findings
 from tests.chaos.clients import Client
 from tests.chaos.commands import UNDO, PlannedCommand, Verb, calm_commands, storm_commands
-from tests.chaos.faults import Kind, PlannedFault, host_faults, member_faults, server_faults
+from tests.chaos.faults import (
+    Kind,
+    PlannedFault,
+    host_faults,
+    member_faults,
+    role_faults,
+    server_faults,
+)
 from tests.chaos.health import ErrorLogs, Usage, usage_of
 from tests.chaos.host import UNAVAILABLE
 from tests.chaos.testbed import HOSTILE, Engine, Layout, Testbed, testbed_in_namespaces
@@ -55,6 +62,11 @@ class Storm:
             faults += server_faults(seed, number, SERVERS, layout.hosts, kinds)
         if layout.engine is not Engine.MESH:
             faults += member_faults(seed, number, layout.hosts[3:], kinds)
+            # Directors are trusted, so a member that floods is not promoted.
+            flooding = {fault.host for fault in faults if fault.kind is Kind.FLOOD}
+            faults += role_faults(
+                seed, number, [h for h in layout.hosts if h not in flooding], kinds
+            )
         return cls(
             seed,
             number,

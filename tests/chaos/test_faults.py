@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.chaos.faults import PEER_KINDS, Kind, host_faults, member_faults
+from tests.chaos.faults import PEER_KINDS, Kind, host_faults, member_faults, role_faults
 
 HOSTS = ("alpha", "beta", "gamma", "delta", "epsilon")
 
@@ -15,6 +15,7 @@ def test_each_seed_and_storm_has_its_own_reproducible_faults() -> None:
 
 def test_every_kind_of_fault_is_generated() -> None:
     faults = [fault for seed in range(200) for fault in host_faults(seed, 0, HOSTS)]
+    faults += [fault for seed in range(9) for fault in role_faults(seed, 0, HOSTS, tuple(Kind))]
     assert {fault.kind for fault in faults} == set(Kind) - {Kind.FLOOD}
     assert all((fault.peer != "") == (fault.kind is Kind.LINK_DOWN) for fault in faults)
     assert all(fault.peer != fault.host for fault in faults)
@@ -31,7 +32,7 @@ def test_a_second_fault_of_a_host_overlaps_the_first() -> None:
 
 def test_a_single_host_gets_every_fault_except_those_that_need_peers() -> None:
     kinds = {fault.kind for seed in range(200) for fault in host_faults(seed, 0, HOSTS[:1])}
-    assert kinds == set(Kind) - PEER_KINDS - {Kind.FLOOD}
+    assert kinds == set(Kind) - PEER_KINDS - {Kind.FLOOD, Kind.ROLE_CHANGED}
 
 
 def test_only_the_selected_kinds_of_fault_are_generated() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import shutil
 import signal
@@ -14,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -54,10 +56,12 @@ _LEASE_AGE_MS: Final = 3500
 _PRIORITY_BOOST: Final = 10
 #: The size of each host's `state_dir`. It is above the limit, so that the check of that can fail.
 _DISK_MB: Final = DISK_MB_MAX + 8
+#: Other faults can delay a promotion or a demotion until they are all over.
+_ROLE_TIMEOUT_S: Final = 120.0
 
 
 class Engine(StrEnum):
-    """The topology. In a star and with NATS, three hosts are directors and the rest consoles."""
+    """The topology. In a star and with NATS, three hosts are directors, and all are consoles."""
 
     MESH = "mesh"
     STAR = "star"
@@ -86,7 +90,7 @@ class Layout:
     def options(self) -> str:
         """The lines of `[supvisors]`, except those that `net_servers` adds."""
         directors = f"directors = {', '.join(self.directors)}\n"
-        consoles = f"consoles = {', '.join(self.hosts[3:])}\n"
+        consoles = f"consoles = {', '.join(self.hosts)}\n"
         if self.is_hostile:
             return f"{OPTIONS}{directors}synchro_timeout = 5\n"
         if self.engine is Engine.STAR:
@@ -127,6 +131,7 @@ class Testbed:
         self._faults: list[Fault] = []
         self._broken_links: dict[PlannedFault, set[tuple[str, str]]] = {}
         self._flooded_s = 0.0
+        self._director_changes: list[tuple[float, tuple[str, ...]]] = []
         self._losses: list[HostLoss] = []
         self._seen_losses: set[tuple[str, str, int]] = set()
         self._losses_read_s = dict.fromkeys(self._configuration.voters, time.monotonic())
@@ -153,6 +158,7 @@ class Testbed:
             commands=self.operators.commands(),
             faults=sorted(map(replace, faults), key=lambda fault: fault.start_s),
             clock_offsets=sorted(setting for host in hosts for setting in host.clock.settings),
+            director_changes=list(self._director_changes),
             losses=sorted(self._losses, key=lambda loss: loss.at_s),
         )
         processes = self.monitor.processes()
@@ -199,6 +205,8 @@ class Testbed:
             self._break_links(fault)
         elif fault.kind is Kind.FLOOD:
             self._flood(fault)
+        elif fault.kind is Kind.ROLE_CHANGED:
+            self._change_role(fault)
         elif fault.host in SERVERS:
             self._break_server(fault)
         else:
@@ -305,6 +313,40 @@ class Testbed:
             finally:
                 process.kill()
 
+    def _change_role(self, fault: PlannedFault) -> None:
+        host = self.hosts[fault.host]
+        is_director = host.name in self.layout.directors
+        host.change_role(partial(self._set_role, host.name, is_director=not is_director))
+        pause(fault.duration_s)
+        host.change_role(partial(self._set_role, host.name, is_director=is_director))
+
+    def _set_role(self, name: str, *, is_director: bool) -> None:
+        """Repeat a command at one host after another, until all hosts show the new role.
+
+        Other faults can have the command rejected, or interrupt it with an unknown outcome.
+        """
+        callers = itertools.cycle(self.hosts.values())
+        role = "director" if is_director else "member"
+
+        def shows_role(host: Host) -> bool:
+            with suppress(*UNAVAILABLE):
+                cluster = host.site.rpc().supvisors.get_status()["cluster"]
+                is_listed = name in cluster["directors"]
+                return is_listed == is_director and (host.name != name or cluster["role"] == role)
+            return False
+
+        def has_changed() -> bool:
+            with suppress(*UNAVAILABLE):
+                supvisors = next(callers).site.rpc().supvisors
+                (supvisors.promote if is_director else supvisors.demote)(name)
+            return all(map(shows_role, self.hosts.values()))
+
+        with self._lock:
+            changes = self._director_changes
+            directors = {*(changes[-1][1] if changes else self.layout.directors)} ^ {name}
+            changes.append((time.monotonic(), tuple(sorted(directors))))
+        wait_for(has_changed, f"all hosts show {name} as a {role}", _ROLE_TIMEOUT_S, every_s=0.5)
+
     def _break_server(self, fault: PlannedFault) -> None:
         assert self._servers is not None
         index = SERVERS.index(fault.host)
@@ -400,7 +442,9 @@ def testbed_in_namespaces(directory: Path, layout: Layout) -> Iterator[Testbed]:
         )
         servers = None
         if layout.engine is Engine.NATS:
-            servers = stack.enter_context(net_servers(cluster, layout.directors))
+            servers = stack.enter_context(
+                net_servers(cluster, layout.directors, may_direct=layout.hosts)
+            )
         if layout.is_hostile:
             cluster.places[HOSTILE] = f"{cluster.net.ip(HOSTILE)}:{INTERNAL_PORT}"
             for name in layout.hosts:

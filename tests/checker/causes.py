@@ -261,7 +261,7 @@ class Causes:
     def _unrecorded_ends(self, run: Run) -> Iterator[Cause]:
         """Yield a cause if a run ended without a supervisord, and no master had to record that."""
         timeline = self._cluster.timeline
-        others = set(self._cluster.configuration.voters) - {run.host}
+        others = set(self._cluster.history.voters_at(run.end_s)) - {run.host}
         for fault in timeline.faults(FaultKind.ORPHANED, run.host):
             is_orphaned = run.ending in _OWN_ENDINGS and fault.start_s <= run.end_s <= fault.end_s
             had_master = len(others) > 1 and not any(
@@ -348,16 +348,18 @@ class Causes:
 
     def _cold_starts_s(self) -> list[float]:
         """Return when a director came back from an incident that no director has outlived."""
-        voters = set(self._cluster.configuration.voters)
         outages = [
             fault
             for fault in self._cluster.history.faults
-            if fault.kind in (FaultKind.HOST_DOWN, FaultKind.ORPHANED) and fault.hosts[0] in voters
+            if fault.kind in (FaultKind.HOST_DOWN, FaultKind.ORPHANED)
         ]
         times_s = []
         for at_s in sorted(f.end_s for f in outages if f.start_s > 0.0 and f.end_s < NEVER):
             recent = [f for f in outages if f.start_s <= at_s <= self._calm_after(f.end_s)]
-            if {f.hosts[0] for f in recent if f.start_s > 0.0 or f.end_s > at_s} == voters:
+            voters = set(self._cluster.history.voters_at(at_s))
+            is_director = any(f.end_s == at_s and f.hosts[0] in voters for f in recent)
+            down = {f.hosts[0] for f in recent if f.start_s > 0.0 or f.end_s > at_s}
+            if is_director and voters <= down:
                 times_s.append(at_s)
                 outages = [f for f in outages if f.end_s > at_s]
         return times_s

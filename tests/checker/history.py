@@ -47,7 +47,7 @@ class Configuration:
     """The rules file and the options that apply to the whole history.
 
     Attributes:
-        directors: the hosts that vote; empty if all do.
+        directors: the hosts that vote at first; empty if all do.
         quorum: the option of that name; None for its default.
         programs: the rule of each managed program. All other programs are unmanaged.
     """
@@ -247,6 +247,7 @@ class History:
 
     Attributes:
         clock_offsets: every setting of any host's wall clock, as (when, seconds ahead).
+        director_changes: the directors after each promotion or demotion, as (when, names).
     """
 
     configuration: Configuration
@@ -256,6 +257,12 @@ class History:
     losses: list[HostLoss] = field(default_factory=list)
     runs: list[Run] = field(default_factory=list)
     installations: list[Installation] = field(default_factory=list)
+    director_changes: list[tuple[float, tuple[str, ...]]] = field(default_factory=list)
+
+    def voters_at(self, at_s: float) -> tuple[str, ...]:
+        """Return the hosts that could become master at a time."""
+        earlier = [names for changed_s, names in self.director_changes if changed_s <= at_s]
+        return earlier[-1] if earlier else self.configuration.voters
 
 
 class SupervisordRecorder:

@@ -20,8 +20,14 @@ _ESTABLISHED: Final = "01"
 
 
 @contextmanager
-def net_servers(hosts: NetCluster, directors: Sequence[str]) -> Iterator[NatsServers]:
-    """Start the servers, and write the configurations of the hosts for them; end them."""
+def net_servers(
+    hosts: NetCluster, directors: Sequence[str], may_direct: Sequence[str] = ()
+) -> Iterator[NatsServers]:
+    """Start the servers, and write the configurations of the hosts for them; end them.
+
+    Args:
+        may_direct: further hosts with the permissions of a director, so that they can be promoted.
+    """
     net, program = hosts.net, find_server()
     assert program is not None, "the extra `dev` brings nats-server"
     places = [
@@ -32,7 +38,7 @@ def net_servers(hosts: NetCluster, directors: Sequence[str]) -> Iterator[NatsSer
     options = f"{hosts.options}\n{on_hub(made, ', '.join(directors))}"
     for name in hosts.names:
         hosts.write(name, hosts.names, f"{options}\n{as_user(made, name)}")
-    made.configure(made.users("supvisors", hosts.names, directors))
+    made.configure(made.users("supvisors", hosts.names, (*directors, *may_direct)))
     try:
         made.start()
         yield made

@@ -110,6 +110,9 @@ class Clone:
             host.desired = original.desired
             host.absences = original.absences
             host.plugin_files = deepcopy(original.plugin_files)
+        host.cluster = original.cluster
+        host.roster = original.roster
+        host.directors = original.directors
         self._has_table = has_disk and not setting.is_member
         self.may_join = False
         self.has_been_rejected = False

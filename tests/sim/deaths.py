@@ -92,7 +92,10 @@ class Deaths:
             case WitnessReport(address, "gone"):
                 self._said(agent, address).is_dead = True
             case HeartbeatReceived(beat=Heartbeat() as said):
-                beat = long_form(said, input_.address, self._plan.lists[input_.address])
+                # A promoted host knows more hosts than its configuration lists.
+                is_director = bool(self._plan.directors) and not said.is_member
+                names = tuple(self._plan.lists) if is_director else self._plan.lists[input_.address]
+                beat = long_form(said, input_.address, names)
                 self._fences(agent, beat.fences)
                 self._absences(agent, beat.absences)
                 self._of(agent).away.update(away.address for away in beat.away)
@@ -190,7 +193,8 @@ class Deaths:
             fresh_s = self._scheduler.now_s - witness.heard_s
             if name == address or beat is None or fresh_s > 1.5 * self._limits.tick_period_s:
                 continue
-            if self._plan.directors and name not in self._plan.directors:
+            directors = agent.core.director_names
+            if directors and (name not in directors or beat.is_member):
                 continue  # the word of a member keeps no director alive
             hears = address in beat.heard and agent.host.address in beat.heard
             hears = hears and not (is_dead and address in beat.late)

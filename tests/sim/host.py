@@ -10,7 +10,7 @@ when it thaws, late, what came from outside before or after its own timers.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
 from typing import Final, Literal, Protocol
@@ -40,6 +40,7 @@ from supvisors.core.messages import (
     HostLost,
     Past,
     PastWanted,
+    RosterEntry,
     Vote,
 )
 from supvisors.core.outputs import (
@@ -47,6 +48,7 @@ from supvisors.core.outputs import (
     AttendedWitness,
     AttendWitnesses,
     CutLink,
+    DirectorsChanged,
     EventGap,
     EventsBegin,
     FetchPast,
@@ -65,6 +67,7 @@ from supvisors.core.outputs import (
     ReadLease,
     ReadTableStream,
     RestoreLink,
+    RosterChanged,
     RunLocal,
     SaveTable,
     SendCall,
@@ -76,7 +79,7 @@ from supvisors.core.outputs import (
     WriteLease,
     WriteTableStream,
 )
-from supvisors.core.records import NO_STORED_RULES, DesiredState, Machine
+from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, Machine
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessInfo, Topology
 from tests.checker.history import Configuration, Ending, FaultKind, History
@@ -100,6 +103,8 @@ JOURNAL_EVENTS: Final = 100_000
 WAKES_MAX: Final = 20
 #: An agent that shuts down waits for up to a second to leave the voters, in this many steps.
 EXIT_WAITS: Final = 20
+#: As in `agent/agent.py`.
+ROLE_RESTART_DELAY_S: Final = 1.0
 
 TakeFact = Callable[[BusFact], None]
 
@@ -267,7 +272,8 @@ class Agent:
                 setting.site.policy,
                 is_batched=True,
                 topology=setting.topology,
-                consoles=[name for name in setting.addresses if name not in setting.directors],
+                consoles=host.cluster
+                or [name for name in setting.addresses if name not in setting.directors],
             ),
             incarnation=boot,
             digests=Digests(addresses=" ".join(setting.addresses), rules=host.rules_file),
@@ -299,6 +305,9 @@ class Agent:
         )
         self.bus = net.attach(host.address, peers, local)
         self._servers = setting.servers
+        if host.roster and setting.servers is not None:  # NATS needs no link to each host
+            for name in host.cluster:
+                self.bus.add(name)
 
     @property
     def view(self) -> ClusterView:
@@ -378,11 +387,32 @@ class Agent:
                 self.bus.send_name_message(address, name_message)
             case ProbeHolders(holders):
                 self.probed_holders = holders
+            case RosterChanged(entries):
+                self.host.roster = entries
+                for entry in entries:
+                    self.bus.add(entry.name)
+            case DirectorsChanged():
+                self._take_directors(output)
             case SaveTable(saved):
                 self.host.disk.write(saved, self._saved)
             case ReadTableStream() | WriteTableStream():
                 assert self._servers is not None, "only NATS mode has a stream"
                 self._servers.table_stream(self, output)
+
+    def _take_directors(self, changed: DirectorsChanged) -> None:
+        self.host.directors = changed.record
+        self.bus.set_directors(changed.record.names)
+        for entry in changed.added:
+            self.bus.add(entry.name)
+        self.later(ROLE_RESTART_DELAY_S, self._restart_in_new_role)
+
+    def _restart_in_new_role(self) -> None:
+        host = self.host
+        has_new_role = host.setting.is_member == (host.address in self.core.director_names)
+        is_served = host.supervisord is not None and not host.supervisord.is_dead
+        if has_new_role and is_served and host.agent is self:
+            host.stop_agent()
+            host.scheduler.schedule(host.rng.uniform(*AGENT_START_S), host.start_agent)
 
     def _saved(self, is_saved: bool) -> None:
         self.pause.arrival(lambda: self.turn(TableSaved(is_saved)))
@@ -486,6 +516,8 @@ class Agent:
                 table=host.disk.cached,
                 reports=host.reports,
                 rules=host.stored_rules,
+                roster=host.first_roster(),
+                directors=host.directors,
             )
         )
         self.tick()
@@ -520,6 +552,8 @@ class Host:
         supervisord, agent: None while there is none.
         truth: every record that any supervisord of this host made, in order.
         fences, desired, absences, reports: what its agent saved.
+        cluster, roster: all hosts and the saved roster; both are empty unless roles can change.
+        directors: the saved record, which replaces those of `setting` when an agent starts.
         plugin_files: the files in `state_dir` that its plugin reads.
         journal: the process events that its agents told.
         skew_s: how far its wall clock is ahead.
@@ -530,6 +564,10 @@ class Host:
         rules_file: what stands in it, the digest of its meaning.
         stored_rules: what its agent has saved.
     """
+
+    cluster: tuple[str, ...] = ()
+    roster: tuple[RosterEntry, ...] = ()
+    directors: DirectorRecord | None = None
 
     def __init__(
         self,
@@ -583,6 +621,26 @@ class Host:
     def wall_ns(self) -> int:
         """What its wall clock shows."""
         return round((WALL_BEGIN_S + self.scheduler.now_s + self.skew_s) * 1e9)
+
+    def give_roster(self, cluster: tuple[str, ...]) -> None:
+        """Give the agents a roster with endpoints, which a promotion or a demotion needs."""
+        self.cluster = cluster
+        self.roster = tuple(RosterEntry(n, slot, n, 65001) for slot, n in enumerate(cluster))
+
+    def first_roster(self) -> tuple[RosterEntry, ...]:
+        """Return the roster with which an agent starts. A member's has no stamps."""
+        if not self.setting.is_member:
+            return self.roster
+        known = (entry for entry in self.roster if entry.name in self.setting.addresses)
+        return tuple(replace(entry, stamp=0, by="") for entry in known)
+
+    def _take_saved_role(self) -> None:
+        if self.directors is not None:
+            names = self.directors.names
+            known = (
+                n for n in self.cluster if self.address in names or n in (self.address, *names)
+            )
+            self.setting = replace(self.setting, directors=names, addresses=tuple(known))
 
     def keep(self, registers: Persist) -> None:
         """Save what its agent wants saved."""
@@ -743,6 +801,9 @@ class Host:
             if (supervisord := self.supervisord) is not None:
                 self._send(partial(supervisord.runs.instruct, order.instructions))
             return
+        if order.verb == "check_director":
+            agent.later(LINK_S, lambda: agent.turn(LocalResult(order.call_id)))
+            return
         life = self.supervisord
 
         def act() -> None:
@@ -809,6 +870,7 @@ class Host:
         if self.agent is None:
             if self._last_agent is not None:  # it was told to end, and is frozen
                 self._last_agent.end()
+            self._take_saved_role()
             agent = Agent(self, self._identity(), self._net, self._listener)
             self.agent = self._last_agent = agent
             agent.start()

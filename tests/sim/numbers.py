@@ -106,7 +106,9 @@ class Numbers:
         found: list[str] = []
         for here, told in self._told.items():
             known = told.events.keys() | told.unasked
-            for address in told.first.keys() - {absent}:
+            # The core of a member publishes only its own events, even if it was a director.
+            sources = {here} if self._hosts[here].setting.is_member else set(self._hosts)
+            for address in (told.first.keys() & sources) - {absent}:
                 has = [source for source in self._of(address).events if source[0] == address]
                 first = (address, *told.first[address])
                 begin = has.index(first) if first in has else 0

@@ -166,6 +166,10 @@ class Operators:
         """Install the rules file of a host on all hosts."""
         self._send(host, None, "reload_rules")
 
+    def change_role(self, host: str, method: str, name: str) -> None:
+        """Call `promote` or `demote` at a host."""
+        self._send(host, None, method, name)
+
     def responded(self, agent: Agent, response: CompleteRequest) -> None:
         """Pass the response of a core on to the operator.
 

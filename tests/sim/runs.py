@@ -158,6 +158,8 @@ def _events(history: History) -> Iterator[tuple[float, str]]:
         yield fault.start_s, f"FAULT {fault.kind.name} {' '.join(fault.hosts)} to {fault.end_s:.2f}"
     for at_s, offset_s in history.clock_offsets:
         yield at_s, f"CLOCK offset {offset_s:.1f} s"
+    for at_s, names in history.director_changes:
+        yield at_s, f"DIRECTORS {' '.join(names)}"
     for loss in history.losses:
         yield loss.at_s, f"LOST {loss.host}"
     for command in history.commands:

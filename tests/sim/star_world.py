@@ -100,7 +100,7 @@ class StarWorld(World):
 
     def _fault_restart_directors(self, fault: Fault) -> None:
         """Kill their agents at once: only members remember the epoch, and a bucket may."""
-        for name in self.plan.directors:
+        for name in self.director_changes.directors:
             self._fault_kill_agent(replace(fault, who=(name,), for_s=self._rng.uniform(0.2, 3.0)))
         if self._rng.random() < 0.5:
             self.hub.bucket.make_anew()
@@ -125,7 +125,7 @@ class StarWorld(World):
 
     def _unfence(self) -> None:
         """Lift every fence that a director knows; nobody goes to a member for that."""
-        for host in (self.hosts[name] for name in self.plan.directors):
+        for host in (self.hosts[name] for name in self.director_changes.directors):
             fenced = [fence.address for fence in host.fences if fence.fenced]
             for address in dict.fromkeys(
                 fenced + (self.watch.shut_out(host.agent) if host.agent else [])

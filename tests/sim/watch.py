@@ -27,7 +27,14 @@ from supvisors.core.inputs import (
     TableSaved,
 )
 from supvisors.core.messages import Vote
-from supvisors.core.outputs import Output, Publish, RunLocal, SendCall, SendHeartbeat
+from supvisors.core.outputs import (
+    DirectorsChanged,
+    Output,
+    Publish,
+    RunLocal,
+    SendCall,
+    SendHeartbeat,
+)
 from supvisors.model import (
     PID_STATES,
     AddressState,
@@ -144,6 +151,11 @@ class Watch:
         for output in outputs:
             if isinstance(output, SendHeartbeat):
                 self._said(agent, heard)
+            elif isinstance(output, DirectorsChanged) and agent.host.setting.is_member:
+                # Clients get the state of a former director through the relay, like any member's.
+                known = {*output.record.names, agent.host.address}
+                for name in heard.folded.addresses.keys() - known:
+                    del heard.folded.addresses[name]
             elif isinstance(output, SendCall | RunLocal):
                 self._is_committed(agent, output)
         heard.turns += 1

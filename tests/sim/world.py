@@ -24,6 +24,7 @@ from tests.checker.check import check
 from tests.checker.report import Report
 from tests.sim.clones import FIRST_CLONE_SEED, CloneNetwork, Clones
 from tests.sim.deaths import SHUT_OUT
+from tests.sim.director_changes import DirectorChanges
 from tests.sim.durability import Durability
 from tests.sim.equivalence import check_equivalence, is_reconciled
 from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh
@@ -82,6 +83,7 @@ class World:
         is_healed: the faults and the random commands have ended.
     """
 
+    is_healed = False
     #: How long a fault may act after its end.
     _aftermath_s = 0.5
     #: For how many ticks agents may differ again once they have agreed.
@@ -113,7 +115,6 @@ class World:
         self.hosts: dict[str, Host] = {}
         self.history = recorded.History(self._configuration())
         self.reports: list[Report] = []
-        self.is_healed = False
         self._fences: recorded.Fault | None = None
         self._declared: set[HostLost] = set()
         law = self._make_network()
@@ -128,6 +129,14 @@ class World:
         )
         self.watch = self._make_watch()
         self.durability = Durability(self.hosts)
+        self.director_changes = DirectorChanges(
+            seed,
+            plan=self.plan,
+            scheduler=self.scheduler,
+            hosts=self.hosts,
+            operators=self.operators,
+            history=self.history,
+        )
         network = CloneNetwork(self.scheduler.schedule, law)
         network.wall_ms = lambda address: self.hosts[address].wall_ns // 1_000_000
         for name, addresses in self.plan.lists.items():
@@ -172,6 +181,7 @@ class World:
             AssertionError: a core failed one of its own assertions.
         """
         self._say_plan()
+        self.director_changes.schedule()
         for name, start_s in self.plan.starts_s.items():
             self.scheduler.schedule(start_s, self.hosts[name].start_supervisord)
         for index, fault in enumerate(self.plan.faults):
@@ -260,6 +270,7 @@ class World:
             self._trace.turn(now_s, agent.host.address, agent.boot, input_, outputs)
         self.watch.after(agent, input_, outputs)
         self.durability.after(agent)
+        self.director_changes.after(agent, outputs)
         for output in outputs:
             match output:
                 case CompleteRequest():
@@ -577,7 +588,8 @@ class World:
         return unfinished(self.hosts, self.operators) or numbers.missing(self.plan.absent)
 
     def _differences(self) -> list[str]:
-        return differences(self.hosts, self.plan.absent, self.site, self.history)
+        found = self.director_changes.differences(self.plan.absent)
+        return found or differences(self.hosts, self.plan.absent, self.site, self.history)
 
     def _lasting_differences(self) -> list[str]:
         """Return what differs even after a beat of everybody: then they look whose copies lack."""
