@@ -273,6 +273,8 @@ class Coordinator:
             )
         is_fit = assembled and has_quorum and self._local.state is AddressState.RUNNING
         is_admitted = self.directors.may(self._local.name) and not self.roster.has_left
+        # No host follows a fenced director, so its lease would leave the cluster without a master.
+        is_admitted = is_admitted and not self.membership.is_fenced_out
         self.lease.advance(may_hold=is_fit and is_admitted, epoch=leadership.highest_epoch)
         return leadership.follow(usable, self.lease.held)
 

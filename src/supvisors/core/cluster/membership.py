@@ -142,6 +142,16 @@ class Membership(Reachability):
         """Whether no server of the hub answers."""
         return self._held_s == _FOREVER_S
 
+    @property
+    def is_fenced_out(self) -> bool:
+        """Whether a director that is still sending heartbeats has fenced this host."""
+        oldest_s = self._clock.now - self._limits.inactivity_s
+        isolated = self._addresses.in_state(AddressState.ISOLATED) & self.directors
+        return any(
+            peer.liveness.is_isolated_mutually and self.dropped_s.get(peer.name, NEVER) > oldest_s
+            for peer in self._addresses.of(isolated)
+        )
+
     # --- addresses that come and go --------------------------------------------------------
 
     def add(self, name: str) -> Address:
