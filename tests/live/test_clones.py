@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Final
 from xmlrpc.client import Fault
 
 import pytest
 
+from supvisors.agent.relay_outlet import STREAM_MARK
+from supvisors.system.position_file import PositionFile
 from tests.live.clones import CLONE, booted_clone, wait_for_rejection
 from tests.live.cluster import QUICK
 from tests.live.harness import Site, wait_for
@@ -54,6 +56,13 @@ def db_pid(site: Site) -> int:
     return int(site.info("shop:db")["pid"])
 
 
+def streamed_boot(site: Site) -> str:
+    """Return the supervisord whose event the NATS stream last accepted from a host, or ''."""
+    with closing(PositionFile(str(site.directory / "state" / STREAM_MARK))) as mark:
+        position = mark.read()
+    return position[0] if position is not None else ""
+
+
 @pytest.mark.parametrize(
     ("topology", "name"), [("mesh", "alpha"), ("star", "beta"), ("nats", "alpha"), ("nats", "beta")]
 )
@@ -88,6 +97,7 @@ def test_a_clone_gets_nothing_while_the_agents_restart(
 def test_a_clone_takes_the_name_of_a_dead_member_on_command(tmp_path: Path) -> None:
     with running(tmp_path, "nats", "beta") as hosts:
         director = hosts.sites["alpha"].rpc().supvisors
+        boot = wait_for(lambda: streamed_boot(hosts.sites["beta"]), hosts.logs, every_s=0.3)
         with booted_clone(hosts.sites["beta"], hosts.net, tmp_path / CLONE) as clone:
             wait_for_rejection(clone, hosts.net.ip("beta"), hosts.net.ip(CLONE))
             hosts.kill_host("beta")
@@ -98,6 +108,8 @@ def test_a_clone_takes_the_name_of_a_dead_member_on_command(tmp_path: Path) -> N
             )
             hosts.wait_address("beta", "SILENT")
             assert db_pid(clone) == 0
+            assert streamed_boot(clone) == boot
 
             assert director.replace_address("beta")
             wait_for(lambda: db_pid(clone), hosts.logs, every_s=0.5)
+            wait_for(lambda: streamed_boot(clone) != boot, hosts.logs, every_s=0.3)

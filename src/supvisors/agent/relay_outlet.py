@@ -71,6 +71,8 @@ class RelayOutlet(Outlet):
         self._follower: FeedFollower | None = None
         self._member: MemberCommands | None = None
         self._outbox: EventOutbox | None = None
+        #: a heartbeat of this agent has been sent to a NATS server
+        self._has_claimed_name = False
         self._mark: PositionFile | None = None
         self._saver = RegisterSaver(settings.state_dir, CHECKPOINTS, log)
         self._known_saver = RegisterSaver(settings.state_dir, LAST_KNOWN, log)
@@ -86,6 +88,7 @@ class RelayOutlet(Outlet):
             self._outbox = EventOutbox(
                 self._address, store, lambda: events.told, events.recall, self._mark, log
             )
+            self._outbox.set_paused(True)
 
     def _be_member(self, log: Log) -> None:
         services, events, core = self._services, self._events, self._services.core
@@ -224,6 +227,12 @@ class RelayOutlet(Outlet):
             self._save_last_known()
         if self._mark is not None:
             self._mark.retry()
+        if self._outbox is not None:
+            # A clone must not store events under its original's name. It learns that it is one
+            # from the responses to its first heartbeat, which have arrived by the next tick.
+            is_suspended = self._services.core.own_name.is_suspended
+            self._outbox.set_paused(is_suspended or not self._has_claimed_name)
+            self._has_claimed_name |= self._peers.engine.server != ""
 
     def _save_last_known(self) -> None:
         """Keep the last known state on disk while it is shown, for the next agent."""

@@ -72,7 +72,14 @@ class EventOutbox:
         self._trouble, self._trouble_s = "", 0.0
         #: events that neither the stream nor the journal has, and until when that is shown
         self._lacking, self._lacking_until_s = 0, 0.0
+        self._is_paused = False
         self._task = start_task(self._run())
+
+    def set_paused(self, is_paused: bool) -> None:
+        """Stop or resume writing. Meanwhile, the events wait in the journal."""
+        if is_paused != self._is_paused:
+            self._is_paused = is_paused
+            self._work.set()
 
     def take(self, boot: str, event: PastEvent) -> None:
         """Have an event written that the journal has taken."""
@@ -122,7 +129,7 @@ class EventOutbox:
         while True:
             self._work.clear()
             boot = next((b for b, n in self._last.items() if n > self._stored.get(b, 0)), None)
-            if boot is None:
+            if boot is None or self._is_paused:
                 self._end_trouble()
                 await self._work.wait()
                 continue
