@@ -36,7 +36,7 @@ from supvisors.config.settings import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
 from supvisors.plugin.config_hook import FACTORY
 from supvisors.state import table_file
-from supvisors.state.register_file import ABSENCES, FENCES, ROSTER, StateError, StateFile
+from supvisors.state.register_file import ABSENCES, FENCES, REPORTS, ROSTER, StateError, StateFile
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.host_facts import host_facts
 
@@ -361,7 +361,7 @@ def _forget(site: KeyTarget) -> None:
             store.remove(name)
         store.forget_revoked()
         tables = table_file.FILE_NAME, table_file.DAMAGED_NAME
-        for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name, *tables):
+        for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name, REPORTS.file_name, *tables):
             path = os.path.join(site.settings.state_dir or "", file)
             try:
                 with suppress(FileNotFoundError):
