@@ -16,6 +16,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
+from supvisors.bus.nats.server_conf import Role
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.client import Event, Missed, connect
 from supvisors.model import ProcessState
@@ -146,7 +147,8 @@ class Life:
 
     def create_credentials(self) -> None:
         self._nkeys = "".join(self._collect(name, "keys", "nats", "--init") for name in NAMES)
-        #ROLES
+        users = (word for role in Role for word in (f"--{role}", str(self.hub.seed_of(role))))
+        self._nkeys += self.supvisors("d1", "keys", "nats", *users)
 
     def install_users(self, at: str, *options: str) -> None:
         """Generate the users of the NATS servers, and reload the servers that are running."""

@@ -23,7 +23,7 @@ from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
 from supvisors.core import ClusterView
 from supvisors.core.messages import PastEvent
-from supvisors.core.outputs import EventOutput, Publish
+from supvisors.core.outputs import EventOutput, EventsBegin, Publish
 from supvisors.journal.outbox import EventOutbox
 from supvisors.model import (
     PRESENT_STATES,
@@ -66,6 +66,7 @@ class RelayOutlet(Outlet):
             services.note,
             lambda: services.core.is_partial,
             services.core.standing,
+            is_member=settings.is_member,
         )
         self._relay = RelayService(self._address, settings.consoles, settings.tick_period_s, used)
         self._follower: FeedFollower | None = None
@@ -247,8 +248,19 @@ class RelayOutlet(Outlet):
             self._has_saved_known = True
             self._known_saver.save((saved,), waits=False)
 
+    def _save_positions(self) -> None:
+        """Note in the journal how far the clients have received the events of other hosts.
+
+        If the next agent is not a member, it fetches the later events from those hosts.
+        """
+        for host, lives in self._mirror.marks.lives().items():
+            for boot, number in reversed(lives) if host != self._address else ():
+                self._events.keep(EventsBegin(host, boot, number))
+
     def close(self) -> None:
         """Let go of everything but the event port."""
+        if self._member is not None:
+            self._save_positions()
         savers = self._saver, self._known_saver
         for part in (self._outbox, self._follower, self._relay, self._mark, *savers):
             if part is not None:

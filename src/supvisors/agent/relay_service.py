@@ -90,6 +90,8 @@ class RelayServices:
     note: Callable[[LogEntry], None]
     is_partial: Callable[[], bool]
     standing: Callable[[str], Standing]
+    #: The journal of a member has the positions of other hosts, but not their events.
+    is_member: bool = False
 
 
 class RelayService:
@@ -106,10 +108,11 @@ class RelayService:
     ) -> None:
         self._address, self._consoles, self._services = address, consoles, services
         self._order_ms = ORDER_TICKS * tick_s * 1000 + ORDER_MS
+        told = services.events.told.items()
         self._feed = SiteFeed(
             lambda: services.events.own_position,
             self._recent_board,
-            services.events.told,
+            {host: lives for host, lives in told if host == address or not services.is_member},
             services.is_partial,
         )
         self._feeds, self._questions, self._orders = Lane(FEED_SHARE), Lane(), Lane()

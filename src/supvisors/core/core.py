@@ -475,9 +475,11 @@ class Core:
         self._membership.start(started.fences)
         self._rules.load(started.rules)
         self._orchestrator.desired.load(started.desired)
+        told = started.told
         if self._member is not None:
             self._member.load_table(started.table)
-        self._sequencer.load(started.told)
+            told = {self._local.name: told.get(self._local.name, ())}  # a director has the others
+        self._sequencer.load(told)
         self._coordinator.absences.load(started.absences)
 
     def _order(self, order: SetFence | SetAbsence | ExtraArgsChanged | RecoverQuorum) -> None:

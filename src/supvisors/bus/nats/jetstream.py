@@ -248,7 +248,10 @@ class LeaseStore:
     async def _check(self) -> bool:
         """Make the streams that are missing, say what is wrong; return whether both are there."""
         troubles = self._connection.troubles
-        if (version := self._connection.version) < VERSION_MIN:
+        version = self._connection.version
+        if version == (0, 0):  # the connection has just been closed
+            return False
+        if version < VERSION_MIN:
             line = (
                 f"the server runs NATS {version[0]}.{version[1]}, which can grant the master "
                 "lease to several hosts at once"

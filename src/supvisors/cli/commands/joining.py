@@ -361,7 +361,13 @@ def _forget(site: KeyTarget) -> None:
             store.remove(name)
         store.forget_revoked()
         tables = table_file.FILE_NAME, table_file.DAMAGED_NAME
-        for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name, REPORTS.file_name, *tables):
+        for file in (
+            ROSTER.file_name,
+            ABSENCES.file_name,
+            FENCES.file_name,
+            REPORTS.file_name,
+            *tables,
+        ):
             path = os.path.join(site.settings.state_dir or "", file)
             try:
                 with suppress(FileNotFoundError):
