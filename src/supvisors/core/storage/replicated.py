@@ -130,10 +130,14 @@ class ReplicatedStore(Store):
             records = self._replace_voters(disks)
         else:
             return
-        if self._is_from_nats and self._skip_epochs(epoch):
+        if self._skip_epochs(epoch):
             return
         quorum.is_forced = False
         self._propose(epoch, records)
+
+    @property
+    def _is_from_other_store(self) -> bool:
+        return self._is_from_nats
 
     def _promised(self) -> Mask:
         """Return the voters whose promise counts."""

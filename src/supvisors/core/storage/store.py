@@ -100,6 +100,8 @@ class Store(ABC):
         self._replica.load(saved, incarnation)
         self.table.load(self._replica.records.values())
         self._waiting_s = self._clock.now
+        if self._is_from_other_store:
+            self._election.exceed(self._replica.version.epoch + MOVE_EPOCH_STEP)
         self.count_voters()
 
     @property
@@ -370,12 +372,18 @@ class Store(ABC):
         record = self._replica.records.get(VOTERS_KEY)
         return isinstance(record, VoterRecord) and record.is_from_nats
 
+    @property
+    @abstractmethod
+    def _is_from_other_store(self) -> bool:
+        """Whether the cluster has moved to or from NATS mode since this copy was committed."""
+
     def _skip_epochs(self, epoch: Vote) -> bool:
         """Give up an epoch that is too low after a move; return whether this one was."""
         least = self._replica.version.epoch + MOVE_EPOCH_STEP
-        if epoch.epoch < least:
+        is_too_low = self._is_from_other_store and epoch.epoch < least
+        if is_too_low:
             self._give_up(least)
-        return epoch.epoch < least
+        return is_too_low
 
     def _next_version(self, epoch: Vote) -> Version:
         self._batch_count += 1

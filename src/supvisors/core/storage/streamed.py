@@ -156,7 +156,7 @@ class StreamStore(Store):
                 self._send(None, TableProbe(epoch))
             if self._awaits_directors or self._fetch_newest(epoch, self._present):
                 return
-        if self._needs_more_directors or (self._is_from_other_store and self._skip_epochs(epoch)):
+        if self._needs_more_directors or self._skip_epochs(epoch):
             return
         version = self._next_version(epoch)
         self._batch = Batch(self._replica.version, version, self._changed_voters())
