@@ -125,9 +125,7 @@ class StreamStore(Store):
         if self._batch is None and self.table.is_writable:
             return
         if self._is_overdue and self._sequence is not None and self._needs_more_directors:
-            missing = self._addresses.of(
-                self._quorum.directors & ~self._answered & ~self._local.bit
-            )
+            missing = self._addresses.of(self._missing_directors)
             self.table.problem = (
                 "no new starts or stops are made, because JetStream does not have the assignment "
                 "table yet, and another director may have a newer copy than this one. Running "
@@ -167,10 +165,15 @@ class StreamStore(Store):
         return self._replica.version != NO_VERSION and not self._is_from_nats
 
     @property
+    def _missing_directors(self) -> Mask:
+        """The directors whose copies cannot be fetched yet. A response can precede heartbeats."""
+        return self._quorum.directors & ~(self._answered & self._present) & ~self._local.bit
+
+    @property
     def _needs_more_directors(self) -> bool:
         """Whether the latest table may exist only on directors that have not responded."""
         directors = self._quorum.directors
-        missing = directors & ~self._answered & ~self._local.bit
+        missing = self._missing_directors
         if self._is_from_other_store:
             return 2 * missing.bit_count() >= directors.bit_count()
         return self._replica.version == NO_VERSION and self._replica.saved.is_lost and missing != 0
