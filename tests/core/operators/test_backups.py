@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from supvisors.core.inputs import MasterRequest
+import pytest
+
+from supvisors.core.inputs import MasterRequest, Started
 from supvisors.core.messages import Backup, Fence, Request, RosterEntry
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.model import ProcessRule, RunningFailureStrategy
@@ -71,3 +73,44 @@ def test_nothing_starts_before_a_restored_host_has_reported() -> None:
     response = cluster.response(99)
     assert response is not None
     assert "delta" in response.text
+
+
+def test_restored_fences_never_cost_the_quorum() -> None:
+    cluster = Managed({TOOL: ProcessRule()})
+    restore(cluster, fences=(Fence("beta", 0, True), Fence("gamma", 0, True)))
+    cluster.live(10)
+    assert [fence.address for fence in cluster.core.view().fences] == ["beta"]
+    assert cluster.core.view().master == "alpha"
+
+
+def test_a_stop_that_a_start_of_the_application_has_ended_is_not_restored() -> None:
+    """The start is left out of the backup, because the job TOOL has not completed yet."""
+    rules = {
+        WEB: ProcessRule(start_sequence=1),
+        TOOL: ProcessRule(start_sequence=2, wait_exit=True),
+    }
+    lost = Managed(rules)
+    lost.live(2)
+    lost.wish("stopped", WEB)
+    lost.live(2)
+    lost.ask_master("start_application", "shop")
+    assert lost.live(2) == [f"start {WEB} at alpha"]
+    cluster = Managed(rules)
+    cluster.live(2)
+    assert restore(cluster, desired=lost.core.backups.make().desired) == []
+
+
+@pytest.mark.parametrize(
+    "former",
+    [RosterEntry("delta", 3, "beta", 65002), RosterEntry("delta", 3, "delta", 65000, "KEY-beta")],
+    ids=["ports", "key"],
+)
+def test_a_host_is_not_restored_if_its_machine_has_another_name_now(former: RosterEntry) -> None:
+    names = "alpha", "beta", "gamma"
+    roster = tuple(
+        RosterEntry(name, slot, name, 65000, f"KEY-{name}") for slot, name in enumerate(names)
+    )
+    cluster = Managed({TOOL: ProcessRule()}, started=Started(roster=roster))
+    cluster.live(2)
+    assert restore(cluster, roster=(former,), desired=(start(TOOL),)) == [f"start {TOOL} at alpha"]
+    assert tuple(each.address_name for each in cluster.core.view().addresses) == names

@@ -35,6 +35,11 @@ PORT_SPAN: Final = 4
 NOTIFIED_MAX: Final = 16
 
 
+def shares_ports(one: RosterEntry, other: RosterEntry) -> bool:
+    """Return whether two hosts would listen on the same ports of one machine."""
+    return one.host == other.host and abs(one.port - other.port) <= PORT_SPAN
+
+
 def _why_not_name(name: str, taken: Mapping[str, str]) -> str:
     """Return why a new host cannot have a name, given the other names by their skeletons."""
     similar = taken.get(skeleton(name), name)
@@ -219,8 +224,7 @@ class Enrolment:
                     "first"
                 )
         for other in self._roster.all():
-            is_there = other.host == entry.host and abs(other.port - entry.port) <= PORT_SPAN
-            if is_there and not other.removed and other.name != entry.name:
+            if shares_ports(entry, other) and not other.removed and other.name != entry.name:
                 return (
                     f"{other.name} already uses ports {other.port} to {other.port + PORT_SPAN} on "
                     f"{entry.host}. Hint: choose a port that differs by at least 10"

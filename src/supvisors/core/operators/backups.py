@@ -15,6 +15,7 @@ from typing import Final
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.cluster.enrolment import shares_ports
 from supvisors.core.messages import Backup, Fence, RosterEntry
 from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.requests import RequestRejectedError
@@ -36,7 +37,7 @@ from supvisors.core.records import (
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
-from supvisors.model import AddressState, RunningFailureStrategy
+from supvisors.model import AddressState, RunningFailureStrategy, Topology
 from supvisors.runs import ACTIVE_PHASES, Phase, Run
 
 #: The argument of a request that restores only the hosts, their fences and their absences.
@@ -152,11 +153,15 @@ class Backups:
         """Return the commands of a record that are in force and may be restored."""
         is_managed = self._slots.is_managed(application_of(record.name))
         is_started = is_managed and not record.is_stopped and record.key not in unrepeatable
+        is_stopped = record.is_stopped
+        if is_stopped and ":" in record.name:
+            # The start of a wider scope may have ended the stop, and may be left out of the backup.
+            is_stopped = self._desired.of_slot(record.name, record.address).is_stopped
         return DesiredState(
             record.name,
             record.address,
             start=record.start if is_started else NO_CAUSE,
-            stop=record.stop if record.is_stopped else NO_CAUSE,
+            stop=record.stop if is_stopped else NO_CAUSE,
             disable=record.disable if record.is_disabled else NO_CAUSE,
         )
 
@@ -238,7 +243,9 @@ class Backups:
         for entry in backup.roster:
             name = entry.name
             current = coordinator.roster.get(name)
-            if current is None:
+            if current is None and (successor := self._successor(entry)):
+                plan.skipped.append(f"the host {name}: {successor} has its ports or its key now")
+            elif current is None:
                 plan.entries.append(entry)
                 plan.host_changes.append(f"{'remove' if entry.removed else 'add'} the host {name}")
             elif entry.removed and not current.removed:
@@ -264,6 +271,17 @@ class Backups:
                 plan.absent.append(name)
                 plan.host_changes.append(f"mark {name} as absent")
 
+    def _successor(self, entry: RosterEntry) -> str:
+        """Return the host that has reported with the ports or the key of a former one, or ''."""
+        # Members in NATS mode open no port to directors, and containers may share an address.
+        if entry.removed or self._coordinator.topology is Topology.HUB:
+            return ""
+        for other in self._coordinator.roster.all():
+            is_same = shares_ports(entry, other) or (entry.key != "" and entry.key == other.key)
+            if is_same and not other.removed and self._is_known(other.name):
+                return other.name
+        return ""
+
     def _hosts_after(self, plan: RestorePlan) -> set[str]:
         added = {entry.name for entry in plan.entries if not entry.removed}
         removed = {entry.name for entry in plan.entries if entry.removed}
@@ -277,6 +295,11 @@ class Backups:
             name = fence.address
             if master is not None and name == master.name:
                 why = "it is the master. Hint: run 'supvisors fence {0}' on another host"
+            elif self._would_lose_quorum(name, plan):
+                why = (
+                    "too few hosts would remain to elect a master. Hint: start the other "
+                    "directors, then run 'supvisors fence {0}'"
+                )
             elif self._would_fail_over(name, rules):
                 why = (
                     "its programs would start a second time elsewhere. Hint: run 'supvisors drain "
@@ -287,6 +310,12 @@ class Backups:
                 plan.host_changes.append(f"fence {name}")
                 continue
             plan.skipped.append(f"the fence of {name}: {why.format(name)}")
+
+    def _would_lose_quorum(self, name: str, plan: RestorePlan) -> bool:
+        quorum = self._coordinator.quorum
+        before = self._coordinator.membership.present & ~self._addresses.mask(plan.fenced)
+        after = before & ~self._addresses.mask([name])
+        return quorum.is_reached(before) and not quorum.is_reached(after)
 
     def _would_fail_over(self, name: str, rules: RuleBook) -> bool:
         host = self._addresses.get(name)
