@@ -249,7 +249,7 @@ class Agent:
             incarnation=incarnation,
             digests=dataclasses.replace(_digests(settings), rules=rules.digest),
             rules=rules,
-            parse_rules=self._rules.parse,
+            parse_rules=self._rules.rules_for_core,
             witness=witnesses.secret,
         )
         self._events = events = await open_events(settings, hello, keys, self._log)

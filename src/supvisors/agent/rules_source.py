@@ -6,13 +6,15 @@ import base64
 import os
 import time
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, replace
 
 from supvisors.commands import CommandRejectedError
 from supvisors.commands.context import CheckedRules
 from supvisors.config import ConfigError, Settings
 from supvisors.core.records import NO_STORED_RULES, RulesRecord
-from supvisors.model import Topology
+from supvisors.core.rulebook import RuleBook
+from supvisors.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
 from supvisors.rules import SiteRules, parse_rules
 from supvisors.rules.changes import changes
 from supvisors.rules.table import BYTES_MAX
@@ -24,6 +26,31 @@ def text_of(record: RulesRecord) -> bytes:
         return zlib.decompressobj().decompress(base64.b64decode(record.data), BYTES_MAX + 1)
     except (zlib.error, ValueError):
         return b""
+
+
+@dataclass(frozen=True)
+class _LimitedRules:
+    """Stored rules that accept arguments from other hosts only where the local file does too."""
+
+    stored: SiteRules
+    local: SiteRules
+
+    @property
+    def applications(self) -> Iterable[str]:
+        return self.stored.applications
+
+    def is_managed(self, application: str) -> bool:
+        return self.stored.is_managed(application)
+
+    def application(self, name: str) -> ApplicationRule:
+        return self.stored.application(name)
+
+    def process(self, application: str, name: str) -> ProcessRule:
+        rule = self.stored.process(application, name)
+        if rule.extra_args is not ExtraArgs.ALL:
+            return rule
+        is_allowed = self.local.process(application, name).extra_args is ExtraArgs.ALL
+        return rule if is_allowed else replace(rule, extra_args=ExtraArgs.LOCAL)
 
 
 class RulesSource:
@@ -57,6 +84,17 @@ class RulesSource:
         if record.data != self._parsed[0].data:
             self._parsed = record, _parse_or_none(text_of(record), record.file)
         return self._parsed[1]
+
+    def rules_for_core(self, record: RulesRecord) -> RuleBook | None:
+        """Return the rules of a record as they apply on this host, or None if they are invalid.
+
+        Without the option `directors`, any host can store rules. It must not be able to allow
+        itself to add arguments here, because arguments can often run arbitrary code.
+        """
+        rules = self.parse(record)
+        if rules is None or not self._settings().is_open:
+            return rules
+        return _LimitedRules(rules, self._file_rules)
 
     def stored_text(self) -> bytes | None:
         """Return the text of the stored rules, or None if there are none."""

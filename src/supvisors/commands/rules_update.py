@@ -18,7 +18,7 @@ from supvisors.core import ClusterView
 from supvisors.core.inputs import MasterRequest, RequestId
 from supvisors.core.messages import Request
 from supvisors.core.rulebook import RuleBook, is_automatic
-from supvisors.core.view import HELD
+from supvisors.core.view import HELD, copy_name
 
 FILE_NAME_LENGTH_MAX: Final = 500
 #: A warning names at most this many programs.
@@ -97,6 +97,10 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
         is_new = is_automatic(new, group, name) and not is_automatic(context.rules, group, name)
         is_single = new.process(group, name).single
         was_single = context.rules.is_managed(group) and context.rules.process(group, name).single
+        # A program that has one instance ignores the stops of its former replicas.
+        drops_stops = is_single and not was_single and is_automatic(new, group, name)
+        if drops_stops and not is_new:
+            is_new = any(copy_name(namespec, host.address_name) in held for host in view.addresses)
         if is_new and not status.addresses:
             starting.append(namespec)
         elif is_single and not was_single and len(status.addresses) > 1:
