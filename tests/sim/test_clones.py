@@ -9,7 +9,7 @@ import pytest
 
 from supvisors.core import PeerLimits
 from supvisors.core.inputs import Input, MasterRequest
-from supvisors.core.messages import Request
+from supvisors.core.messages import Request, RequestVerb
 from supvisors.core.outputs import CompleteRequest, Output
 from supvisors.model import (
     AddressState,
@@ -38,11 +38,13 @@ LONG: Final = pytest.mark.long("soak")
 class Cluster(StarWorld):
     """A running cluster with `shop:db` on one host. Outside a mesh, delta is a member.
 
+    With `has_roster`, omega is a member too, and hosts can be removed, promoted and demoted.
     Tests judge it by what the supervisords run. The usual checks assume one machine for each host.
     """
 
-    def __init__(self, topology: Topology, host: str) -> None:
+    def __init__(self, topology: Topology, host: str, *, has_roster: bool = False) -> None:
         names: tuple[str, ...] = DIRECTORS if topology is MESH else NAMES[:4]
+        names = NAMES if has_roster else names
         lists = dict.fromkeys(names, names)
         plan = Plan(False, lists, dict.fromkeys(names, 0.0), PeerLimits(), (), 0.0)
         plan = replace(plan, topology=topology, directors=DIRECTORS)
@@ -58,6 +60,8 @@ class Cluster(StarWorld):
         self._responses: list[CompleteRequest] = []
         for each in self.hosts.values():
             each.skew_s = 0.0
+            if has_roster:
+                each.give_roster(names)
             each.start_supervisord()
         self._every(LOOK_S, self.witnesses.look)
         self.wait(6.0)
@@ -74,9 +78,13 @@ class Cluster(StarWorld):
 
     def replace_host(self, at: str = "beta") -> str:
         """Run `cluster replace` for the original; return the error, or '' if it succeeded."""
-        request = Request("replace_address", (self.original.address,))
+        return self.command(at, "replace_address", self.original.address)
+
+    def command(self, at: str, verb: RequestVerb, name: str, wait_s: float = 1.0) -> str:
+        """Run a command about one host; return the error, or '' if it succeeded."""
+        request = Request(verb, (name,))
         agent_of(self.hosts[at]).turn(MasterRequest(len(self._responses), request, wait=False))
-        self.wait(1.0)
+        self.wait(wait_s)
         return self._responses[-1].text if self._responses[-1].fault else ""
 
     def state(self, at: str = "beta") -> AddressState:
@@ -173,6 +181,29 @@ def test_a_clone_replaces_a_dead_host_only_on_command(topology: Topology, host: 
     assert runs_db(clone.host)
     assert agent_of(cluster.hosts["beta"]).view.warnings == ()
     assert agent_of(clone.host).view.warnings == ()
+
+
+@LONG
+def test_a_waiting_clone_gets_the_name_from_a_master_that_was_promoted_meanwhile() -> None:
+    cluster = Cluster(NATS, "delta", has_roster=True)
+    clone = cluster.clone()
+    cluster.wait(6.0)
+    assert cluster.command("beta", "promote", "omega", 5.0) == ""
+    for name in DIRECTORS[:2]:
+        assert cluster.command("omega", "demote", name, 5.0) == ""
+    cluster.hosts["gamma"].stop_agent()
+    cluster.wait(3.0)
+    cluster.hosts["gamma"].start_agent()
+    cluster.wait(4.0)
+    assert agent_of(cluster.hosts["gamma"]).core.statuses().master == "omega"
+    cluster.original.lose_power()
+    cluster.wait(9.0)
+    assert not runs_db(clone.host)
+
+    clone.may_join = True
+    assert cluster.replace_host("omega") == ""
+    cluster.wait(10.0)
+    assert runs_db(clone.host)
 
 
 def test_another_machine_does_not_take_the_name_of_a_silent_nats_member() -> None:

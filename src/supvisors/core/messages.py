@@ -368,7 +368,8 @@ class NameVerdict:
 
     Attributes:
         holder: None if the name has none, in which case it is granted.
-        is_final: it comes from the master, which has the latest table.
+        is_final: it comes from the master, or from a director whose up-to-date table shows that the
+            name was released.
     """
 
     decision: NameDecision

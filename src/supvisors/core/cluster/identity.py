@@ -129,7 +129,11 @@ class NameHolders:
             if len(claims) > CLAIMS_MAX:
                 del claims[min(claims, key=lambda run: claims[run].received_s)]
         decision = self._decide(address, holder, machine)
-        return NameVerdict(decision, machine, holder, is_final=self._table.is_writable)
+        # A suspended agent does not learn of promotions, so it may be unable to ask the master.
+        record = self._record(address.name)
+        is_released = holder is None and record is not None and record.is_released
+        is_final = self._table.is_writable or (is_released and self._table.is_current)
+        return NameVerdict(decision, machine, holder, is_final=is_final)
 
     def take_probe_response(self, name: str) -> None:
         """Record that the supervisord of a holder has responded to a liveness probe."""
