@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from supvisors.core.inputs import SetFence
+from supvisors.core.inputs import MasterRequest, SetFence
+from supvisors.core.messages import Request
+from supvisors.core.records import HostRecord
 from tests.sim.test_clones import DIRECTORS, NATS, Cluster, agent_of, runs_db
 
 
@@ -27,3 +29,25 @@ def test_a_fenced_director_gives_up_the_lease_and_does_not_take_it_again() -> No
     assert master_of(cluster, "delta") == others[0]
     assert runs_db(cluster.original)
     assert len(cluster.history.runs) == 1
+
+
+def test_a_new_master_removes_no_host_before_it_has_loaded_the_table() -> None:
+    cluster = Cluster(NATS, "alpha", has_roster=True)
+    cluster.hosts["delta"].lose_power()
+    cluster.wait(8.0)
+    old = master_of(cluster, "alpha")
+    assert old is not None
+    cluster.hosts[old].stop_agent()
+    others = [name for name in DIRECTORS if name != old]
+    while not (masters := [name for name in others if master_of(cluster, name) == name]):
+        cluster.wait(0.002)
+    master = agent_of(cluster.hosts[masters[0]])
+    assert not master.core.table.is_writable
+    for number in (1, 2):
+        master.turn(MasterRequest(number, Request("remove_address", ("delta",)), wait=False))
+        cluster.wait(1.0)
+
+    # Otherwise a new machine that is added under this name would be rejected as a clone.
+    record = master.core.table.get(("host", "", "delta"))
+    assert isinstance(record, HostRecord)
+    assert record.is_released

@@ -76,6 +76,8 @@ class HostRemovals:
 
     def execute(self, request: Request) -> None:
         """As the master, remove all hosts of a request or none; raises `RequestRejectedError`."""
+        if not self._coordinator.table.is_writable:  # its copy may lack runs or a promotion
+            raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
         names = tuple(dict.fromkeys(request.names))
         for name in names:
             if self._addresses.get(name) is None:
