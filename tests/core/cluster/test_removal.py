@@ -56,6 +56,21 @@ def test_a_host_that_was_down_at_its_removal_does_not_elect_itself() -> None:
     cluster.agree("alpha", "beta")
 
 
+def test_two_removed_hosts_that_return_together_both_report_their_removal() -> None:
+    removed = ("m1", "m2")
+    cluster = Linked(*DIRECTORS, *removed)
+    for name in removed:
+        cluster.nodes[name].is_up = False
+    cluster.seconds(10)
+    assert remove(cluster, *removed) == ""
+    cluster.seconds(6)
+    for name in removed:
+        cluster.start(name)
+        cluster.turn(name, RemovalReported("d1"))
+    cluster.seconds(5)
+    assert all(is_told(cluster, name) for name in removed)
+
+
 def test_the_report_of_a_host_with_an_old_roster_does_not_unseat_the_master() -> None:
     cluster = Linked(*DIRECTORS)
     cluster.turn("d1", RemovalReported("d3"))

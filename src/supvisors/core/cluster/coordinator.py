@@ -171,8 +171,8 @@ class Coordinator:
         self.own_name.review()
         has_quorum = self.has_quorum
         self.changed |= changed
-        if not self.directors.is_member and membership.usable & membership.directors:
-            self.roster.is_reported_removed = False  # that director's roster has arrived
+        if not self.directors.is_member and self._is_accepted:
+            self.roster.is_reported_removed = False  # their roster has arrived
         self.leadership.hear(changed & membership.directors)
         self.leadership.hear_obeyed(changed, membership.directors, membership.usable)
         is_new = self._find_master(membership.usable & membership.directors, has_quorum)
@@ -198,9 +198,8 @@ class Coordinator:
         """Take what a fact says about the removal of this host; return whether it reports one."""
         name = self._local.name
         if isinstance(fact, RemovalReported):
-            # If another director accepts this host, the sender has missed that it was added again.
-            is_accepted = self.membership.usable & self.membership.directors
-            is_notice = self.directors.may(peer.name) and not is_accepted
+            # If other directors accept this host, the sender has missed that it was added again.
+            is_notice = self.directors.may(peer.name) and not self._is_accepted
         elif isinstance(fact, HeartbeatReceived) and fact.beat.leads:
             is_notice = name in fact.beat.removed
             if any(fence.fenced and fence.address == name for fence in fact.beat.fences):
@@ -209,6 +208,12 @@ class Coordinator:
             return False
         self.roster.is_reported_removed |= is_notice
         return is_notice
+
+    @property
+    def _is_accepted(self) -> bool:
+        """Whether other directors accept this host. A minority may have been removed with it."""
+        is_usable = self.membership.usable & self.membership.directors != 0
+        return is_usable and (self.directors.is_member or self.has_quorum)
 
     def standing(self, name: str) -> Standing:
         """Return whether this director may serve a host."""
