@@ -384,9 +384,13 @@ def test_a_star_gets_a_member(tmp_path: Path, capsys: pytest.CaptureFixture[str]
         member.launch()
         site.wait_site("alpha", "m1")
         hosts.poke("m1", witnesses=["alpha"])
-        with pytest.raises(CommandError, match=r"m1 is not allowed to send commands.*--force"):
+        with pytest.raises(CommandError, match=r"cluster remove m1.*--force") as rejected:
             roster.leave(conf=site.conf("m1"))
+        # Following this advice would make alpha leave instead.
+        assert "run the command on alpha" not in str(rejected.value)
         roster.remove(["m1"], conf=site.conf("alpha"))
+        capsys.readouterr()
         roster.leave(force=True, conf=site.conf("m1"))
+        assert "hosts still list m1" not in capsys.readouterr().err
         site.wait_site("alpha")
         assert hosts.sites["alpha"].agent_pid() == agent

@@ -148,7 +148,7 @@ def test_another_key_replaces_the_one_of_an_address() -> None:
 
 def test_what_the_master_refuses() -> None:
     site = Linked(*THREE)
-    assert "is already in use by the running host gamma" in site.add(
+    assert "is already in use by the running host gamma (port 65001)" in site.add(
         "beta", "gamma", host="elsewhere"
     )
     assert "gamma already uses ports" in site.add("beta", "x", host="gamma", port=65001 + PORT_SPAN)

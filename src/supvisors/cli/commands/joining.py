@@ -281,8 +281,8 @@ def leave_site(conf: str | None, *, force: bool) -> None:
         change.check_writable()
     if name not in site.settings.removed and not _is_removed(reading, conf, name, force=force):
         tell(
-            f"the other hosts still list {name}. Hint: run 'supvisors cluster remove {name}' on "
-            "one of them (if the 'directors' option is set, on a host that it lists)"
+            f"the other hosts may still list {name}. Hint: unless you have already done so, run "
+            f"'supvisors cluster remove {name}' on a director (a host that can become master)"
         )
     written = reading.collected.options
     if not changes and ("," in written.get("address_list", "") or site.settings.servers):
@@ -339,6 +339,13 @@ def _is_removed(reading: ConfReading, conf: str | None, name: str, *, force: boo
     except CommandError as error:
         if force:
             return False
+        if site_of(conf, _KEPT).settings.is_member:
+            # The director's hint is to run the command there, which would make the director leave.
+            raise CommandError(
+                f"{name} is a member, so a director must remove it from the cluster",
+                f"run 'supvisors cluster remove {name}' on a director unless you have already "
+                "done so, then repeat this command here with --force",
+            ) from error
         fix = (
             f"run 'supvisors cluster remove {name}' on a director (a host that can become "
             "master), then repeat this command here with --force"

@@ -219,9 +219,9 @@ class Enrolment:
             is_same = (before.host, before.port) == (entry.host, entry.port)
             if not is_same and peer.state in (AddressState.CHECKING, AddressState.RUNNING):
                 return (
-                    f"the name {entry.name} is already in use by the running host {before.host}. "
-                    f"Hint: choose another name, or run 'supvisors cluster remove {entry.name}' "
-                    "first"
+                    f"the name {entry.name} is already in use by the running host {before.host} "
+                    f"(port {before.port}). Hint: give that address and port to replace its key, "
+                    f"choose another name, or run 'supvisors cluster remove {entry.name}' first"
                 )
         for other in self._roster.all():
             if shares_ports(entry, other) and not other.removed and other.name != entry.name:
