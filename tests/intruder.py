@@ -1,8 +1,4 @@
-"""Another user of the host, who changes files in between two calls of a process that is root.
-
-Holds: `NOBODY`, that user; `common_directory`, where both
-come in; `between_calls`, which lets him act before each call that names a file.
-"""
+"""Another user of the host, who changes files in between two calls of a process that is root."""
 
 from __future__ import annotations
 

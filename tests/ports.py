@@ -1,7 +1,5 @@
 """Ports for tests: free, and never given to two of them.
 
-Holds: `free_port`; `internal_port`, for an agent.
-
 Many tests run at once: in several processes, of several runs perhaps. So each process takes blocks
 of ports for itself. A block is held by the name of an abstract socket: the system knows those names
 per network, as it does ports, and forgets them when the process has ended, however it ends.

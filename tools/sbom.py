@@ -1,9 +1,6 @@
 """Writes what a release runs with, as an SBOM in CycloneDX (JSON): `sbom.py FILE`.
 
-Holds: the way from `requirements.lock` and `pyproject.toml` to that file.
-Must not touch: the network. It names no registry, as packages may come from any.
 Invariants: the same lock file gives the same bytes.
-Tests: tests/architecture/test_lock.py.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Takes the pictures of the README from a running demo: `make screenshots`.
-
-Must not touch: the page; the pictures show it as it is.
-"""
+"""Takes the pictures of the README from a running demo: `make screenshots`."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """The values and enumerations of addresses, applications, processes and rules.
 
-Must not touch: behaviour beyond a derived property; bytes; I/O.
 Invariants: codes are never renumbered, additions only (semantics, section 1).
-Tests: tests/core/test_model.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""The names that the event interface promises to its clients.
-
-Holds: the five headers, exactly as the specification of the event interface spells them
-(section "Message header").
-Must not touch: anything else. A helper that looks for a home has another room to live in.
-Tests: tests/client/test_seed_names.py.
-"""
+"""The names that the event interface promises to its clients."""
 
 from typing import Final
 

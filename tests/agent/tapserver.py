@@ -1,8 +1,4 @@
-"""A tap of the tests, which speaks the frames of the plugin, and the agent's end of the link.
-
-Holds: `Tap` and `Connection`, an asyncio server that the test plays; `Agent`, what a link handed
-over; `story`, which lets a test be a coroutine; the frames `hello`, `snapshot`, `event`.
-"""
+"""A tap of the tests, which speaks the frames of the plugin, and the agent's end of the link."""
 
 from __future__ import annotations
 

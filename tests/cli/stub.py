@@ -1,7 +1,4 @@
-"""A supervisord that only has the namespace `supvisors`, with answers that a test gives.
-
-Holds: `Stub`, `serving`, which lets it be asked.
-"""
+"""A supervisord that only has the namespace `supvisors`, with answers that a test gives."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""A publisher and a listener for the tests of the client: real sockets on loopback.
-
-Holds: `Publisher`, an XPUB socket, which hears who subscribes to what, so that no test has to
-wait for a subscription by guess; `Recorder`, an interface that keeps what it is called with.
-"""
+"""A publisher and a listener for the tests of the client: real sockets on loopback."""
 
 from __future__ import annotations
 

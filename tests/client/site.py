@@ -1,7 +1,4 @@
-"""The event interface of an agent, in a thread: real publisher, real journal, real sockets.
-
-Holds: `Site`, which can be stopped and started again on its port, with its journal.
-"""
+"""The event interface of an agent, in a thread: real publisher, real journal, real sockets."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""The story of an agent that is killed, and of a client that is away, for a client of any language.
-
-Holds: `nothing_is_missed`, which reads the lines of a `follow_cluster`.
-Must not touch: how such a program is built or called.
-Tests: tests/clients/test_cpp_live.py, tests/clients/test_java_live.py.
-"""
+"""The story of an agent that is killed, and of a client that is away, for a client of any language."""
 
 from __future__ import annotations
 

@@ -1,10 +1,5 @@
 """Programs that follow a cluster, killed and started again, and what their lines tell.
 
-Holds: `Follower`, a handle of one `follow_cluster` of any language; `Told`, its lines in one
-    form for all languages.
-Must not touch: how a client is told; publishers.
-Tests: tests/clients/test_three_live.py.
-
 An event is printed, then its cursor is saved: a kill between the two has that one event printed
 again by the next life, and nothing else.
 """

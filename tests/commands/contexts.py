@@ -1,7 +1,4 @@
-"""What commands are given in tests: hand-made views, rules and strategies.
-
-Holds: a small system, `VIEW`, and `see`, which makes a sight of a view.
-"""
+"""What commands are given in tests: hand-made views, rules and strategies."""
 
 from __future__ import annotations
 

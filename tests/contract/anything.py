@@ -1,7 +1,4 @@
-"""Any value of any message, by its types alone: new messages are made without a word here.
-
-Holds: `Anything`.
-"""
+"""Any value of any message, by its types alone: new messages are made without a word here."""
 
 from __future__ import annotations
 

@@ -1,7 +1,5 @@
 """A member that says anything: whole valid envelopes, with names and numbers that mean something.
 
-Holds: `Member`, gamma's place in a site whose master is the core of `alpha`.
-
 What it sends goes through the codec and the desk of alpha, as from the network. What alpha then
 publishes has to be taken by clients, and what it tells its peers has to be taken by them.
 """

@@ -1,8 +1,4 @@
-"""CURVE between agents: who is let in, who it is that speaks, and what is told of the others.
-
-Holds: `Host`, one end with its keys, its sockets and the lines of its log. Everything goes
-over real sockets of 127.0.0.1, and all ends of a test live in one loop.
-"""
+"""CURVE between agents: who is let in, who it is that speaks, and what is told of the others."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""One real core, the master, among any number of peers that do as they are told.
-
-Holds: `LargeSite`, whose steps the tests count and `bench/scale.py` times.
-"""
+"""One real core, the master, among any number of peers that do as they are told."""
 
 from __future__ import annotations
 

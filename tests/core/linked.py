@@ -1,7 +1,4 @@
-"""Real cores on links that lose nothing, and that follow each core's roster as an engine does.
-
-Holds: `Linked`, the site; `Node`, one host of it.
-"""
+"""Real cores on links that lose nothing, and that follow each core's roster as an engine does."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""A master among peers whose supervisords do as they are told, or fail as a test wants.
-
-Holds: `Managed`: the core of `alpha`, which leads, its rules, and what it had done, in order.
-"""
+"""A master among peers whose supervisords do as they are told, or fail as a test wants."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""The core of alpha as a director or as a member, among peers that do as they are told.
-
-Holds: `RoleStage`, a stage with the key of the lease; `director` and `member`, which set it up.
-"""
+"""The core of alpha as a director or as a member, among peers that do as they are told."""
 
 from __future__ import annotations
 

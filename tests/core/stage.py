@@ -1,7 +1,4 @@
-"""A core among peers that do as they are told.
-
-Holds: `Stage`: the core of `alpha`, its time, and one `Peer` for each other address.
-"""
+"""A core among peers that do as they are told."""
 
 from __future__ import annotations
 

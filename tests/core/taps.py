@@ -1,8 +1,4 @@
-"""A supervisord's tap as the link tells it: a process list and numbered records.
-
-Holds: `Tap`, which keeps the list that its records lead to; `heard`, the same as a peer's core
-hears it, over the bus; `started`, a core that runs.
-"""
+"""A supervisord's tap as the link tells it: a process list and numbered records."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""A deliberately dumb core, and a client that folds what is published.
-
-Holds: the statuses computed from scratch, sentence by sentence after semantics, sections 5
-and 6; `Folded`, what a client knows that has heard everything.
-"""
+"""A deliberately dumb core, and a client that folds what is published."""
 
 from __future__ import annotations
 

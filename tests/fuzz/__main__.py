@@ -1,7 +1,4 @@
-"""Let anything come through every door for some time: `python -m tests.fuzz --seconds 600`.
-
-Holds: `DOORS`; the words of the command line.
-"""
+"""Let anything come through every door for some time: `python -m tests.fuzz --seconds 600`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""What every door has: something comes in, and nothing but what is promised may come of it.
-
-Holds: `Door`; `bend`, which damages bytes such that they still look a little like what they were.
-"""
+"""What every door has: something comes in, and nothing but what is promised may come of it."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Several hosts on loopback: a supervisord, an agent and a listening client for each.
-
-Holds: `Cluster`, made of the `Site`s of `harness.py`; `QUICK`, options that make its tests short;
-`pause`.
-"""
+"""Several hosts on loopback: a supervisord, an agent and a listening client for each."""
 
 from __future__ import annotations
 

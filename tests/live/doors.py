@@ -1,7 +1,4 @@
-"""The two doors to the commands: XML-RPC, and the command line.
-
-Holds: `Call`, a command as both say it; `through`, which says it; the site on which all are tried.
-"""
+"""The two doors to the commands: XML-RPC, and the command line."""
 
 from __future__ import annotations
 

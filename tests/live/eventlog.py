@@ -1,8 +1,5 @@
 """An event listener of Supervisor: writes down every change of a process that supervisord tells.
 
-Holds: the program. It is a second witness, independent of the tap.
-Tests: tests/live/test_cluster_truth.py.
-
 Usage, as an [eventlistener:x] for PROCESS_STATE: eventlog.py FILE
 """
 

@@ -1,10 +1,5 @@
 """A peer that floods: in the place of one agent, at full speed.
 
-Holds: the program. It binds the ports of an address, sends what is no envelope, beats and records
-that look right, and calls another agent under a name that nobody has.
-Must not touch: anything but those ports; it ends with its standard input.
-Tests: tests/live/test_cluster_flood.py.
-
 Usage: flooder.py ADDRESS OWN_PORT PEER_PORT
 """
 

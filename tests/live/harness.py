@@ -1,8 +1,4 @@
-"""A real supervisord with the plugin, on loopback, in a directory of its own.
-
-Holds: `Site`, which writes the configuration, starts and ends supervisord and asks it things;
-`Heard`, a client of the event port that keeps everything; `wait_for`.
-"""
+"""A real supervisord with the plugin, on loopback, in a directory of its own."""
 
 from __future__ import annotations
 

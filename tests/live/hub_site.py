@@ -1,7 +1,4 @@
-"""Three directors and two members, each with a program that moves when its host is lost.
-
-Holds: `RULES` and `PROGRAMS` of that site; `Observer`, which judges it by supervisords and logs.
-"""
+"""Three directors and two members, each with a program that moves when its host is lost."""
 
 from __future__ import annotations
 

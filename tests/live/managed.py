@@ -1,8 +1,4 @@
-"""The site of `managed_rules.xml` on loopback: four applications, twenty programs, three hosts.
-
-Holds: `programs`, the programs of that site, each the same on every host; `managed`, a cluster of
-it or of other rules; what its clients heard of starts and stops, in order.
-"""
+"""The site of `managed_rules.xml` on loopback: four applications, twenty programs, three hosts."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""The keys of hosts that are not on loopback.
-
-Holds: `NAMES`; `make_keys`, which makes one for each of them and tells it to the others.
-Tests: tests/cli/test_keys.py has them made by commands, as an operator does.
-"""
+"""The keys of hosts that are not on loopback."""
 
 from __future__ import annotations
 

@@ -1,8 +1,5 @@
 """Several hosts, each in a network namespace of its own, with a network of our own between them.
 
-Holds: `Net`, the namespaces and the wire; `net_cluster`, the hosts in them.
-Must not touch: the network of this machine. What is made here has names of its own and is removed.
-
 Each namespace has a TUN device; a thread carries the packets from one to the others. So who hears
 whom, how late and with which loss is said here, per direction, from one seed; and no bridge, no
 firewall and no `netem` is needed, which not every kernel has.

@@ -1,7 +1,4 @@
-"""Connections that ask supervisord something without a pause, in a process of their own.
-
-Holds: `polling`, which has them ask while something else is looked at.
-"""
+"""Connections that ask supervisord something without a pause, in a process of their own."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""A stand-in for the agent of a site, which records what the tap tells it.
-
-Holds: `Probe`, which puts `probe_agent.py` in the agent's place and gives it orders; `Told`,
-what it recorded over all its lives; `replayed`, the processes that this leads to.
-"""
+"""A stand-in for the agent of a site, which records what the tap tells it."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""A tap's socket as the tests meet it: supervisord's loop around it, and peers on the other end.
-
-Holds: `Tap`, a real listener with its `Loop`; `Peer`, one connection to it; `Reader`, which
-checks that nothing is missing without a word and nothing doubled; `shape`, frames in short.
-"""
+"""A tap's socket as the tests meet it: supervisord's loop around it, and peers on the other end."""
 
 from __future__ import annotations
 

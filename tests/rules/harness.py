@@ -1,8 +1,4 @@
-"""Rules files in few words.
-
-Holds: `book`, `warnings`, `mistakes`; `check`, for any bytes; `in_application`, `in_program`, which
-wrap elements.
-"""
+"""Rules files in few words."""
 
 from __future__ import annotations
 

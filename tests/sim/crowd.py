@@ -1,7 +1,4 @@
-"""Many real cores on a network in memory, where taking a message takes time.
-
-Holds: `Crowd`; its `CrowdAgent`s have programs that just run, and no supervisord.
-"""
+"""Many real cores on a network in memory, where taking a message takes time."""
 
 from __future__ import annotations
 

@@ -1,8 +1,5 @@
 """When an agent may say that a host is gone.
 
-Holds: `Deaths`, which knows what each agent heard of each other one, and when.
-Must not touch: the run, but for ending it with `InvariantError`.
-
 Source: semantics, section 3. A false death is the worst that Supvisors can tell, so that each
 SILENT and each isolation must have its reason in what that very agent was told.
 """

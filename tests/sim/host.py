@@ -1,8 +1,5 @@
 """One host of a simulation: a supervisord, the agent under it, their clocks and their disk.
 
-Holds: `Host`, what may happen to a host; `Agent`, the ring of `agent/agent.py` without asyncio.
-Must not touch: the rules of the core; when faults come.
-
 What is frozen loses no time and no message: everything that would have happened to it happens
 when it thaws, late, what came from outside before or after its own timers.
 """

@@ -1,8 +1,5 @@
 """Three servers of a hub: the connections of agents, the bucket of the lease, the durable stream.
 
-Holds: `Hub`, whose `law` the memory network asks for every message; `Bucket`.
-Must not touch: when faults come; what is right.
-
 The weather cuts lines between hosts and servers. An agent learns at once that its server has died,
 and of a line that is cut only after some seconds. One that hears no director tries another server.
 """

@@ -1,8 +1,5 @@
 """Which process events clients of each host were told, over all its agents, by their numbers.
 
-Holds: `Numbers`.
-Must not touch: the run, but for ending it with `InvariantError`.
-
 Who follows a host from agent to agent is told the events of one life of a supervisord in the order
 of their numbers. One that is left out was said to be missing, and then its own host does not have
 it either. In the end nothing is missing that any journal has.

@@ -1,8 +1,4 @@
-"""The only clock of a simulation: a heap of what will be done, and when.
-
-Holds: `Scheduler`.
-Must not touch: the real clock; what an action does.
-"""
+"""The only clock of a simulation: a heap of what will be done, and when."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Inputs and outputs of the core in short, for the lines of a trace.
-
-Holds: `short`, one word or a few for any value that goes through the core's door.
-Must not touch: which of them are written.
-"""
+"""Inputs and outputs of the core in short, for the lines of a trace."""
 
 from __future__ import annotations
 

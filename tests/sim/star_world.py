@@ -1,8 +1,4 @@
-"""A world of three directors and their members, in a star or on a hub.
-
-Holds: `StarWorld`, and how the faults of servers and of the bucket are brought about.
-Must not touch: what is right (`star_watch.py`, `truth.py`).
-"""
+"""A world of three directors and their members, in a star or on a hub."""
 
 from __future__ import annotations
 

@@ -1,9 +1,5 @@
 """A supervisord that exists in memory: programs that start, crash and end, and its tap.
 
-Holds: `Supervisord`, the life of its programs as numbered records; its ring, as `agent/tap_link.py`
-reads it: a list that was true at the cursor, then every record after it.
-Must not touch: the agent, the network.
-
 The list that its records lead to is kept by the same `Tap` that tells the core of one address
 its stories, so that the truth is not computed by what it judges.
 """

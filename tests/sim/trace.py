@@ -1,8 +1,4 @@
-"""What happened in a run, line by line: time, host, input, and what the core made of it.
-
-Holds: `Trace`.
-Must not touch: the run.
-"""
+"""What happened in a run, line by line: time, host, input, and what the core made of it."""
 
 from __future__ import annotations
 

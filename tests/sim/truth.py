@@ -1,8 +1,5 @@
 """What all agents must tell in the end, computed apart from them.
 
-Holds: `differences`, between what the agents show and what the supervisords are.
-Must not touch: the run.
-
 The statuses come from the deliberately dumb twin of tests/core/, fed with the supervisords' own
 lists in the order of each agent's address list.
 """

@@ -1,9 +1,5 @@
 """What must hold after every turn of every agent.
 
-Holds: `Watch`: publications fold to the view, events come in order and once, an isolated address
-changes nothing, nobody is declared dead who need not be, masters and their epochs.
-Must not touch: the run, but for ending it with `InvariantError`.
-
 *Settled*: two hosts have been settled for a time when for that time both had one living agent,
 neither was frozen or published the other as dead, and no message between them could be lost.
 Whoever is settled for `SETTLED_S` has had the time to hear of the other, to judge who is gone,

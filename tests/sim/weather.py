@@ -1,8 +1,4 @@
-"""The network of a simulation as it is now: how late, how lossy, what is cut.
-
-Holds: `Weather`, whose `law` the memory network asks for every message.
-Must not touch: what a message says.
-"""
+"""The network of a simulation as it is now: how late, how lossy, what is cut."""
 
 from __future__ import annotations
 

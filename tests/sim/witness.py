@@ -1,8 +1,5 @@
 """What supervisords answer to agents that ask whether they live.
 
-Holds: `Witnessing`, the agents' adapter and the plugins' ports in one.
-Must not touch: what follows from an answer.
-
 A connection that is refused says that supervisord is gone; one that is cut off, or whose host has
 no power or is frozen, says nothing.
 """

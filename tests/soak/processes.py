@@ -1,7 +1,4 @@
-"""The publisher and the reader of a soak, each in a process of its own that can be killed.
-
-Holds: `Source` and `Reader`, handles of the two programs; `Told`, what a reader has saved.
-"""
+"""The publisher and the reader of a soak, each in a process of its own that can be killed."""
 
 from __future__ import annotations
 

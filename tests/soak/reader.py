@@ -1,10 +1,5 @@
 """A synchronised client that saves each event together with its cursor, in one write.
 
-Holds: the program. Killed at any moment and started again with the same file, it goes on after
-    the last line of it.
-Must not touch: what it is told; it only saves.
-Tests: tests/soak/, tests/live/test_synchronised.py.
-
 Usage: reader.py KIND PORT FILE BUFFERS
     KIND     `stream` is the client of asyncio, `thread` the one with methods
     BUFFERS  messages that its socket holds, 0 for as many as the client likes

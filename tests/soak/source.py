@@ -1,11 +1,5 @@
 """Publisher, journal and loop of an agent, told of changes by a synthetic tap.
 
-Holds: the program; `state_of`, which says what every change makes of its process. The tap is
-    synthetic: change N is the same in every life of the program, and as fast as may be.
-Must not touch: what becomes of what it publishes. As in an agent, its cursor in the tap is a
-    memory-mapped file that moves after a change was published.
-Tests: tests/soak/.
-
 Usage: source.py PORT DIRECTORY JOURNAL_BYTES BUFFERS PROCESSES
     JOURNAL_BYTES  size of the journal, 0 for none
     BUFFERS        messages that wait for one client, 0 for as many as an agent lets wait

@@ -1,8 +1,5 @@
 """Performs a story of several hosts: real cores, and a network that loses only what is cut.
 
-Holds: `ClusterTeller`.
-Must not touch: files; chance.
-
 Each answer is a line: the time in s, the host whose agent it is, what it says. Of `address` and
 `supvisors` the changes are told, with their reason, and not the refreshed dates; beats, records
 and fetches between agents are left out. The commands, with an example each, are the methods

@@ -1,8 +1,5 @@
 """Reads a story, does what its commands say to a core, and writes down what comes out.
 
-Holds: `retell`, from the text of a story to the text that it should be.
-Must not touch: files.
-
 A line that begins with `> ` is a command; what follows it, up to the next command, an empty
 line or a remark (`# …`), is what the core answered: messages by their header, notes by `note:`
 or `warn:`. Notes at level debug are left out. The commands, with an example each, are the

@@ -1,8 +1,4 @@
-"""A model of a publisher with its journal, and a channel that loses, doubles and swaps messages.
-
-Holds: `World`: publisher, journal, channel and client in one, moved on step by step; what was
-published and what the client was told are on record.
-"""
+"""A model of a publisher with its journal, and a channel that loses, doubles and swaps messages."""
 
 from __future__ import annotations
 

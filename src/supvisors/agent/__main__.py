@@ -1,8 +1,4 @@
-"""`python -m supvisors.agent` is the program of the agent.
-
-Must not touch: anything else.
-Tests: tests/live/.
-"""
+"""`python -m supvisors.agent` is the program of the agent."""
 
 import gc
 import importlib

@@ -1,9 +1,7 @@
 """The invitations of one director, and the hosts that come with them.
 
-Must not touch: the roster, which only the master changes; the core but through `AdmissionServices`.
 Invariants: an invitation adds one new address and never changes one that is there. Invitations are
 in memory alone. The port is open only until the last of them has expired.
-Tests: tests/agent/test_admission.py, tests/live/test_site_roster.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,5 @@
 """The agent: one process per address, a program of the supervisord that it serves.
 
-Holds: `Agent`, which composes tap link, bus, core and publisher into the ring. An input comes in,
-the core decides, its outputs are performed, one timer is set to the core's deadline.
-Must not touch: rules. This is the only file that knows everyone.
-Tests: tests/live/.
-
 `agent/startup.py` turns the options into what is composed here.
 """
 

@@ -1,8 +1,4 @@
-"""Runs the commands of all callers, and gives each its one answer.
-
-Must not touch: what a command means; how a caller is reached.
-Tests: tests/live/test_rpc.py, tests/web/test_rest.py.
-"""
+"""Runs the commands of all callers, and gives each its one answer."""
 
 from __future__ import annotations
 

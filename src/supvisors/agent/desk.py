@@ -1,9 +1,7 @@
 """The agent's end of the desk: the unix socket on which the door asks, and gets the board.
 
-Must not touch: HTTP, roles; what a command means.
 Invariants: orders, questions and metrics each take at most a `Lane`'s share of the time, and
 bounded memory. Only the agent's user and root are heard, and no line ends the agent.
-Tests: tests/agent/test_desk.py, tests/web/test_process.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Chooses the engine of the bus by the settings, and makes it.
 
-Must not touch: what is said over it.
 Invariants: the library of NATS is loaded only by an agent on a hub.
-Tests: tests/live/test_cluster.py, tests/live/test_hub.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Long computations of commands, each in a fork of the agent.
 
-Must not touch: what is computed; it has to be pure, since a fork has none of the agent's threads.
 Invariants: one fork runs at a time, with none of the agent's files, and ends by `TIMEOUT_S`.
 Whatever becomes of it, the agent goes on.
-Tests: tests/agent/test_forked.py.
 
 A thread would not do: it takes the interpreter's lock from the loop, 5 ms at each system call.
 """

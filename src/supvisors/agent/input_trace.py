@@ -1,9 +1,6 @@
 """A recording of everything the core was told, for those who look for a fault.
 
-Holds: `InputTrace`: one JSON line per input, `{"now": …, "input": name, …its fields}`.
-Must not touch: the inputs.
 Invariants: a line is on its way to the file before the next input is handled.
-Tests: tests/agent/test_input_trace.py, tests/live/test_agent_killed.py.
 
 The core is pure: fed with a trace, it decides again what it decided then.
 """

@@ -1,8 +1,6 @@
 """Calls of one kind, performed in order and within a share of the agent's time.
 
-Must not touch: what a call is.
 Invariants: whatever callers do, the calls of one lane take at most its share, and bounded memory.
-Tests: tests/agent/test_desk.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,8 @@
 """The core's actions on this host, performed by its supervisord or by the agent itself.
 
-Must not touch: whether it should be done.
 Invariants: every `RunLocal` gets exactly one `LocalResult`, whatever becomes of the connection;
 what a frozen supervisord finds when it goes on is refused when it is older than the core waits for
 it.
-Tests: tests/live/test_orders.py, tests/live/test_control_operators.py.
 """
 
 from __future__ import annotations

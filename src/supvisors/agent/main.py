@@ -1,8 +1,5 @@
 """The process of the agent, from its environment to its exit status.
 
-Must not touch: the parts of the agent (`agent.py`).
-Tests: tests/live/.
-
 Exit statuses: 0 told to end; 1 supervisord gone; 3 cannot start; 70 an error of ours.
 """
 

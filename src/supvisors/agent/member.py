@@ -1,9 +1,7 @@
 """The face of a member: its commands, its board and its events are those of a director.
 
-Must not touch: the supervision of this host; what a director allows.
 Invariants: every command has one answer. Without a director, questions are answered with the last
 known state and a warning, and orders for other hosts are refused.
-Tests: tests/relay/test_orders.py, tests/live/test_members.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The agent's side of a new address: the checks of its entry, and the way to invitations.
 
-Must not touch: whether its name or its port is taken, which the master decides.
 Invariants: what passes here passes `bus/validation.py`, and can be written in an `address_list`.
 An agent that never invites loads nothing for invitations.
-Tests: tests/agent/test_admission.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """Looks after the programs of a supervisord that is dead, until they end or another one comes.
 
-Holds: `OrphanKeeper`; `OrphanWitness`, by which peers know of it without the bus.
-Must not touch: whether a program should be stopped.
 Invariants: every end is told once, in the numbers of the supervisord that died; nothing is
 started; a signal reaches the process that was meant, or nobody.
-Tests: tests/live/test_orphans_agent.py, tests/agent/test_witness_monitor.py.
 
 The processes are nobody's children any more, so that how they end cannot be known.
 """

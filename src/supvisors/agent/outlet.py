@@ -1,8 +1,5 @@
 """The way of events, commands and the board through an agent of a mesh.
 
-Must not touch: the core but through `OutletServices`; the relay, which a mesh does not load.
-Tests: tests/live/test_events.py, tests/live/test_rpc.py.
-
 `agent/relay_outlet.py` has the same for directors and members.
 """
 

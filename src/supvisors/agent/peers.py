@@ -1,8 +1,4 @@
-"""The other hosts, as this one reaches them: an engine of the bus, its stream, the witnesses.
-
-Must not touch: what is said, and what becomes of it; any one engine.
-Tests: tests/live/test_cluster.py, tests/live/test_netns.py, tests/live/test_hub.py.
-"""
+"""The other hosts, as this one reaches them: an engine of the bus, its stream, the witnesses."""
 
 from __future__ import annotations
 

@@ -1,9 +1,6 @@
 """The way of events, commands and the board through a director or a member.
 
-Holds: `RelayOutlet`, which composes event port, relay, and the outbox for the stream of a hub.
-Must not touch: the core but through `OutletServices`; any one engine.
 Invariants: the journal of a member has its own events alone; its clients hear what its feed brings.
-Tests: tests/live/test_members.py, tests/live/test_hub.py.
 """
 
 from __future__ import annotations

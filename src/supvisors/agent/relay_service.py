@@ -1,10 +1,8 @@
 """Answers the requests of members: for events, for pages of the journal, for commands.
 
-Must not touch: what a command means; how a request has come.
 Invariants: a member may ask what the role `watch` may. Orders and output are for the members that
 `consoles` names, and no order is done late. A removed or fenced member is served nothing. No member
 takes more than a share of the agent's time, or keeps another one waiting.
-Tests: tests/relay/test_relay.py, tests/live/test_members.py.
 """
 
 from __future__ import annotations

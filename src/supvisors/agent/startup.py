@@ -1,8 +1,4 @@
-"""The agent's start: reads settings, rules and keys, and opens log, ports and journal.
-
-Must not touch: the core, the tap.
-Tests: tests/live/test_mistakes.py.
-"""
+"""The agent's start: reads settings, rules and keys, and opens log, ports and journal."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """The statistics of this host, measured in a thread when somebody asks.
 
-Must not touch: how a number is measured (`system/statistics.py`).
 Invariants: psutil is loaded at the first question; one measurement runs at a time, and one that
 hangs neither delays the loop nor the end of the agent.
-Tests: tests/web/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """The frames of the tap as the agent reads them, and what they mean to the core.
 
-Holds: one msgspec struct per frame, their translation into core inputs, and `rewind`.
-Must not touch: sockets; the meaning of a state.
 Invariants: applying the records to `rewind(list, records)` gives `list`. So the core can catch up
 on missed records one by one.
-Tests: tests/agent/test_tap_frames.py.
 """
 
 from __future__ import annotations

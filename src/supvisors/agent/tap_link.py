@@ -1,9 +1,7 @@
 """The agent's end of the tap.
 
-Must not touch: the meaning of a state; whether a verb should be done.
 Invariants: the core hears a list first, then every record once and in order, whatever
 happens to the connection; the cursor moves when a record was handled, not before.
-Tests: tests/agent/test_tap_link.py, tests/live/test_tap.py.
 """
 
 from __future__ import annotations

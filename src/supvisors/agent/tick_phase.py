@@ -1,8 +1,6 @@
 """When an agent ticks next, so that the beats of a large site arrive in groups.
 
-Must not touch: clocks; what a tick does.
 Invariants: the time to the next tick is the period within 5 %, whatever the wall clock does.
-Tests: tests/agent/test_tick_phase.py.
 
 To wake for a beat costs more than to read it. So ticks fall on one of ten instants of each period,
 by the wall clock. Where the clocks of the hosts differ, nothing is gained and nothing lost.

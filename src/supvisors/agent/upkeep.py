@@ -1,9 +1,7 @@
 """The verbs by which an operator looks after this host: its configuration, and its versions.
 
-Must not touch: how an update is done (`plugin/group_update.py`); what a check finds.
 Invariants: a check runs in a process of its own, one at a time, and ends with the agent at the
 latest. The options of `[supvisors]` do not leave this host.
-Tests: tests/agent/test_upkeep.py, tests/live/test_fleet.py.
 """
 
 from __future__ import annotations

@@ -1,11 +1,7 @@
 """The witnesses: whether the supervisord of a peer lives, by its own word.
 
-Holds: `WitnessMonitor`, which attends those that the core names, and has our own supervisord answer
-others; `WitnessAttendant` of one of them, `WitnessConnection` of one connection.
-Must not touch: what follows from an answer.
 Invariants: only a right proof says that a supervisord lives. Only a port that has answered here,
 and refuses again and again, says that it is gone: a firewall refuses too.
-Tests: tests/agent/test_witness_monitor.py, tests/live/test_cluster_witness.py.
 
 The other side is `shared/witness.py`, which also describes the protocol.
 """

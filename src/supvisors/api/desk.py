@@ -1,8 +1,6 @@
 """The lines on the desk, which is the unix socket between an agent and its door.
 
-Must not touch: sockets.
 Invariants: one JSON object a line; either side may call, and each call has one answer.
-Tests: tests/agent/test_desk.py.
 """
 
 from __future__ import annotations

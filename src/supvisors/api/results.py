@@ -1,8 +1,6 @@
 """The shapes of the results of commands, for OpenAPI and for type checkers.
 
-Must not touch: how a result is made.
 Invariants: real answers have exactly these keys.
-Tests: tests/web/test_roles.py.
 """
 
 from __future__ import annotations

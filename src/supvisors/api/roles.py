@@ -1,8 +1,4 @@
-"""The roles of HTTP callers, and the form of their names.
-
-Must not touch: how a caller proves its role.
-Tests: tests/web/test_roles.py.
-"""
+"""The roles of HTTP callers, and the form of their names."""
 
 from __future__ import annotations
 

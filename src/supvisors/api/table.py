@@ -1,8 +1,6 @@
 """The one table of commands. Routes, roles, OpenAPI and the Python client are read off it.
 
-Must not touch: what a command does.
 Invariants: parameters stand in the order of XML-RPC; a command that changes something is a POST.
-Tests: tests/api/test_table.py.
 """
 
 from __future__ import annotations

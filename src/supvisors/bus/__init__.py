@@ -1,21 +1,4 @@
-"""Between agents: the contract that every transport keeps.
-
-Must not touch: liveness and meaning. A transport reports arrivals as `BusFact` inputs; the core
-judges.
-Invariants, held by one suite for all transports:
-  - no verb blocks, and none raises because of the network;
-  - the records of one stream `(address, agent boot)` reach the core in order and once;
-  - none is lost in silence: a `StreamGap` reports a hole before any later record of the stream. A
-    `FetchStream` fills it with the records, or replaces them by a `SnapshotReceived` list;
-  - nothing of a stream is told before its list was fetched once;
-  - memory is bounded, whatever a peer does or fails to do;
-  - the link names the sender of a message, never the message itself;
-  - a member is told the short beats of its peers, and nothing of their streams but by a fetch;
-  - an engine with a hub tells `HubLink` when its own connection ends, and when it is made;
-  - no fact is told and no request answered from within a verb. The agent has done what follows
-    from a fact when its `take` returns: what `PeerLists` then gives is true at that record.
-Tests: tests/contract/.
-"""
+"""Between agents: the contract that every transport keeps."""
 
 from __future__ import annotations
 

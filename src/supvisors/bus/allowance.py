@@ -1,9 +1,7 @@
 """The rate limit of one peer: a budget of bytes that fills with time.
 
-Must not touch: clocks; what is said, and what becomes of the rest.
 Invariants: in any time a peer says no more than `BYTES_PER_S` for each second of it, `BURST_BYTES`,
 and one message above that.
-Tests: tests/contract/test_allowance.py.
 """
 
 from __future__ import annotations

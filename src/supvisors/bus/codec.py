@@ -1,11 +1,9 @@
 """Envelopes: the messages between agents, as JSON bytes and back.
 
-Must not touch: sockets; the sender's identity.
 Invariants: any bytes give an envelope or `PeerMessageError`, and nothing else; an envelope that was
 encoded is decoded to what it was. `v` is the version of its writer and `since` the oldest
 reader that understands it. A reader accepts an envelope if its own version is in that range. This
 version writes `since` equal to `v`, so only agents with the same version can communicate.
-Tests: tests/contract/test_codec.py, tests/fuzz/envelopes.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The endpoints of agents, and the look-up of their host names.
 
-Must not touch: ZeroMQ; what is said.
 Invariants: a look-up never holds up the loop, nor the end of the process.
-Tests: tests/contract/test_endpoint.py.
 """
 
 from __future__ import annotations

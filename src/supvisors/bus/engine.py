@@ -1,8 +1,4 @@
-"""The engine of the bus: a transport together with its security, as the agent uses it.
-
-Must not touch: any one engine; `agent/engines.py` chooses one by the settings.
-Tests: tests/live/test_cluster.py, tests/live/test_hub.py.
-"""
+"""The engine of the bus: a transport together with its security, as the agent uses it."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """An invitation as one line, and what a new host and the inviting director say to each other.
 
-Must not touch: sockets; whether an invitation counts.
 Invariants: a line has no character that a shell reads. A line that was cut or changed is refused.
-Tests: tests/agent/test_admission.py.
 """
 
 from __future__ import annotations

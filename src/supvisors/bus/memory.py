@@ -1,9 +1,7 @@
 """The transport for tests and simulation: a network with a given delivery rule.
 
-Must not touch: clocks, randomness, sockets; what a message means.
 Invariants: the same calls, the same rule and the same schedule give the same facts; every message
 is bytes on its way; no fact is told and no request answered from within a verb.
-Tests: tests/contract/.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The verbs and the arrivals that are the same for every transport with real sockets.
 
-Must not touch: sockets; liveness and meaning.
 Invariants: no message of a peer ends the agent. What is dropped is said once, and again each time
 that there are ten times as many.
-Tests: tests/contract/.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Counts that have risen lately, so that a warning goes when its cause goes.
-
-Must not touch: what is counted.
-Tests: tests/live/test_strangers.py.
-"""
+"""Counts that have risen lately, so that a warning goes when its cause goes."""
 
 from __future__ import annotations
 

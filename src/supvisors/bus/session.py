@@ -1,9 +1,7 @@
 """The half of the protocol between agents that is the same for every transport.
 
-Must not touch: sockets, clocks; liveness and meaning.
 Invariants: nothing of a cut or unknown peer is taken, and of no peer more than its allowance; what
 is not taken is counted under a reason; names that peers make up are never kept.
-Tests: tests/contract/.
 """
 
 from __future__ import annotations

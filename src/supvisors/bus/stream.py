@@ -1,10 +1,8 @@
 """Both ends of a stream of records, without the network between them.
 
-Must not touch: bytes, sockets, clocks; a peer's right to speak for another.
 Invariants: what an inbox tells of one stream `(address, agent boot)` is a list, then the
 records after it in order and once; a hole is told once, before what follows it; a boot that
 was left never comes back; both ends are bounded.
-Tests: tests/contract/test_stream.py.
 """
 
 from __future__ import annotations

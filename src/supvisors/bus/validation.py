@@ -1,10 +1,8 @@
 """Checks of the values inside an envelope, beyond their types.
 
-Must not touch: bytes; the sender's identity.
 Invariants: a number is a count or a date, never negative, and fits 63 bits; a name is never
 empty. A field may be '' here if its own docstring allows that. Texts that are stored with every
 event are short.
-Tests: tests/contract/test_codec.py.
 """
 
 from __future__ import annotations

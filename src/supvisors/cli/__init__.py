@@ -1,8 +1,6 @@
 """The command `supvisors`: words in, text out.
 
-Must not touch: the agent's insides.
 Invariants: whatever goes wrong is told in one line on standard error, with the cure.
-Tests: tests/cli/.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""`python -m supvisors.cli` is the command `supvisors`.
-
-Must not touch: anything else.
-Tests: tests/cli/.
-"""
+"""`python -m supvisors.cli` is the command `supvisors`."""
 
 from supvisors.cli import main
 

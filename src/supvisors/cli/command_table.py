@@ -1,9 +1,7 @@
 """The verbs of the command line: what each is called, and where it lives.
 
-Must not touch: what a command does.
 Invariants: a command's file is imported only when it is run, so that `--help` and completion are
 quick.
-Tests: tests/cli/test_main.py; tests/architecture/test_imports.py reads the table as imports.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""How a command fails.
-
-Must not touch: what a command does.
-Tests: tests/cli/test_main.py.
-"""
+"""How a command fails."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """A synchroniser with its counters, as the clients use it.
 
-Must not touch: sockets, threads, loops.
 Invariants: no message ends it. Its cursor is behind what was handed out, and not further.
-Tests: tests/client/test_synchronised.py, tests/client/test_stream.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """The commands that the agent answers.
 
-Must not touch: the core but through what a `CommandContext` shows of it; sockets.
 Invariants: a command answers from the context or asks for one input of the core, never both; a
 refusal names what was asked, why it is refused, and what to do.
-Tests: tests/commands/test_commands.py, tests/commands/test_control.py,
-tests/commands/test_explain.py, tests/live/test_rpc.py.
 
 `supvisors.api.table` describes them. Callers come through supervisord's XML-RPC, or through HTTP.
 """

@@ -1,8 +1,4 @@
-"""Commands for those who look after hosts and programs.
-
-Must not touch: what follows from a wish: the core decides that.
-Tests: tests/commands/test_commands.py, tests/commands/test_control.py.
-"""
+"""Commands for those who look after hosts and programs."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""The context that a command is given, and the results that it may return.
-
-Must not touch: what a command means.
-Tests: tests/commands/test_commands.py.
-"""
+"""The context that a command is given, and the results that it may return."""
 
 from __future__ import annotations
 

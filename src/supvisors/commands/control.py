@@ -1,9 +1,7 @@
 """Commands that start, stop and restart.
 
-Must not touch: where something is started and in which order: the master decides that.
 Invariants: what only a master does is refused without one, and what starts something without a
 quorum; stops and starts on this very address need neither (semantics, section 4).
-Tests: tests/commands/test_control.py, tests/live/test_rpc.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Commands that the door of this host answers: sessions, hooks, the history of statistics.
-
-Must not touch: the way to the door.
-Tests: tests/web/test_access.py, tests/web/test_hooks.py.
-"""
+"""Commands that the door of this host answers: sessions, hooks, the history of statistics."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """Commands that tell why.
 
-Must not touch: how a reason is found (`Core.why`).
 Invariants: what dialect 1 of the event interface cannot say is told here: exit code, signal,
 run time, restarts, the cause of the last change. All dates are by the clock of this host.
-Tests: tests/commands/test_explain.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Resolves the names and numbers of a caller, and checks master and quorum.
 
-Must not touch: what is done with them.
 Invariants: what is not known is refused with what is.
-Tests: tests/commands/test_commands.py, tests/commands/test_control.py.
 """
 
 from __future__ import annotations

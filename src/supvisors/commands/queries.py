@@ -1,8 +1,6 @@
 """Commands that tell what is.
 
-Must not touch: rules (`rules_info.py`), reasons (`explain.py`).
 Invariants: what has a body in the event interface is told with exactly its keys.
-Tests: tests/commands/test_commands.py, tests/live/test_rpc.py.
 """
 
 from __future__ import annotations

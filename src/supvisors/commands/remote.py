@@ -1,8 +1,6 @@
 """Commands that read from one host: the output of its programs, and its statistics.
 
-Must not touch: how a host is reached.
 Invariants: the answer of a peer is checked before a caller gets it.
-Tests: tests/commands/test_control.py, tests/commands/test_remote.py, tests/web/test_cluster.py.
 """
 
 from __future__ import annotations

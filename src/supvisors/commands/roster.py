@@ -1,8 +1,4 @@
-"""Commands that change who belongs to the site.
-
-Must not touch: what an entry may be; whether it is taken, which the master decides.
-Tests: tests/agent/test_admission.py, tests/live/test_site_roster.py.
-"""
+"""Commands that change who belongs to the site."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """Rules as an operator wrote them.
 
-Must not touch: how rules are read.
 Invariants: the keys are the names of the elements of a rules file (semantics, section 9), and
 every one is there; what the file leaves open is told as what holds.
-Tests: tests/commands/test_explain.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Commands that look after one host: its configuration, and its versions.
 
-Must not touch: in which order hosts are asked; the command line decides that.
 Invariants: the answer of a peer is checked before a caller gets it.
-Tests: tests/live/test_fleet.py, tests/web/test_roles.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Commands that tell what would happen, and change nothing.
 
-Must not touch: the decisions (`core/dry_run.py`).
 Invariants: a dry run is refused as the real command would be.
-Tests: tests/core/test_dry_run.py, tests/web/test_cluster.py.
 """
 
 from __future__ import annotations

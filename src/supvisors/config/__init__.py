@@ -1,12 +1,7 @@
 """The options of `[supvisors]`: text in, frozen settings or all mistakes at once out.
 
-Holds: `table.py`, the one table of options; `addresslist.py`, the grammar of the address list;
-`settings.py`, what they give together; `digests.py`, what hosts compare of that; `mistake.py`,
-what is told to the operator; `locate.py`, where in a file an option is written.
-Must not touch: globals, argv, the running system. Only `locate_in_files` reads a file.
 Invariants: an option that is not in the table is refused, never ignored. Every mistake names
 file, option, value and cure (semantics, section 10).
-Tests: tests/config/.
 """
 
 from supvisors.config.addresslist import AddressEntry, HostFacts, leaves_loopback

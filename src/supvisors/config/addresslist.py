@@ -1,9 +1,7 @@
 """The grammar of `address_list`, and which of its entries is this host.
 
-Must not touch: the running system; whatever is known of the host comes in as `HostFacts`.
 Invariants: names are never resolved. A host is compared as it is written, so that no DNS
 server can delay or change what a configuration means (semantics, section 10).
-Tests: tests/config/test_addresslist.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The option `cluster`, and what it asks of `directors` and of the credentials.
-
-Must not touch: files; any engine.
-Tests: tests/config/test_cluster.py.
-"""
+"""The option `cluster`, and what it asks of `directors` and of the credentials."""
 
 from __future__ import annotations
 

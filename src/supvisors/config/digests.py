@@ -1,8 +1,6 @@
 """Short hashes of what must be the same on every host, for agents to compare.
 
-Must not touch: what is done about a difference.
 Invariants: the same words give the same hash on every host, in every process and release.
-Tests: tests/config/test_digests.py.
 """
 
 from __future__ import annotations

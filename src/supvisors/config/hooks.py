@@ -1,8 +1,6 @@
 """The options of a section `[supvisors_hook:NAME]`.
 
-Must not touch: files; how a message is delivered.
 Invariants: a filter that can never match is a mistake.
-Tests: tests/config/test_http.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The options of the HTTP door: those of `[supvisors]` that begin with `http_`.
 
-Must not touch: files and ports (`web/startup.py`).
 Invariants: nothing listens beyond loopback without TLS, ours or a proxy's.
-Tests: tests/config/test_http.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Where in a configuration file an option is written.
 
-Must not touch: the meaning of a value.
 Invariants: agrees with Supervisor's reader (`configparser`) on every file which that accepts:
 when an option is written more than once, the last one holds.
-Tests: tests/config/test_locate.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""What an operator is told about their configuration.
-
-Must not touch: what is right or wrong.
-Tests: tests/config/test_mistake.py.
-"""
+"""What an operator is told about their configuration."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Reads the options of one section by a table, and collects all mistakes.
-
-Must not touch: how options depend on one another.
-Tests: tests/config/test_settings.py, tests/config/test_http.py.
-"""
+"""Reads the options of one section by a table, and collects all mistakes."""
 
 from __future__ import annotations
 

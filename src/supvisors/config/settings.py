@@ -1,8 +1,6 @@
 """From the words of `[supvisors]` to settings.
 
-Must not touch: the running system; facts about the host come in as `HostFacts`.
 Invariants: any mapping of texts gives settings or `ConfigError`, nothing else.
-Tests: tests/config/test_settings.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,6 @@
 """The table of `[supvisors]` options.
 
-Holds: `OPTIONS`, one row for each (semantics, section 10), and the kinds of values they take.
-Must not touch: how options depend on one another (`settings.py`).
 Invariants: a reader turns any text into a value or a ValueError that says what is wrong.
-Tests: tests/config/test_table.py.
 """
 
 from __future__ import annotations

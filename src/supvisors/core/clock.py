@@ -1,8 +1,6 @@
 """The time of the turn under way.
 
-Must not touch: any real clock; `Core.handle` is given the time.
 Invariants: only `Core` sets it, before any decision of a turn.
-Tests: tests/core/test_core.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The entry point of the core: it hands each input to the parts that it concerns.
 
-Must not touch: the rules of the parts it asks.
 Invariants: every decision gives a note that says why; inputs come in the order that the
 adapters promise, else an assertion fails.
-Tests: tests/core/test_core.py, tests/core/test_properties.py, tests/stories/, tests/sim/.
 """
 
 from __future__ import annotations

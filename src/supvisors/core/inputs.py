@@ -1,8 +1,5 @@
 """Everything that can happen to the core. Reading this file and outputs.py is reading the system.
 
-Must not touch: behaviour.
-Tests: tests/core/.
-
 Times: `now` is given to `Core.handle` apart from the input and is monotonic. A wall time that
 a message needs comes inside the input, with its unit in its name.
 """

@@ -1,8 +1,4 @@
-"""The messages between agents: the values inside heartbeats, records and snapshots.
-
-Must not touch: bytes (the bus turns these into envelopes), behaviour.
-Tests: tests/core/, tests/contract/.
-"""
+"""The messages between agents: the values inside heartbeats, records and snapshots."""
 
 from __future__ import annotations
 

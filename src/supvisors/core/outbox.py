@@ -1,8 +1,6 @@
 """The outputs of the turn under way.
 
-Must not touch: the meaning of an output.
 Invariants: outputs leave in the order in which they were given, each once.
-Tests: tests/core/test_core.py.
 """
 
 from __future__ import annotations

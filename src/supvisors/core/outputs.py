@@ -1,8 +1,4 @@
-"""Everything that the core asks of the world. Adapters perform outputs in list order.
-
-Must not touch: behaviour.
-Tests: tests/core/.
-"""
+"""Everything that the core asks of the world. Adapters perform outputs in list order."""
 
 from __future__ import annotations
 

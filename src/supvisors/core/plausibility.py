@@ -1,9 +1,7 @@
 """Bounds for numbers from outside: a number that only rises must leave room above it.
 
-Must not touch: the sender of a number; the use that is made of it.
 Invariants: whatever is plausible here, the next higher one is plausible a second later: nobody can
 write a number after which nothing counts any more.
-Tests: tests/contract/test_plausible.py, tests/contract/test_member.py.
 
 Epochs and generations rise by one when somebody is elected, or a fence is lifted. That happens less
 than once in a second, so that they stay below the seconds since 1970. Stamps are dates: clocks of

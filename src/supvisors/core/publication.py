@@ -1,10 +1,8 @@
 """The statuses that clients are told, and their order (semantics, section 2).
 
-Must not touch: why something changed; the rules of the parts whose statuses it publishes.
 Invariants: every change of a published object is published, and nothing is repeated but
 `address`, whose dates are refreshed; `process` before its `application`, and that before the
 `address` whose loading changed with it; after a bulk no application flaps.
-Tests: tests/core/test_core.py, tests/core/test_properties.py.
 """
 
 from __future__ import annotations

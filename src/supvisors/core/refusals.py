@@ -1,8 +1,4 @@
-"""The texts of refusals that both the command table and the master give.
-
-Must not touch: whether a request is refused.
-Tests: tests/core/test_arguments.py, tests/commands/test_control.py.
-"""
+"""The texts of refusals that both the command table and the master give."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""The reports of this agent: its heartbeat, its snapshot for peers, its view for operators.
-
-Must not touch: when it is said (`heartbeat.py`, the bus); anything that it tells of.
-Tests: tests/core/cluster/test_membership.py, tests/core/ingest/test_peer_streams.py, tests/sim/.
-"""
+"""The reports of this agent: its heartbeat, its snapshot for peers, its view for operators."""
 
 from __future__ import annotations
 

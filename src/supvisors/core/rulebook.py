@@ -1,8 +1,6 @@
 """The contract between the core and the rules, wherever they come from.
 
-Must not touch: files and their form; what is done because of a rule.
 Invariants: what is not managed has the default rules (semantics, section 9).
-Tests: tests/core/test_rulebook.py.
 """
 
 from __future__ import annotations

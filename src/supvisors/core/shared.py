@@ -1,8 +1,4 @@
-"""The one value that all parts of the core share.
-
-Must not touch: anything that only some of them need: their constructors name that.
-Tests: tests/core/.
-"""
+"""The one value that all parts of the core share."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """The steps that follow every input: judgement, votes, losses, acts, and a heartbeat.
 
-Must not touch: inputs; the rules of the parts.
 Invariants: votes follow from who is usable, losses from who leads, acts from what is lost, and the
 beat tells of all that.
-Tests: tests/core/cluster/test_leadership.py, tests/core/test_core.py, tests/sim/.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The values in which the core shows its state to commands.
-
-Must not touch: how it is filled (`Core.view`).
-Tests: tests/core/test_core.py.
-"""
+"""The values in which the core shows its state to commands."""
 
 from __future__ import annotations
 

@@ -1,9 +1,5 @@
 """The journal: every process event of the system on the agent's disk, for replay.
 
-Holds: `journal.py`, which writes events in batches from a thread of its own; `pages.py`, which
-reads them in another; `database.py` and `records.py`, the SQLite file; `spool.py`, the events that
-are not in it yet.
-Must not touch: what an event means; sockets.
 Invariants:
   - an event that was taken is in the journal though the agent is killed at any instant;
   - no event is in it twice: what is not above the last one of its address is not taken;
@@ -11,7 +7,6 @@ Invariants:
   - numbers are never used again, so what was lost is a hole in them, and is said;
   - the loop never waits for the disk but for one small write to the page cache;
   - files and memory are bounded.
-Tests: tests/journal/.
 """
 
 from supvisors.journal.database import JournalLimits

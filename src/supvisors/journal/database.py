@@ -1,9 +1,7 @@
 """The SQLite file of the journal, to be written.
 
-Must not touch: threads, the loop; what an event means; how it is read (`records.py`).
 Invariants: one transaction appends rows and the last number of every address among them. Every
 statement that touches many rows is a single step of SQLite.
-Tests: tests/journal/test_database.py.
 
 The module `sqlite3` gives the interpreter's lock away for each step of a statement, and takes
 it back afterwards. Beside a busy loop, that takes up to 5 ms for each step. So 1,000 rows one by

@@ -1,8 +1,6 @@
 """The directory of the journal, where each of our file names must name a regular file.
 
-Must not touch: what is in a file.
 Invariants: nothing there is opened that would keep its reader waiting, as a pipe does.
-Tests: tests/journal/test_hostile.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,8 @@
 """The journal as the loop sees it, and the thread that writes it.
 
-Must not touch: what an event means; SQL (`database.py`); how pages are read (`pages.py`).
 Invariants: `take` and `read` never wait for the database, and a reader does not wait for the disk.
 Whatever the disk does, events go on: what cannot be kept is counted and said, and its numbers are
 not used again.
-Tests: tests/journal/test_journal.py, tests/journal/test_killed.py.
 
 A thread, and not small transactions in the loop: a commit waits for the disk, 10 ms or seconds.
 """

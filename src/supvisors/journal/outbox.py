@@ -1,10 +1,8 @@
 """Writes the process events of this host into the durable stream of a hub, and reads them there.
 
-Must not touch: the servers but through an `EventStore`; the events of other hosts, when it writes.
 Invariants: the stream gets the events of one life of a supervisord in order, each once. Whatever
 becomes of the stream, events go on; an operator is told how far it is behind, and what it
 will never get.
-Tests: tests/journal/test_outbox.py, tests/live/test_hub.py.
 
 The journal is the outbox, so nothing waits in memory alone. One event is under way at a time: a
 second one could overtake a first one that fails.

@@ -1,10 +1,8 @@
 """Pages of the journal, and the thread that reads them.
 
-Must not touch: what is written; what an event means; SQL (`records.py`).
 Invariants: a page has every event that was taken before the request and can still be had. Events
 that are not on disk yet come from memory. A request waits for no write, however long that hangs.
 It waits only while a damaged file is replaced.
-Tests: tests/journal/test_journal.py.
 """
 
 from __future__ import annotations

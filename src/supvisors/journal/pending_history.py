@@ -1,9 +1,7 @@
 """History entries and marks of skipped events, until they are in the journal's file.
 
-Must not touch: events that are taken (`journal.py`); SQL.
 Invariants: bounded; the loop never waits for the disk; what could not be written is written later.
 A kill costs the history entries of the last moment.
-Tests: tests/journal/test_history.py, tests/journal/test_past.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Answers to peers that have missed process events, from the journal or from memory.
 
-Must not touch: the asking peer and its gaps (`core/ingest/event_sequencer.py`); files.
 Invariants: an answer has events of one life of a supervisord, in the order of their numbers, and
 is bounded. The loop does not wait for the disk.
-Tests: tests/journal/test_past.py, tests/live/test_cluster_past.py.
 """
 
 from __future__ import annotations

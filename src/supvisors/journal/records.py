@@ -1,9 +1,7 @@
 """The SQLite file of the journal, to be read.
 
-Must not touch: what is written (`database.py`); threads; what an event means.
 Invariants: a reader neither waits for the writer nor holds it up, since the file has a WAL. Every
 statement that touches many rows is a single step of SQLite (see `database.py`).
-Tests: tests/journal/test_database.py, tests/journal/test_journal.py.
 """
 
 from __future__ import annotations

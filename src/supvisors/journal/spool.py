@@ -1,10 +1,7 @@
 """Events that were taken and are not in the database yet, in files that survive a `kill -9`.
 
-Holds: `Spool`, two files that take turns. One grows while the events of the other are committed.
-Must not touch: the database; what an event means.
 Invariants: a record that was appended is in a file, whole or, when the disk is full, not at all
 for whoever reads it again. An emptied file is one that nobody needs any more. Files are bounded.
-Tests: tests/journal/test_spool.py.
 
 A write to the page cache costs a microsecond and survives the agent, though not the machine.
 Memory-mapped files would cost less, and end the agent with SIGBUS when the disk is full.

@@ -1,8 +1,6 @@
 """The history of the system, for people: hosts, masters, plans, conflicts, operators' orders.
 
-Must not touch: processes, whose events are in the journal as clients get them; the log.
 Invariants: bounded; in the order in which it happened; a line says who, what and why in words.
-Tests: tests/journal/test_history.py, tests/live/test_cluster_past.py.
 
 The notes of the core say why it decided something, on every host alike. Some of them are what an
 operator asks for after a night: those are kept, in memory and, where there is one, in the journal.

@@ -1,8 +1,6 @@
 """Events that were taken and are not in the database yet, in memory.
 
-Must not touch: files (`spool.py`, `database.py`), threads and locks.
 Invariants: bounded, in events and in bytes; their order is that in which they were taken.
-Tests: tests/journal/test_journal.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Key rotation: the next key is made, waits until all peers know it, and replaces our own.
 
-Must not touch: its distribution to other hosts.
 Invariants: the own key stays whole until the new one is in its place, whenever this is killed.
-Tests: tests/keys/test_change.py, tests/cli/test_keys_rotate.py.
 
 The file `next` beside `self` holds the secret half. The agent looks at `self` alone.
 """

@@ -1,8 +1,6 @@
 """Key pairs: 40 characters in Z85 each, the secret one in a file of its owner alone.
 
-Must not touch: where the keys of a host lie.
 Invariants: no file is overwritten. A secret key that others may read is refused.
-Tests: tests/keys/test_keys.py, tests/cli/test_client_keys.py.
 """
 
 from __future__ import annotations

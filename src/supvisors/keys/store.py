@@ -1,10 +1,8 @@
 """The key store: our own key pair, and the public keys of peers and clients.
 
-Must not touch: sockets; the options of `[supvisors]`.
 Invariants: an existing own key is never overwritten. The secret half leaves its file only
 inside `Keys`, which does not show it. One key belongs to one name. A file of another's key
 that cannot be read gives that one no key and is told; it takes nobody else's.
-Tests: tests/keys/test_keys.py, tests/keys/test_change.py, tests/cli/test_keys.py.
 
 `self` holds the own secret key, from which its public half is computed; `peers/<address>.pub`
 and `clients/<name>.pub` hold a public key each. A key is a line of 40 characters in Z85.

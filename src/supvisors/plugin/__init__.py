@@ -1,11 +1,7 @@
 """The part of Supvisors that runs inside supervisord.
 
-Holds: `make_supvisors_rpcinterface`, the factory that the configuration names; `assembly.py`, which
-composes all other modules.
-Must not touch: anything but the standard library and `supervisor`; any decision.
 Invariants: nothing here ever ends, blocks or slows supervisord; what is not understood is
 logged and lived with. Module globals survive a reload.
-Tests: tests/plugin/, tests/live/.
 
 Supervisor imports this module while it reads its configuration; that is when the hook of
 `config_hook.py` is set. It calls the factory once for each HTTP server, before it daemonises;

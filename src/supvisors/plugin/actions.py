@@ -1,8 +1,6 @@
 """The verbs that supervisord performs for the agent, none of which waits.
 
-Must not touch: whether it should be done; the agent decided that.
 Invariants: every verb gets exactly one result: done, or a fault in Supervisor's terms.
-Tests: tests/live/test_verbs.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The agent as a program of supervisord: its process, its watchdog, its refusal.
 
-Must not touch: sockets; what a refusal means.
 Invariants: the agent is started again after it hangs or dies, however often, and not after it
 refused the configuration; an operator's stop and start are done as ordered.
-Tests: tests/live/test_agent_program.py, tests/live/test_agent_returns.py.
 """
 
 from __future__ import annotations

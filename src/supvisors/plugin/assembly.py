@@ -1,9 +1,4 @@
-"""The plugin put together.
-
-Holds: `Assembly`, the one object behind all factories over all reloads.
-Must not touch: rules of any kind; it only connects.
-Tests: tests/live/.
-"""
+"""The plugin put together."""
 
 from __future__ import annotations
 

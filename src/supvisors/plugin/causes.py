@@ -1,8 +1,6 @@
 """Why a process was started or stopped last.
 
-Must not touch: Supervisor's classes; what is done because of a cause.
 Invariants: an end keeps the cause of its start, or of its stop when it was one.
-Tests: tests/plugin/test_causes.py, tests/live/test_causes.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The hook in supervisord's configuration: reads `[supvisors]`, and adds our programs.
 
-Must not touch: the meaning of an option (the agent validates them), the running system.
 Invariants: reading never fails because of `[supvisors]`; the program section is the same
 at every reading within one life of supervisord, so that `update` finds no change.
-Tests: tests/plugin/test_config_hook.py, tests/live/test_mistakes.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The HTTP door as a program of supervisord.
 
-Must not touch: HTTP; the meaning of its options.
 Invariants: supervisord never waits for the door; a refusal comes in a file, after its exit.
-Tests: tests/web/test_process.py.
 """
 
 from __future__ import annotations

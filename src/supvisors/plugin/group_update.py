@@ -1,9 +1,7 @@
 """What `supervisorctl reread` and `update` do, as steps between the turns of supervisord.
 
-Must not touch: whether it should be done; the group of the agent, which could not tell the end.
 Invariants: nothing waits. An update does what a reading has shown, or nothing. It needs no agent
 once it has begun. Its stops have the caller of its removals, so they are no operator's intent.
-Tests: tests/live/test_fleet.py.
 """
 
 from __future__ import annotations

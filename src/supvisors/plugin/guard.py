@@ -1,8 +1,5 @@
 """The rule that nothing of ours ever ends supervisord.
 
-Must not touch: anything but supervisord's logger.
-Tests: tests/plugin/test_guard.py, tests/live/test_plugin_facts.py.
-
 Supervisord catches no exception of event callbacks, `readable()`, `writable()` and `poll`. An
 exception there ends it, and with it the care for every supervised program.
 """

@@ -1,8 +1,5 @@
 """A program of ours in supervisord: it comes back after every death, and not after a refusal.
 
-Must not touch: what a refusal means.
-Tests: tests/live/test_agent_returns.py, tests/web/test_process.py.
-
 Supervisor gives up on a program that dies `startretries` times within its `startsecs`. A program
 that is given up is missed until somebody notices, so its back-off is ours: it has an end, and
 no last try. Its state is BACKOFF meanwhile, in which Supervisor can stop it.

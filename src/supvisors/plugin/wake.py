@@ -1,8 +1,6 @@
 """Makes supervisord's loop turn when there is something to do.
 
-Must not touch: processes; anything but the poller and the signal wake-up descriptor.
 Invariants: the time-out is only ever shortened; a failure leaves Supervisor's own.
-Tests: tests/plugin/test_wake.py, tests/live/test_latency.py.
 
 Supervisord polls for up to one second. A SIGCHLD does not end the poll (PEP 475 restarts it). Timed
 steps wait for the next turn: RUNNING after `startsecs`, the next try of a BACKOFF, SIGKILL after

@@ -1,9 +1,7 @@
 """Secret and place of the witness, in a file for a supervisord that takes our programs over.
 
-Must not touch: the port.
 Invariants: only supervisord's user can read the file, and nobody else may have written it. A file
 that cannot be used is said once, and changes nothing else.
-Tests: tests/plugin/test_witness_file.py, tests/live/test_netns_hub.py.
 
 Peers that do not hear the new agent know only the old secret. With it they learn that the programs
 still run, and start no second copies.

@@ -1,9 +1,7 @@
 """The event port: bodies to clients, in both dialects.
 
-Must not touch: the choice of what deserves publishing: it publishes what it is given.
 Invariants: in the clear it listens on 127.0.0.1 alone; it never blocks; a client of dialect 1
 sees nothing of dialect 2; nothing is encoded that nobody wants.
-Tests: tests/publisher/, tests/live/test_event_clients.py, tests/live/test_events.py.
 """
 
 from supvisors.publisher.client_auth import ClientAuth

@@ -1,10 +1,8 @@
 """Authentication of event clients on other hosts, by their keys.
 
-Must not touch: what is sent; the keys of the bus, which open nothing here.
 Invariants: a connection whose key is not in force any more is cut, and nothing that it sends is
 heard; a refused client gets in as soon as its key is there. Encryption runs in a thread that serves
 these clients alone.
-Tests: tests/publisher/test_client_auth.py.
 """
 
 from __future__ import annotations

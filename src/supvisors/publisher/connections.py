@@ -1,8 +1,6 @@
 """The connections to the encrypted event port, and the way to cut one.
 
-Must not touch: what is sent and received; why somebody is cut.
 Invariants: nobody can take the places of others: when all are taken, who has the most makes room.
-Tests: tests/publisher/test_client_auth.py.
 """
 
 from __future__ import annotations

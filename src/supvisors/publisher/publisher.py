@@ -1,9 +1,7 @@
 """Both dialects on all ports: numbers, frames, snapshots, pages, beats.
 
-Must not touch: clocks but the wall time of a message; loops and threads, which its owner has.
 Invariants: the number of a header rises by one with each message of it, sent or not. A snapshot is
 true at the numbers that it carries. A body is encoded once.
-Tests: tests/publisher/.
 
 Its owner calls `drain` whenever a port is readable and after publishing, `serve` when it is due,
 and `beat` once a second.

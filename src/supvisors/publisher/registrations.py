@@ -1,11 +1,9 @@
 """The subscriptions of clients, and the topics that are registered for them.
 
-Must not touch: sockets; what a request is answered.
 Invariants: a subscriber of a header or of its prefix is registered for it, whatever else subscribes
 and unsubscribes; `wants` is true of every topic that anybody subscribed to and still may want. One
 connection changes nothing of another one. Memory is bounded by the numbers below and that of
 connections.
-Tests: tests/publisher/test_registrations.py.
 
 ZeroMQ registers one pipe at most once for one topic and does not count. So a prefix is registered
 as the headers that it matches. A header is only removed when none of the connection's topics

@@ -1,10 +1,8 @@
 """The queue of requests for snapshots and pages, served within a budget of bytes.
 
-Must not touch: sockets, clocks; what the answer is.
 Invariants: in any second at most `BYTES_PER_S` and one answer above it are sent. So a crowd that
 joins does not hold up the events of others; one connection has at most as many requests in the
 queue as it has slots, so that none holds up the requests of others.
-Tests: tests/publisher/test_request_queue.py.
 """
 
 from __future__ import annotations

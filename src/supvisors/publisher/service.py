@@ -1,9 +1,7 @@
 """The event interface: the publisher and the journal, driven by the loop.
 
-Must not touch: what deserves publishing; frames and files.
 Invariants: an event is offered to the journal just before it is published, in the same step. So a
 client knows by which number it can have it again.
-Tests: tests/publisher/test_events.py, tests/live/test_event_clients.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The position of each address in its process events, as `Positions` carries it.
 
-Must not touch: frames; how an agent knows that events are lost.
 Invariants: what is told of an address was published, or can be had nowhere. It never goes back.
-Tests: tests/publisher/test_sources.py. For every language: wire/README.md, "Publisher position".
 """
 
 from __future__ import annotations

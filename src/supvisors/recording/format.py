@@ -1,9 +1,7 @@
 """A recording of what clients are told, as a file: one JSON object a line.
 
-Must not touch: sockets, the clock.
 Invariants: a recording reads back as it was written. A file that ends in the middle of a line, as
 one does whose writer was killed, is read up to there.
-Tests: tests/cli/test_recording.py.
 """
 
 from __future__ import annotations

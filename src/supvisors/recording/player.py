@@ -1,9 +1,7 @@
 """A recording, played to any client: the event interface of an agent, without one.
 
-Must not touch: the meaning of what it plays; how it is published (`publisher/service.py`).
 Invariants: clients of both dialects see what they would see of an agent. Nothing of it is left,
 unless it is killed.
-Tests: tests/cli/test_record.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """When a member passed which record of a director's journal: a cursor goes on in another by that.
 
-Must not touch: files, clocks, journals.
 Invariants: the date of a cursor is never later than its record. At most `CHECKPOINTS_MAX` are
 kept, and the older ones are thinned out.
-Tests: tests/relay/test_relay.py.
 
 Each director numbers the events in its own way. A client knows only the last lives of each
 supervisord. If it read the next director's journal from its beginning, it would take old events for

@@ -1,9 +1,7 @@
 """The outputs of this agent for the members that follow it, in batches.
 
-Must not touch: what an output means; the rights of a follower.
 Invariants: a follower gets a snapshot, then every output in order and once, or another snapshot.
 An output is encoded once. The more followers there are, the rarer and longer their batches.
-Tests: tests/relay/test_relay.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,8 @@
 """Follows the feed of one director while this member has clients, and changes to another one.
 
-Must not touch: the event port but through `RelayHost`; the supervision of this host.
 Invariants: between two feeds the missed events are recalled and told first, so clients see no gap.
 What no journal has is passed over, which clients are told. Without a director the feed is this
 host's own, which the mirror completes with the last known state.
-Tests: tests/relay/test_relay.py, tests/live/test_members.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The requests of a member to a director, and the answers, as JSON.
 
-Must not touch: how they travel (`bus/`).
 Invariants: any bytes give a message or `ValueError`. New fields have defaults, as in envelopes.
-Tests: tests/relay/test_relay.py, tests/fuzz/hub.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The statuses and events that were published, so that another feed adds only what is new.
 
-Must not touch: where a feed comes from; time.
 Invariants: no event is told twice. After a snapshot the statuses are those of its feed, and only
 their differences were told. A partial feed is completed with the last known state.
-Tests: tests/relay/test_relay.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The orders of members that a director has taken, so that a lost answer can be had again.
 
-Must not touch: the meaning of an order; the rights of a member.
 Invariants: an order that is under way is never forgotten; of those that are over, the last
 `ANSWERS_MAX` of each member are kept.
-Tests: tests/relay/test_orders.py.
 """
 
 from __future__ import annotations

@@ -1,12 +1,7 @@
 """The rules file: XML in, a frozen `SiteRules` or all mistakes at once out.
 
-Holds: `load_rules`, which reads a file; `document.py`, which knows XML; `table.py`, the elements;
-`reader.py` and `resolve.py`, what they say and mean; `book.py`, the rules that the core is given;
-`lint.py`, what they do not find in a configuration.
-Must not touch: the running system. Only `load_rules` reads a file, besides our own schema.
 Invariants: any bytes give rules or one `ConfigError` that carries every mistake with file,
 line, element, value and cure (semantics, section 9).
-Tests: tests/rules/.
 """
 
 from __future__ import annotations

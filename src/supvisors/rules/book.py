@@ -1,9 +1,7 @@
 """The rules of a site, and which of them holds for a process.
 
-Must not touch: how they are written (`document.py`, `reader.py`, `resolve.py`).
 Invariants: which rule holds depends on names alone, not on the order in the file. The same
 rules have the same digest on every host, in every process and release.
-Tests: tests/rules/test_book.py.
 """
 
 from __future__ import annotations

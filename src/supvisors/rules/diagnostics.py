@@ -1,8 +1,4 @@
-"""What was found wrong so far in one reading of a rules file.
-
-Must not touch: what is right or wrong.
-Tests: tests/rules/test_diagnostics.py.
-"""
+"""What was found wrong so far in one reading of a rules file."""
 
 from __future__ import annotations
 

@@ -1,11 +1,7 @@
 """From bytes to elements: the one place that knows XML.
 
-Holds: `parse`, which gives a plain tree of `Element`; the check by the schema; the limits that
-keep a hostile file from costing time, memory or a connection.
-Must not touch: the meaning of an element (`reader.py`).
 Invariants: any bytes give a document or one `ConfigError`. Nothing is fetched, no entity is
 expanded, no document type is accepted.
-Tests: tests/rules/test_document.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Rules held against the programs of one host: what they name and do not find.
-
-Must not touch: how programs are configured; it is told their names.
-Tests: tests/rules/test_lint.py, tests/cli/test_check.py.
-"""
+"""Rules held against the programs of one host: what they name and do not find."""
 
 from __future__ import annotations
 

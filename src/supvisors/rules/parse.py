@@ -1,8 +1,4 @@
-"""One reading of a rules file, from its bytes to rules.
-
-Must not touch: what they find.
-Tests: tests/rules/test_diagnostics.py, tests/rules/test_properties.py.
-"""
+"""One reading of a rules file, from its bytes to rules."""
 
 from __future__ import annotations
 

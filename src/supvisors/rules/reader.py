@@ -1,8 +1,6 @@
 """From elements to what is written in them, one by one.
 
-Must not touch: XML (`document.py`); what the elements mean together (`resolve.py`).
 Invariants: it goes on behind every mistake, so that one reading finds them all.
-Tests: tests/rules/test_diagnostics.py, tests/rules/test_elements.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """From what is written to rules: references, what is inherited, and what holds by default.
 
-Must not touch: XML, files.
 Invariants: an element wins over a reference beside it, a program over its application
 (semantics, section 9).
-Tests: tests/rules/test_resolve.py, tests/rules/test_diagnostics.py.
 """
 
 from __future__ import annotations

@@ -1,11 +1,7 @@
 """The table of elements that a rules file may have, and the kinds of values they take.
 
-Holds: `OF_APPLICATION`, `OF_PROGRAM`, `ADDRESS_LIST`: a row for each element (semantics,
-section 9); limits.
-Must not touch: how elements depend on one another (`reader.py`).
 Invariants: a reader turns any text into a value or a ValueError that says what is wrong; it
 takes exactly what `rules.xsd` takes.
-Tests: tests/rules/test_elements.py.
 """
 
 from __future__ import annotations

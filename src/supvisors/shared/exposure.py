@@ -1,9 +1,7 @@
 """Whether another user of this host could change what lies at a path.
 
-Must not touch: anything; it only looks.
 Invariants: root, whoever owns the root directory, and the users that are named count as no others.
 Every directory counts in which a name of the path is looked up, those behind a link too.
-Tests: tests/shared/test_exposure.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """Reading a file without ever waiting for it, whatever lies in its place.
 
-Must not touch: what is in a file; anything but the standard library, since it runs inside
-supervisord too.
 Invariants: a pipe, a device or a terminal in the place of a file is an error, not a wait; what is
 read is bounded.
-Tests: tests/shared/test_files.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Texts from anywhere, such that they neither steer a terminal nor forge a line.
 
-Must not touch: where a text is written.
 Invariants: nothing is cut or added, so that columns stay where they are.
-Tests: tests/shared/test_plain_text.py.
 
 A name, a cause or what a program wrote may hold an ESC, which colours, moves or renames the
 terminal of whoever reads it; or a line end, after which anything looks like another line of a log.

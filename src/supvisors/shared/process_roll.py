@@ -1,11 +1,8 @@
 """The roll: which processes a supervisord has running, in a file that outlives it.
 
-Must not touch: anything but the standard library and `shared/files.py`, since it runs inside
-supervisord too; what becomes of a survivor.
 Invariants: a process is known by its pid, its start time and the boot of the machine. So neither a
 reused pid nor a file from before a reboot names a stranger. Nobody but root and ourselves may have
 written what is believed.
-Tests: tests/shared/test_process_roll.py.
 
 The file has a line for its writer, then one for each process that began, and one for each that
 ended. It need not survive the machine, so that nothing is written through to a disk.

@@ -1,11 +1,8 @@
 """The directory of the tap's socket, which belongs to the agent's user.
 
-Must not touch: anything but the standard library, since it runs inside supervisord too; what is
-said over the socket.
 Invariants: supervisord may be root, and that user may change the directory between any two calls.
 So a name in it is only ever given to a file that is ready, or taken away; owner and mode are set
 where nobody but ourselves comes in. The target of a link is never touched.
-Tests: tests/plugin/test_rundirectory.py, tests/live/test_agent_program.py.
 """
 
 from __future__ import annotations

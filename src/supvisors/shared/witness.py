@@ -2,10 +2,8 @@
 
 That is supervisord, whatever became of its agent; or the agent, when supervisord has died alone.
 
-Must not touch: what follows from an answer; anything but the standard library.
 Invariants: never blocks; connections, their age and their bytes are bounded; a client without the
 secret gets no answer and is cut. Secret and place survive the agent and a reload.
-Tests: tests/shared/test_witness.py, tests/live/test_cluster_witness.py.
 
 A peer sends requests `<nonce> <proof>\\n`. The first request on a connection could be a recording,
 so the response is only `<proof> <challenge>\\n`, with a random challenge. The proof of each later

@@ -1,10 +1,8 @@
 """The registers of a running agent, kept as well as the disk allows.
 
-Must not touch: what a register means; files (`state/register_file.py`).
 Invariants: a disk that works has the registers before `save` returns. One that hangs holds up the
 loop once, for `PATIENCE_S`. Heartbeats must not wait for it, or the peers would take the host for
 lost. A failed write is retried until the disk has the registers that were saved last.
-Tests: tests/state/test_background_save.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The files by which an agent proves itself to the servers of a hub, and the checks of them.
 
-Must not touch: servers; the content of a secret, but for its form.
 Invariants: a secret that other users can read or replace is refused. Agent and `supvisors check`
 say the same words.
-Tests: tests/state/test_credentials.py.
 """
 
 from __future__ import annotations

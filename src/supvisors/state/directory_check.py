@@ -1,9 +1,7 @@
 """Checks of `state_dir` and of the log file, in the same words for agent and `supvisors check`.
 
-Must not touch: the running system but for looking at files; it makes and changes none.
 Invariants: agents and events that leave loopback have keys, or there is a fault. Nobody but root
 and the agent's user may change what lies there, or there is a fault.
-Tests: tests/state/test_directory_check.py, tests/cli/test_check.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """The files of the replicated records: fences, desired state, absences, roster.
 
-Must not touch: what a register means; what becomes of the agent when the disk refuses
-(`state/background_save.py`).
 Invariants: a save is whole or did not happen. Nothing that lies in the file, and nothing that
 the disk refuses, gives another exception than `StateError`.
-Tests: tests/state/test_register_file.py.
 
 The plugin reads `instructions.json`, to hold back what supervisord would start by itself.
 """

@@ -1,8 +1,4 @@
-"""All replicated records of a running agent: fences, desired state, absences, roster.
-
-Must not touch: files, and what a bad disk does (`state/background_save.py`); what a register means.
-Tests: tests/state/test_background_save.py, tests/live/test_control_wishes.py.
-"""
+"""All replicated records of a running agent: fences, desired state, absences, roster."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """The roster on disk, and the settings that follow from it.
 
-Must not touch: when the roster changes; the file itself, which `state/registers.py` writes.
 Invariants: once there is a roster, it says who belongs to the site, and `address_list` only says
 which address this host is.
-Tests: tests/state/test_roster_file.py.
 """
 
 from __future__ import annotations

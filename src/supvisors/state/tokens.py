@@ -1,9 +1,7 @@
 """The tokens of HTTP callers: one file each in `state_dir/tokens`, with a hash and no secret.
 
-Must not touch: HTTP.
 Invariants: every check reads the file, so a change is in force at once. A file that others may
 have written opens nothing.
-Tests: tests/cli/test_tokens.py, tests/web/test_access.py.
 
 A token has 256 random bits, so a plain SHA-256 is enough: there is no dictionary to try.
 """

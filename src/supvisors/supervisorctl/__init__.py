@@ -1,12 +1,7 @@
 """Commands of Supvisors in supervisorctl.
 
-Holds: the factory that the configuration names; the plugin that runs the commands of `commands.py`.
-`arguments.py` reads their words, and `rendering.py` forms their results.
-Must not touch: anything but the standard library, `supervisor` and `plain_text.py`; what a command
-means.
 Invariants: every fault is printed with its reason, and sets the exit status that Supervisor's
 own commands set for it.
-Tests: tests/cli/test_supervisorctl.py, tests/live/test_supervisorctl.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """What is written behind a command of supervisorctl, and what it means.
 
-Must not touch: what is done with them.
 Invariants: a word that is not understood is an error that names it.
-Tests: tests/cli/test_supervisorctl.py.
 """
 
 from __future__ import annotations

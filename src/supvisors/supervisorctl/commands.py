@@ -1,8 +1,4 @@
-"""The commands of Supvisors in supervisorctl.
-
-Must not touch: what a command means.
-Tests: tests/cli/test_supervisorctl.py.
-"""
+"""The commands of Supvisors in supervisorctl."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Results of `supvisors.*` as lines.
-
-Must not touch: how a result was come by.
-Tests: tests/cli/test_supervisorctl.py.
-"""
+"""Results of `supvisors.*` as lines."""
 
 from __future__ import annotations
 

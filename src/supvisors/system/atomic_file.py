@@ -1,10 +1,8 @@
 """Writing a file so that a kill or a full disk leaves the old one or the new one, whole.
 
-Must not touch: what is written.
 Invariants: a reader of `path` sees the old data or all of the new, even after the machine lost its
 power. A file that was begun and not finished has a name of its own, `.NAME.new`, and the next
 writing of the same file removes it.
-Tests: tests/state/test_register_file.py, tests/keys/test_keys.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The date of this host, as messages carry it.
-
-Must not touch: deadlines; the date may be set back.
-Tests: tests/contract/, tests/publisher/.
-"""
+"""The date of this host, as messages carry it."""
 
 from __future__ import annotations
 

@@ -1,10 +1,8 @@
 """The far end of a TCP connection of this process, and the way to cut the connection.
 
-Must not touch: what is said over a connection; the right to stay connected.
 Invariants: a descriptor that belongs to something else by now is left alone. Nothing here takes a
 new descriptor, so that it also works when none is left. A user is told only of a connection that
 is open at both ends: of another one the system may name root.
-Tests: tests/system/test_far_ends.py.
 
 ZeroMQ cannot end one connection of a socket that is bound. But its descriptor can be copied, and
 the copy be shut down; ZeroMQ then finds the connection ended.

@@ -1,8 +1,4 @@
-"""The limit of open files: how many addresses fit into it, and warnings near it.
-
-Must not touch: what takes them; places for clients, of which `publisher/port.py` tells.
-Tests: tests/system/test_file_limit.py, tests/publisher/test_hostile.py.
-"""
+"""The limit of open files: how many addresses fit into it, and warnings near it."""
 
 from __future__ import annotations
 

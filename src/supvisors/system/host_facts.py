@@ -1,8 +1,5 @@
 """The names and IP addresses of this host, learnt without asking any name server.
 
-Must not touch: DNS. `gethostname` and files answer at once; a look-up may hang for minutes.
-Tests: tests/config/test_hostfacts.py.
-
 Names are the host name, `localhost`, and what `/etc/hosts` calls the addresses of this host,
 which is where Linux keeps its fully qualified name. A host that is known by other names only
 to a name server is told apart by supervisord's `identifier`.

@@ -1,8 +1,5 @@
 """The agent's log: one line for each entry, with its reason and facts.
 
-Must not touch: decisions.
-Tests: tests/system/test_log.py.
-
 A line reads `2026-01-31T12:00:00.123Z info address state changed address=alpha to=RUNNING`:
 time in UTC, level, a sentence without variable parts, then name=value facts. A value with
 blanks or quotes is quoted as JSON quotes it; one that a terminal, a reader of lines or UTF-8

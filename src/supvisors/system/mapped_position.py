@@ -1,10 +1,8 @@
 """The agent's position in the tap, in a memory-mapped file, so that its successor goes on there.
 
-Must not touch: anything else.
 Invariants: a write is one store to memory; it is whole at every instant, survives a `kill -9`
 of the agent and costs no system call. It need not survive the machine: the numbers die with
 supervisord.
-Tests: tests/system/test_mapped_position.py, tests/live/test_agent_killed.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The use of this host and of its processes, by psutil.
 
-Must not touch: the event loop; every call here may block.
 Invariants: a rate is measured since the sample before, or over `WINDOW_S` without a recent one.
-Tests: tests/system/test_statistics.py.
 """
 
 from __future__ import annotations

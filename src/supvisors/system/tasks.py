@@ -1,8 +1,6 @@
 """Tasks that nobody awaits.
 
-Must not touch: what they do.
 Invariants: the error of such a task reaches the exception handler of the loop at once.
-Tests: tests/system/test_tasks.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """A short time slice, with which a thread that wakes gets a processor at once.
 
-Must not touch: priorities; the share of the processors stays what it is.
 Invariants: nothing fails where the system cannot do it.
-Tests: tests/system/test_time_slice.py.
 
 Linux (EEVDF) lets a running task finish its slice of some ms, unless the woken one has a shorter
 slice. Since Linux 6.12 any task may ask for one (sched_setattr(2)); older kernels ignore the wish.

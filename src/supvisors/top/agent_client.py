@@ -1,8 +1,6 @@
 """Questions and orders to the agent of this host, through its supervisord.
 
-Must not touch: the screen.
 Invariants: an order goes out only after the agent has said that it publishes the stream shown.
-Tests: tests/top/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The keys, and all that the user has opened or chosen by them.
 
-Must not touch: the terminal; the layout.
 Invariants: only a key changes what is kept here. An order is bound to the name that was chosen.
-Tests: tests/top/test_screen.py, tests/top/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """One whole screen as lines: header, tabs, filter, view and panel, messages, keys.
 
-Must not touch: the terminal.
 Invariants: every line passes `fit`. Messages take room at the bottom, so they move no row.
-Tests: tests/top/test_screen.py, tests/top/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The last lines of the output of one process, with notes on what happened to its log.
 
-Must not touch: how a log is read.
 Invariants: memory is bounded, whatever a program writes; each cut is said.
-Tests: tests/top/test_text.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The panels that open over a view: detail, why, tail, and the list of keys.
 
-Must not touch: orders; the view below.
 Invariants: a panel is bound to its subject. It asks the agent only while it is open.
-Tests: tests/top/test_screen.py, tests/top/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Calls that may block, beside the screen.
 
-Must not touch: what is called.
 Invariants: a call that hangs delays neither a key nor the end of the program.
-Tests: tests/top/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """A synchroniser on the event port, read in batches, and how fresh its mirror is.
 
-Must not touch: what a notification means.
 Invariants: a message counts as heard when the queue was last empty, so a backlog is never live.
-Tests: tests/top/test_screen.py, tests/top/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """All that is known of the site, with the indexes that keep a frame cheap.
 
-Must not touch: selection, filter and scroll.
 Invariants: the change of one process causes no walk over all of them.
-Tests: tests/top/test_screen.py, tests/top/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The tables of the views: their rows, which of them are wrong, and how one reads.
 
-Must not touch: selection and scroll.
 Invariants: the width of a column depends on the terminal alone. A row that is gone still has a
 line.
-Tests: tests/top/test_screen.py, tests/top/test_cluster.py.
 """
 
 from __future__ import annotations

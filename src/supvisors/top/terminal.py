@@ -1,9 +1,7 @@
 """The terminal, by Textual: keys in, lines out, and job control.
 
-Must not touch: what a key means; what a line says.
 Invariants: only lines that changed are drawn, in the terminal's own colours. The program ends with
 its terminal, and leaves one that lives as it found it.
-Tests: tests/top/test_screen.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Styled lines, and the words for states, ages and counts.
 
-Must not touch: the terminal.
 Invariants: `fit` and `wrap` give only printable text, and nothing is read as markup.
-Tests: tests/top/test_text.py.
 """
 
 from __future__ import annotations

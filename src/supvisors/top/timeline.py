@@ -1,8 +1,6 @@
 """The last process events, history entries and gaps, by date.
 
-Must not touch: sockets; the layout of a row.
 Invariants: memory is bounded; a flood of events pushes out no history entry and no gap.
-Tests: tests/top/test_screen.py.
 """
 
 from __future__ import annotations

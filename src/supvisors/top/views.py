@@ -1,9 +1,7 @@
 """The views: a filter, a selection, and a window of rows.
 
-Must not touch: keys; orders.
 Invariants: the selection is a row and never a position. It stays on the screen until the user
 leaves it, even when it is gone or the filter no longer takes it.
-Tests: tests/top/test_screen.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,5 @@
 """The process of the door, from its environment to its exit status.
 
-Must not touch: the libraries of the extra, until it is known that they are there.
-Tests: tests/web/test_process.py.
-
 Exit statuses: 0 told to end, or supervisord gone; 1 not started by supervisord; 3 options refused.
 """
 

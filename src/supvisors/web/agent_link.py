@@ -1,9 +1,7 @@
 """The door's end of the desk.
 
-Must not touch: the meaning of a command.
 Invariants: every call has one outcome, and is never sent twice. A refusal tells whether the agent
 may have done it.
-Tests: tests/web/test_process.py, tests/web/test_rest.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The door put together.
 
-Must not touch: rules of any kind; it only connects.
 Invariants: an error in one of its own tasks ends the door, and supervisord starts it again. The
 door ends when its supervisord is gone.
-Tests: tests/web/.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The bounds of the door, in one table; `docs/http-server.md` quotes it.
-
-Must not touch: behaviour.
-Tests: tests/web/test_hostile.py, tests/web/test_feed.py.
-"""
+"""The bounds of the door, in one table; `docs/http-server.md` quotes it."""
 
 from typing import Final
 

@@ -1,8 +1,4 @@
-"""The refusals of the door, as RFC 9457 has them.
-
-Must not touch: the server.
-Tests: tests/web/test_rest.py.
-"""
+"""The refusals of the door, as RFC 9457 has them."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """The door's options and the files that they name, judged alike by the door and by `check`.
 
-Must not touch: the libraries of the extra, which may be missing.
 Invariants: a mistake in a hook costs that hook alone.
-Tests: tests/config/test_http.py, tests/web/test_process.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Dialect 1 of the event interface: a header frame and a JSON frame.
 
-Must not touch: sockets; the keys, which stand in the forms only.
 Invariants: `decode(encode(body)) == body`.
-Tests: tests/wire/.
 """
 
 from __future__ import annotations

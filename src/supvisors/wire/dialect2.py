@@ -1,10 +1,6 @@
 """Dialect 2 of the event interface: values of the synchronised messages, and their frames.
 
-Holds: the values; encoders for publishers, which take bodies as dialect 1 has encoded them, so
-    that each is encoded once.
-Must not touch: sockets, clocks; topics beyond their spelling (`requests.py`).
 Invariants: what is encoded here, `dialect2_decode.py` decodes.
-Tests: tests/wire/test_dialect2.py. For every language: wire/README.md, section "Dialect 2".
 """
 
 from __future__ import annotations

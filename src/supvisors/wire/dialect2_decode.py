@@ -1,9 +1,7 @@
 """Frames of dialect 2 to values, for clients.
 
-Must not touch: sockets; what a client makes of a message (`synchroniser.py`).
 Invariants: a value or `WireError` for any frames. Unknown keys are ignored outside the bodies of
     dialect 1, so that more can be added.
-Tests: tests/wire/test_dialect2.py. For every language: wire/README.md, section "Dialect 2".
 """
 
 from __future__ import annotations

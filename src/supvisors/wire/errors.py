@@ -1,8 +1,6 @@
 """What can be wrong with a message that arrived.
 
-Must not touch: anything else.
 Invariants: a reason is never renamed; wire/README.md explains each.
-Tests: tests/wire/test_vectors.py (every reason has a vector), tests/wire/test_readme.py.
 """
 
 from enum import StrEnum

@@ -1,11 +1,7 @@
 """The topics of dialect 2, and what a subscription to one of them asks for.
 
-Holds: `TOPICS` with `REMOVED` and `BEAT`; the requests for a snapshot and for a replay, which
-    travel as subscriptions; `parse`, for publishers.
-Must not touch: what a publisher answers; frames other than the topic.
 Invariants: `parse` gives a request or None for any bytes; `parse(request.topic) == request`.
     A topic is never longer than `TOPIC_BYTES_MAX`.
-Tests: tests/wire/test_requests.py. For every language: wire/README.md, section "Dialect 2".
 """
 
 from __future__ import annotations

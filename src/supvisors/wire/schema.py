@@ -1,10 +1,6 @@
 """The forms of the JSON bodies: which keys each header has, their types and their ranges.
 
-Holds: one form for each header, with the keys of the specification in its order; `TABLE`, which
-joins header, body and form. A new header is one form and one row.
-Must not touch: bytes; the keys anywhere but here.
 Invariants: every key is always present, and no other (semantics, section 2).
-Tests: tests/wire/.
 """
 
 from __future__ import annotations

@@ -5,8 +5,5 @@
 has the workarounds for nats-py. `jetstream.py` stores the lease and the events. `subjects.py` and
 `server_conf.py` define names and permissions.
 
-Must not touch: ZeroMQ; liveness and meaning.
-Tests: tests/contract/test_contract.py, tests/contract/test_hub.py.
-
 This file, `subjects.py`, `server_conf.py` and `nkey.py` load without the extra `nats`.
 """

@@ -1,8 +1,6 @@
 """The engine on NATS, as the agent uses it: the transport, the lease and the stream of events.
 
-Must not touch: what is said, and what becomes of it.
 Invariants: it is made, and the agent supervises, whether a server answers or not.
-Tests: tests/live/test_hub.py, tests/contract/test_hub.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The two things that a site keeps on its servers: the key of the lease, and the process events.
 
-Must not touch: when the lease is taken (`core/cluster/lease.py`); what an event is.
 Invariants: no lease is read or written on a server before 2.11, or in a bucket that is not on file.
 Directors make what is missing; a stream that is there stays as its operator has it.
-Tests: tests/contract/test_hub.py, tests/live/test_hub.py.
 
 Source: the JetStream API of NATS. Before 2.11 several writers won one compare-and-set. A bucket in
 memory forgets its revisions when its servers restart.

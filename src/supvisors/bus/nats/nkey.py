@@ -1,8 +1,6 @@
 """The nkey of a host, by which the servers know it: a secret seed, and its public half.
 
-Must not touch: files; connections.
 Invariants: the library is loaded only when a key is made or derived, since it is an extra.
-Tests: tests/cli/test_keys_nats.py.
 
 Source: the nkeys of NATS. A key is base 32 of a kind, 32 bytes of Ed25519, and a CRC-16.
 """

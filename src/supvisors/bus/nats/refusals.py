@@ -1,9 +1,7 @@
 """The errors of servers and of the library, in words for operators, each with its cure.
 
-Must not touch: connections.
 Invariants: a trouble is one line, is logged when it begins, and is shown until a minute after it
 was seen last.
-Tests: tests/contract/test_hub.py.
 """
 
 from __future__ import annotations

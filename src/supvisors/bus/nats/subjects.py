@@ -1,9 +1,7 @@
 """The names that a site has on its servers: subjects, the bucket of the lease, the event stream.
 
-Must not touch: connections.
 Invariants: the sender of a message is one token of its subject, so that the server checks it. Every
 name has one token, and a token that no name has is refused.
-Tests: tests/contract/test_hub.py.
 """
 
 from __future__ import annotations

@@ -1,6 +1,5 @@
 """The transport on core NATS: beats, records, requests and answers as messages on subjects.
 
-Must not touch: JetStream; liveness and meaning.
 Invariants: the subject names the sender, and the server has checked it. An agent hears a new name
 from its first beat on. An answer may be longer than the server's `max_payload`; nothing else may.
 

@@ -1,5 +1,1 @@
-"""The bus of real hosts: ZeroMQ between every two agents.
-
-Must not touch: what is said; whether a peer lives.
-Tests: tests/contract/.
-"""
+"""The bus of real hosts: ZeroMQ between every two agents."""

@@ -1,8 +1,5 @@
 """CURVE for the bus: admits connections by their keys, and names the sender of a message.
 
-Holds: `CurveSecurity`, which gives sockets their keys and answers libzmq's question about each
-connecting key (ZAP, RFC 27).
-Must not touch: what is said; the files of the keys (`keys/store.py`).
 Invariants:
   - a key that is not in force gets no connection and gives no message. An admitted key is checked
     again with every message;
@@ -11,7 +8,6 @@ Invariants:
   - a refusal is logged with the key and the cure, and refusals cannot fill the log;
   - while a peer changes its key, it is let in with either, and called with one and the other in
     turn. That it was reached with the new one says that the old one is not needed any more.
-Tests: tests/contract/test_curve.py.
 
 Without a handler libzmq would accept any key, so the sockets also insist on one
 (`ZAP_ENFORCE_DOMAIN`). libzmq never tries again after it was told that it is refused, or after it

@@ -1,9 +1,7 @@
 """The engine that needs nothing installed: ZeroMQ as a mesh or a star, with its keys and its gate.
 
-Must not touch: what is said, and what becomes of it.
 Invariants: a key that was removed acts soon after the next beat: nothing is taken from its holder
 any more, and nothing is told to it. Other keys cost no peer a beat.
-Tests: tests/live/test_cluster.py, tests/live/test_netns.py, tests/live/test_site_roster.py.
 """
 
 from __future__ import annotations

@@ -1,12 +1,8 @@
 """Admission to the ports between agents: strangers and surplus connections are cut.
 
-Holds: `Gate`, which looks at the connections of this process; `OwnUsers`, which has ZeroMQ ask it
-where there are no keys.
-Must not touch: what is said; keys.
 Invariants: without keys nobody speaks on the bus but programs of root and of our own user.
 Connections are bounded, and the owner of the most makes room. It works when no descriptor is left
 too.
-Tests: tests/contract/test_gate.py, tests/live/test_strangers.py.
 
 ZeroMQ asks before it lets a connection in (ZAP, RFC 27), and does not say which one it is. But the
 one that it asks for is open. So nobody is let in as long as a stranger is there: it is cut, and the

@@ -1,8 +1,6 @@
 """Failed handshakes, explained to the operator.
 
-Must not touch: sockets, keys.
 Invariants: memory and lines are bounded, whoever knocks how often; what is left out is counted.
-Tests: tests/contract/test_curve.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The monitor of one socket's handshakes, which can rest while a connection stands.
 
-Must not touch: what follows from a handshake; keys.
 Invariants: a monitor takes two descriptors while it listens, and none while it rests.
-Tests: tests/contract/test_curve.py, tests/contract/test_walls.py.
 """
 
 from __future__ import annotations

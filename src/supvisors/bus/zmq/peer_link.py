@@ -1,12 +1,7 @@
 """The link to one peer of the transport.
 
-Holds: `PeerLink`: a SUB for its ticks and records, a DEALER for our requests, and the look-up
-of where it is.
-Must not touch: what is said. Whether the peer lives is the core's to judge: silence only makes
-a link look the name up again, and connect anew.
 Invariants: the two sockets hear this peer alone, so that the socket says who sent it. Both are
 there or neither, also when descriptors run out.
-Tests: tests/contract/test_mesh.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Both ends of the first contact between an invited host and a director.
 
-Must not touch: what is said; the keys of the bus, and its context.
 Invariants: the port has a CURVE key of its own, which only the lines of invitations tell. So only
 the holder of a line gets through the handshake, and knows by it who answers.
-Tests: tests/agent/test_admission.py.
 """
 
 from __future__ import annotations

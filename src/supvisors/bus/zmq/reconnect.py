@@ -1,8 +1,6 @@
 """Connects a socket without keys again, with a new session of ZeroMQ for each connection.
 
-Must not touch: what is said; the right to connect (`gate.py`).
 Invariants: all that a connection has brought is read before the next one begins.
-Tests: tests/contract/test_reconnect.py, tests/contract/test_mesh.py.
 
 ZeroMQ's own reconnection keeps the session, and with it an open question about the last connection
 (ZAP, RFC 27). When that question meets the next handshake, libzmq 4.3.5 aborts the process. With

@@ -1,9 +1,7 @@
 """ZeroMQ sockets as the transport uses them: driven by the loop, bounded, never waited for.
 
-Must not touch: what is said; the right to say it.
 Invariants: one turn of the loop takes at most `BATCH` messages from one socket. So a
 flood on one of them does not starve the others.
-Tests: tests/contract/test_mesh.py.
 """
 
 from __future__ import annotations

@@ -1,11 +1,7 @@
 """The transport for real hosts: ZeroMQ between an agent and each of its peers.
 
-Holds: `ZmqTransport`, with one PUB for our broadcasts, one ROUTER for the requests of peers, and a
-link to each peer.
-Must not touch: liveness and meaning.
 Invariants: no socket is waited for; no fact is told and no request answered from within a
 verb; without keys nothing listens and nothing is connected but on the loopback network.
-Tests: tests/contract/.
 """
 
 from __future__ import annotations

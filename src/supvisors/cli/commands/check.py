@@ -1,8 +1,4 @@
-"""`supvisors check`: what is wrong with a supervisord.conf.
-
-Must not touch: what is right or wrong (`config_checks.py`).
-Tests: tests/cli/test_check.py.
-"""
+"""`supvisors check`: what is wrong with a supervisord.conf."""
 
 from __future__ import annotations
 

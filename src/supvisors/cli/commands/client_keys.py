@@ -1,9 +1,7 @@
 """`supvisors keys client`: which clients on other hosts may hear the events.
 
-Must not touch: what a key is and where it lies (`supvisors.keys`).
 Invariants: no secret key is printed. Standard output of `make` and `show` is the public key
 and nothing else.
-Tests: tests/cli/test_client_keys.py.
 """
 
 from __future__ import annotations

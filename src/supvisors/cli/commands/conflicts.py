@@ -1,8 +1,4 @@
-"""`supvisors conflicts` and `conciliate`: processes that run more often than they should.
-
-Must not touch: which copy is kept.
-Tests: tests/cli/test_conflicts.py.
-"""
+"""`supvisors conflicts` and `conciliate`: processes that run more often than they should."""
 
 from __future__ import annotations
 

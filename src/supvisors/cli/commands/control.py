@@ -1,8 +1,4 @@
-"""`supvisors start`, `stop`, `restart` and `move`.
-
-Must not touch: whether something may be started, and where: the agents decide that.
-Tests: tests/cli/test_control.py.
-"""
+"""`supvisors start`, `stop`, `restart` and `move`."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """`supvisors page` and `hooks`: the HTTP door of this host.
 
-Must not touch: HTTP; both ask through supervisord.
 Invariants: a ticket never stands on a command line, where other users could read it.
-Tests: tests/web/test_access.py, tests/web/test_hooks.py.
 """
 
 from __future__ import annotations

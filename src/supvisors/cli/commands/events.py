@@ -1,9 +1,7 @@
 """`supvisors events`: what the event port publishes, as it is published.
 
-Must not touch: how an event reads (`show.py`).
 Invariants: only the headers asked for are shown, although ZeroMQ filters by prefix. Each line
 is flushed before the next message is received.
-Tests: tests/cli/test_events.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,4 @@
-"""`supvisors fence`, `unfence` and `absent`: who is shut out, and who is not there.
-
-Must not touch: whether an order is allowed, which the agent says; the way to it
-(`cli/remote/server.py`).
-Tests: tests/cli/test_server.py, tests/live/test_status.py.
-"""
+"""`supvisors fence`, `unfence` and `absent`: who is shut out, and who is not there."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """`supvisors cluster reread`, `update`, `versions` and `check`: one question to every host.
 
-Must not touch: how hosts are asked (`all_hosts.py`), and in which order they are updated.
 Invariants: an update shows what it would do on all hosts, and does nothing unless all have
 answered. The exit status is 1 when a host has no answer.
-Tests: tests/cli/test_fleet.py, tests/live/test_fleet.py.
 """
 
 from __future__ import annotations

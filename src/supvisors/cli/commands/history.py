@@ -1,9 +1,4 @@
-"""`supvisors history`: what happened to the system, one line for each entry.
-
-Must not touch: the way to the agent (`cli/remote/server.py`); what is told
-(`supvisors.journal.system_history`).
-Tests: tests/cli/test_history.py.
-"""
+"""`supvisors history`: what happened to the system, one line for each entry."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """`supvisors drain`, `undrain` and `site`: one host, or all of them.
 
-Must not touch: what moves where.
 Invariants: nobody ends a whole site by mistake: the operator is asked, or has said --yes.
-Tests: tests/cli/test_hosts.py.
 """
 
 from __future__ import annotations

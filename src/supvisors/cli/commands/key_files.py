@@ -3,9 +3,7 @@
 The file has a line `ADDRESS KEY` for each host, and `ADDRESS KEY NEW_KEY` for one that changes
 its key. `collected_keys.py` checks that each line comes from the host that it names.
 
-Must not touch: what a key is and where it lies (`supvisors.keys`).
 Invariants: no secret key is printed or read. A file with a mistake changes nothing.
-Tests: tests/cli/test_key_files.py.
 """
 
 from __future__ import annotations

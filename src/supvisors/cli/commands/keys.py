@@ -1,9 +1,7 @@
 """`supvisors keys`: which hosts may join the system.
 
-Must not touch: what a key is and where it lies (`supvisors.keys`).
 Invariants: no secret key is printed. Standard output of `show` is the public key and nothing
 else.
-Tests: tests/cli/test_keys.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""`supvisors plans`: what is being started and stopped, and how far it is.
-
-Must not touch: the way to the agent (`cli/remote/server.py`).
-Tests: tests/cli/test_plans.py.
-"""
+"""`supvisors plans`: what is being started and stopped, and how far it is."""
 
 from __future__ import annotations
 

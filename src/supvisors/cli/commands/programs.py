@@ -1,8 +1,4 @@
-"""`supvisors enable` and `disable`: one program, on whichever host.
-
-Must not touch: what follows from an intent.
-Tests: tests/cli/test_programs.py.
-"""
+"""`supvisors enable` and `disable`: one program, on whichever host."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """`supvisors record`: what clients are told, into a file.
 
-Must not touch: the form of the file (`supvisors.recording.format`).
 Invariants: what was told before it ends, however it ends, is in the file. No other file is removed
 but that one, wherever its path leads meanwhile.
-Tests: tests/cli/test_record.py.
 """
 
 from __future__ import annotations

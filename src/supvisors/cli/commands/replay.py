@@ -1,8 +1,6 @@
 """`supvisors replay`: a recording, published again.
 
-Must not touch: how it is published (`supvisors.recording.player`).
 Invariants: the whole file is read before a port is opened.
-Tests: tests/cli/test_record.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """`supvisors cluster add`, `remove`, `invite`, `join` and `leave`: who belongs to the site.
 
-Must not touch: what may be added or removed, which the master decides.
 Invariants: standard output of `invite` is the line and nothing else.
-Tests: tests/live/test_site_roster.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """`supvisors keys rotate`: another key for this host, without a moment in which it is lost.
 
-Must not touch: what a key is and where it lies (`supvisors.keys`).
 Invariants: the old key is in force until all others know the new one, or are named by the user.
-Tests: tests/cli/test_keys_rotate.py, tests/live/test_keys_rotate.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""`supvisors rules`: the rules in force, and reading them anew.
-
-Must not touch: the rules file: agents read it, each its own, and `rules_check.py`.
-Tests: tests/cli/test_rules.py.
-"""
+"""`supvisors rules`: the rules in force, and reading them anew."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""`supvisors rules check`: what is wrong with a rules file, before any host reads it.
-
-Must not touch: a running system; what is right or wrong (`section.py`).
-Tests: tests/cli/test_rules_check.py.
-"""
+"""`supvisors rules check`: what is wrong with a rules file, before any host reads it."""
 
 from __future__ import annotations
 

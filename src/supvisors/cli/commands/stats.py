@@ -1,8 +1,6 @@
 """`supvisors stats`: the use of hosts and of their programs.
 
-Must not touch: how a number is measured.
 Invariants: a host without statistics is named, and the others are shown.
-Tests: tests/web/test_cluster.py.
 """
 
 from __future__ import annotations

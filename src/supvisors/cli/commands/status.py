@@ -1,9 +1,7 @@
 """`supvisors status`: what the agent of this host knows of all hosts, at one instant.
 
-Must not touch: the way to the agent (`cli/remote/server.py`); which part is shown (`selection.py`).
 Invariants: warnings come last, where they are seen; nothing is cut when the output is no
 terminal.
-Tests: tests/cli/test_status.py, tests/live/test_status.py.
 """
 
 from __future__ import annotations

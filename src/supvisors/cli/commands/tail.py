@@ -1,9 +1,7 @@
 """`supvisors tail`: the output of programs, on whichever hosts.
 
-Must not touch: how a log is read.
 Invariants: lines of several programs never mix; a host that does not answer delays no other one,
 and its output comes when it is back.
-Tests: tests/cli/test_programs.py, tests/web/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """`supvisors tokens`: the callers of the HTTP door of this host.
 
-Must not touch: the running system; the door reads the files.
 Invariants: a token is printed once, alone on standard output.
-Tests: tests/cli/test_tokens.py.
 """
 
 from __future__ import annotations

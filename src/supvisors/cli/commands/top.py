@@ -1,8 +1,6 @@
 """`supvisors top`: its options, and which agent may be asked.
 
-Must not touch: the screen.
 Invariants: Textual is imported only when the screen opens.
-Tests: tests/top/test_command.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""`supvisors what-if`: dry runs.
-
-Must not touch: what would happen; the agent tells that.
-Tests: tests/web/test_cluster.py.
-"""
+"""`supvisors what-if`: dry runs."""
 
 from __future__ import annotations
 

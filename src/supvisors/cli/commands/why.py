@@ -1,8 +1,4 @@
-"""`supvisors why` and `supvisors facts`: why a process is as it is, and what is known of it.
-
-Must not touch: how a reason is found.
-Tests: tests/cli/test_why.py.
-"""
+"""`supvisors why` and `supvisors facts`: why a process is as it is, and what is known of it."""
 
 from __future__ import annotations
 

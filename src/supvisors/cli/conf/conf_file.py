@@ -1,9 +1,4 @@
-"""Find a supervisord.conf, and read no more of it than the way to its supervisord takes.
-
-Must not touch: the plugin and the options of `[supvisors]`. Loading them takes a quarter of the
-time of a command that only asks.
-Tests: tests/cli/test_supervisor_conf.py, tests/cli/test_server.py, tests/cli/test_imports.py.
-"""
+"""Find a supervisord.conf, and read no more of it than the way to its supervisord takes."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Everything there is to say about a configuration.
-
-Must not touch: how a finding is printed.
-Tests: tests/cli/test_check.py.
-"""
+"""Everything there is to say about a configuration."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """What is wrong with the options of the HTTP door and with the hooks.
 
-Must not touch: the rules, which are the door's own (`web/startup.py`).
 Invariants: root reads the files with the rights of the agent's user, as the door will.
-Tests: tests/config/test_http.py, tests/web/test_process.py.
 """
 
 from __future__ import annotations

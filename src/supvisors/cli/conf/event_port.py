@@ -1,10 +1,4 @@
-"""Which event port is meant.
-
-Holds: `HostOption`, `PortOption`, the options of the keys and `SecondsOption` of the words that
-listen; `port_of`, `default_port`, `curve_of`; `tell`, for what is said beside the output.
-Must not touch: sockets.
-Tests: tests/cli/test_events.py, tests/live/test_event_clients.py.
-"""
+"""Which event port is meant."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Which store of keys a command of `supvisors keys` means.
-
-Must not touch: what is in the store.
-Tests: tests/cli/test_keys.py.
-"""
+"""Which store of keys a command of `supvisors keys` means."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """Working as the user to whom `state_dir` belongs, when root runs a command.
 
-Must not touch: what is done meanwhile.
 Invariants: that user may replace any of their files, between any two calls. So root makes
 names where only root may, and all else is done with that user's rights.
-Tests: tests/cli/test_owner.py, tests/cli/test_keys.py.
 """
 
 from __future__ import annotations

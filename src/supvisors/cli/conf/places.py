@@ -1,8 +1,4 @@
-"""Where a finding about a configuration is written.
-
-Must not touch: what is right or wrong.
-Tests: tests/cli/test_check.py.
-"""
+"""Where a finding about a configuration is written."""
 
 from __future__ import annotations
 

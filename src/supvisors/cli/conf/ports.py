@@ -1,9 +1,7 @@
 """Whether the ports and sockets of a configuration can be opened.
 
-Must not touch: the process that listens on a port.
 Invariants: each port is tried as its server would open it, and let go at once. This very
 supervisord and its agent may hold their own ports and sockets.
-Tests: tests/cli/test_ports.py, tests/live/test_check.py.
 """
 
 from __future__ import annotations

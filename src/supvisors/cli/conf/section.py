@@ -1,8 +1,6 @@
 """What is wrong in `[supvisors]`, and in the files that it names.
 
-Must not touch: how a finding is printed.
 Invariants: a mistake in one option hides none in another one, nor in the rules file.
-Tests: tests/cli/test_check.py.
 """
 
 from __future__ import annotations

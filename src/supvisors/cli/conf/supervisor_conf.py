@@ -1,10 +1,8 @@
 """Read a supervisord.conf as supervisord would, without starting anything.
 
-Must not touch: what a complaint means to the user (`supervisor_errors.py`).
 Invariants: reading goes on behind a fault as far as that can be done, so that one `check`
 shows them all. It starts no program and opens no port; it imports what `[rpcinterface:…]`
 and `[ctlplugin:…]` sections name, as supervisord and supervisorctl do.
-Tests: tests/cli/test_supervisor_conf.py, tests/cli/test_check.py.
 """
 
 from __future__ import annotations

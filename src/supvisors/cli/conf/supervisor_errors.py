@@ -1,8 +1,5 @@
 """What Supervisor says of a configuration, in the words of a mistake with its cure.
 
-Must not touch: rules of our own (`config_checks.py`).
-Tests: tests/cli/test_supervisor_errors.py.
-
 Supervisor's errors are sentences. Most repeat the wrong value, and some name the section, so
 the option is found by looking for that value; where that fails, the sentence stands alone.
 """

@@ -1,9 +1,6 @@
 """`supvisors demo`: real hosts with sample programs, what is done to them, and a page or events.
 
-Must not touch: how hosts are made and ended (`hosts.py`); what is done to them
-(`script.py`, `tour.py`).
 Invariants: a signal or the end of its time ends it at once, whatever is under way.
-Tests: tests/live/test_demo.py, tests/cli/test_demo.py, tests/page/test_demo.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The hosts of the demo: each a real supervisord with its agent and sample programs.
 
-Must not touch: anything outside the temporary directory; the agent's insides.
 Invariants: however it ends, nothing is left: no process, no directory, no port.
-Tests: tests/live/test_demo.py.
 """
 
 from __future__ import annotations

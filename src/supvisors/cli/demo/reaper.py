@@ -1,11 +1,7 @@
 """Ends and removes the remains of a demo, also when the demo itself was killed.
 
-Holds: `end`; `marked`, which finds the processes of a demo or of one of its hosts; `main`, a
-process that waits for the end of the demo.
-Must not touch: processes that do not carry the mark.
 Invariants: no process is missed because it is frozen, orphaned or was just started: each has
 inherited the mark in its environment.
-Tests: tests/live/test_demo.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """What the demo does to its hosts, one thing after the other.
 
-Must not touch: sockets, the terminal, the clock.
 Invariants: nothing is slept for: each step waits for what the agents publish, and has a limit.
-Tests: tests/cli/test_script.py, tests/live/test_demo.py.
 """
 
 from __future__ import annotations

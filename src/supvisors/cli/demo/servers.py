@@ -1,8 +1,6 @@
 """NATS servers of one's own on this machine, for the demo.
 
-Must not touch: any server that it has not started.
 Invariants: every server is ended by its process id.
-Tests: tests/contract/test_hub.py, tests/live/test_demo.py.
 """
 
 from __future__ import annotations

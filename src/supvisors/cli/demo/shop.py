@@ -1,8 +1,6 @@
 """The site that the demo shows on its page: programs, rules, doors and tokens.
 
-Must not touch: processes; it only writes files.
 Invariants: every host knows every program, and the rules decide where each one runs.
-Tests: tests/page/test_demo.py.
 """
 
 from __future__ import annotations

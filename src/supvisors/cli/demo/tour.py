@@ -1,9 +1,7 @@
 """The things that the demo does while somebody looks at its page.
 
-Must not touch: the terminal; signals.
 Invariants: the visitor may give any order meanwhile. A scene that fails by that is left out in
 words, and never ends the demo.
-Tests: tests/page/test_demo.py.
 """
 
 from __future__ import annotations

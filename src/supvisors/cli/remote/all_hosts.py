@@ -1,8 +1,6 @@
 """Asking every host the same, and telling hosts with equal answers together.
 
-Must not touch: what is asked.
 Invariants: every host has an answer or a reason; few questions are under way at a time.
-Tests: tests/cli/test_fleet.py.
 """
 
 from __future__ import annotations

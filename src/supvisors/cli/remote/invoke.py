@@ -1,9 +1,7 @@
 """Ordering something, and what is said of its outcome.
 
-Must not touch: what is ordered.
 Invariants: a command that did what it was asked for prints one line, or one JSON object; one
 that did not ends by `CommandError`.
-Tests: tests/cli/test_control.py.
 """
 
 from __future__ import annotations

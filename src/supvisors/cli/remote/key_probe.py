@@ -1,8 +1,6 @@
 """Whether the agents of other hosts let a key in.
 
-Must not touch: files.
 Invariants: it ends after `LOOK_S`, even if agents are silent.
-Tests: tests/cli/test_keys_rotate.py.
 """
 
 from __future__ import annotations

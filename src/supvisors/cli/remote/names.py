@@ -1,8 +1,6 @@
 """Names on the command line: of processes, applications and addresses.
 
-Must not touch: what is done with a name.
 Invariants: completion is quick or silent: whatever goes wrong, there is just nothing to choose.
-Tests: tests/cli/test_names.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Starting and stopping the agent itself, which is a program of its supervisord like any other.
 
-Must not touch: the agents of other hosts.
 Invariants: supervisord is asked, since an agent that ends cannot say what became of it, and one
 that is down cannot be asked to start. Nobody stops the agents of all hosts with one word.
-Tests: tests/live/test_own_agent.py.
 """
 
 from __future__ import annotations

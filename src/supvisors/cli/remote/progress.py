@@ -1,10 +1,8 @@
 """Waiting for a command that takes its time, and showing how far it is.
 
-Must not touch: what is waited for.
 Invariants: the answer is what counts; progress that cannot be had is left out. On a terminal it
 is one line that goes away; elsewhere, a line for each change. Ctrl-C ends the wait, not the
 order, and says so.
-Tests: tests/cli/test_progress.py.
 """
 
 from __future__ import annotations

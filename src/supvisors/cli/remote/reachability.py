@@ -1,9 +1,7 @@
 """Why nobody is heard at an event port.
 
-Must not touch: the socket that listens.
 Invariants: the words name the one thing that is wrong, and what to do; no command waits longer
 for them than `LOOK_S`.
-Tests: tests/cli/test_reachability.py, tests/live/test_event_clients.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Updating hosts some at a time, until one fails.
 
-Must not touch: what an update does on a host; how its outcome is printed.
 Invariants: no host begins before all hosts before it are done and their programs are healthy.
 A host that does not answer for a while is waited for, since its supervisord goes on by itself.
-Tests: tests/cli/test_fleet.py, tests/live/test_fleet.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,8 @@
 """Asking the agent of one host, through its supervisord.
 
-Must not touch: what a method means; the words of a fault, which are the agent's.
 Invariants: supervisord is found as supervisorctl finds it, and where `[supervisorctl]` is
 missing, by its own HTTP servers; whatever goes wrong is a `CommandError` with the cure, also
 when supervisord hangs. Calls of several threads do not disturb each other.
-Tests: tests/cli/test_server.py, tests/live/test_status.py.
 """
 
 from __future__ import annotations

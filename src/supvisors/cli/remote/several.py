@@ -1,9 +1,7 @@
 """Commands that take several names.
 
-Must not touch: what a command does.
 Invariants: one name after the other; one that fails is told, and the others are done all the same;
 the exit status tells whether all of it was done.
-Tests: tests/cli/test_several.py.
 """
 
 from __future__ import annotations

@@ -1,5 +1,1 @@
-"""How results read on a terminal.
-
-Must not touch: where results come from.
-Tests: tests/cli/.
-"""
+"""How results read on a terminal."""

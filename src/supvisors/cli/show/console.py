@@ -1,8 +1,4 @@
-"""The console that all commands print on, and the styles of states.
-
-Must not touch: the event interface, whose codec a command that only asks need not load.
-Tests: tests/cli/test_show.py, tests/cli/test_imports.py.
-"""
+"""The console that all commands print on, and the styles of states."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """`supvisors events --since`: what happened, and with `--follow` what happens.
 
-Must not touch: how an event reads.
 Invariants: oldest first; every loss is reported.
-Tests: tests/cli/test_event_history.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Ctrl-C, and whatever else asks a command to end.
 
-Must not touch: what a command does when it ends.
 Invariants: such a signal raises nothing, so nothing is left half done. It is never lost, not just
 before a wait begins, and not while nobody takes the output.
-Tests: tests/cli/test_interrupt.py, tests/cli/test_events.py.
 """
 
 from __future__ import annotations

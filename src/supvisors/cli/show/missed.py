@@ -1,9 +1,7 @@
 """Process events that nobody will tell any more, in the words of `supvisors events`.
 
-Must not touch: what is shown of an event.
 Invariants: a plain message says nothing of what came before it. So the same events are heard a
 second time, as dialect 2 numbers them: these are not shown.
-Tests: tests/cli/test_event_history.py.
 """
 
 from __future__ import annotations

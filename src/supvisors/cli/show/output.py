@@ -1,10 +1,8 @@
 """Standard output that cannot be written, or is not there; terminals that texts must not steer.
 
-Must not touch: what is written to anything but a terminal.
 Invariants: output that cannot be written is told on standard error with its cause, and is a
 failure; a reader that leaves is none (`until_reader_leaves`). Nothing but our own colours steers a
 terminal.
-Tests: tests/cli/test_output.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Asking the operator whether something is meant.
-
-Must not touch: what is asked.
-Tests: tests/cli/test_hosts.py.
-"""
+"""Asking the operator whether something is meant."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """A part of a status: of some names, on some addresses, or what is not as it should be.
 
-Must not touch: how a status reads (`status.py`), or comes here (`cli/remote/server.py`).
 Invariants: the part has the same keys as the whole; a warning that names nobody is everybody's.
-Tests: tests/cli/test_selection.py.
 """
 
 from __future__ import annotations

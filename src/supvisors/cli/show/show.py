@@ -1,8 +1,4 @@
-"""How an event reads on a terminal.
-
-Must not touch: sockets.
-Tests: tests/cli/test_show.py.
-"""
+"""How an event reads on a terminal."""
 
 from __future__ import annotations
 

@@ -1,10 +1,6 @@
 """Commands that follow a synchronised stream of events.
 
-Holds: `streaming`, which runs one until it is asked to end; `entered`, the stream with a word about
-why it does not begin; the options that they share, and `as_since`.
-Must not touch: what is done with the events.
 Invariants: Ctrl-C, SIGTERM, the end of a time and a reader that leaves are good ends.
-Tests: tests/cli/test_events.py, tests/cli/test_record.py.
 """
 
 from __future__ import annotations

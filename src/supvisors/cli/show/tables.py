@@ -1,9 +1,7 @@
 """How tables read on a terminal and in a file.
 
-Must not touch: what a table is about.
 Invariants: nothing is cut, and nothing is folded when the output is no terminal; a name does not
 steer the terminal, since every cell that is a text goes through `printable`.
-Tests: tests/cli/test_tables.py, tests/cli/test_status.py.
 """
 
 from __future__ import annotations

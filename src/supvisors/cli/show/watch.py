@@ -1,8 +1,6 @@
 """A terminal that shows something, and shows it anew.
 
-Must not touch: what is shown.
 Invariants: Ctrl-C and SIGTERM are good ends; the terminal is afterwards as it was before.
-Tests: tests/cli/test_watch.py.
 """
 
 from __future__ import annotations

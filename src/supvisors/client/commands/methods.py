@@ -1,8 +1,4 @@
-"""One typed method for each command. `make fmt` writes this file from their table.
-
-Must not touch: how a command is sent.
-Tests: tests/api/test_table.py.
-"""
+"""One typed method for each command. `make fmt` writes this file from their table."""
 
 from __future__ import annotations
 

@@ -1,5 +1,1 @@
-"""Membership, election and failure detection; the desired state.
-
-Must not touch: starts, stops and repairs (`core/orchestration/`).
-Tests: tests/core/cluster/.
-"""
+"""Membership, election and failure detection; the desired state."""

@@ -1,10 +1,8 @@
 """The expected addresses: one that was shut down on purpose is absent until it is back.
 
-Must not touch: the election; when a host is lost.
 Invariants: of two registers of one address the higher stamp wins, then the writer's name; nobody
 who lives stays absent, since each agent says of its own address that it is there.
 A mark changes the quorum only when the master commits new voters (`core/storage/quorum.py`).
-Tests: tests/core/cluster/test_absences.py, tests/sim/.
 
 Source: semantics, section 4. The registers are kept over restarts: a host that comes back alone
 knows who was expected when it left.

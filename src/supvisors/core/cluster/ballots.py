@@ -1,8 +1,6 @@
 """The votes of the peers, in groups of those that vote alike.
 
-Must not touch: how votes are weighed (`election.py`).
 Invariants: `choose` and `wins` make of a sample what they make of all voters.
-Tests: tests/core/cluster/test_ballots.py.
 """
 
 from __future__ import annotations

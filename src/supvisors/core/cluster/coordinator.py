@@ -1,9 +1,7 @@
 """The composition of membership, roster, mastership and failure detection.
 
-Must not touch: the rules of its parts; anything that is done to processes.
 Invariants: votes follow from the usable peers, and losses from the master's verdict. On a hub a
 lease stands in the place of votes. A member only follows, and judges no host lost.
-Tests: tests/core/cluster/, tests/sim/.
 """
 
 from __future__ import annotations

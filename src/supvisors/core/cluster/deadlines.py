@@ -1,8 +1,4 @@
-"""One deadline for each address, in a heap.
-
-Must not touch: what is due then.
-Tests: tests/core/cluster/test_deadlines.py.
-"""
+"""One deadline for each address, in a heap."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""The warnings about addresses, in sentences.
-
-Must not touch: what is decided.
-Tests: tests/core/cluster/test_diagnosis.py.
-"""
+"""The warnings about addresses, in sentences."""
 
 from __future__ import annotations
 

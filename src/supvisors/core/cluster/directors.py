@@ -1,9 +1,7 @@
 """The option `directors`: the addresses that may lead and give orders to other hosts.
 
-Must not touch: what is done with what passes.
 Invariants: a host that is not a director reports on itself and on the peers that it can reach. Its
 commands, fences, reports of lost hosts, desired state and claims of mastership are ignored.
-Tests: tests/core/cluster/test_directors.py.
 """
 
 from __future__ import annotations

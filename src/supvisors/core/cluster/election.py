@@ -1,10 +1,8 @@
 """The rules of the election: the vote of an agent, and when votes make a master.
 
-Must not touch: how an address came to be usable; the Supvisors state; time.
 Invariants: every agent of one view that hears the same beats votes alike; nobody stands for
 election, or begins an epoch, without the quorum; the word of one address never unseats a master
 that others follow. Only another followed master, the loss of its quorum, or its own absence does.
-Tests: tests/core/cluster/test_election.py, tests/sim/.
 
 Source: semantics, section 4. A peer is *usable* when it is RUNNING and each of us hears the
 other. A master *leads* from the moment at which all who are usable to it vote for it; from

@@ -1,8 +1,6 @@
 """Adds addresses to the site and removes them, while all agents run.
 
-Must not touch: the rule by which registers merge (`roster.py`); links, keys and files.
 Invariants: only a master changes the roster. A new address never unseats the master.
-Tests: tests/core/cluster/test_roster.py, tests/live/test_site_roster.py.
 
 Source: semantics, section 3.
 """

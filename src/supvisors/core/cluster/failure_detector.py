@@ -1,12 +1,9 @@
 """Decides that a host is lost, and checks that again before every order that follows from it.
 
-Must not touch: what is shown of a lost host's processes (`host_loss.py`).
 Invariants: only a master declares a loss. Four conditions hold when it is declared, and again when
 something is started because of it. The master has the quorum, and had it all the time in which the
 host was silent; no usable peer hears the host; no beat of it has come since; its supervisord
 does not answer. A master by lease declares only after a renewal that it sent after all that held.
-Tests: tests/core/cluster/test_failure_detector.py, tests/core/cluster/test_host_loss.py,
-tests/sim/.
 
 Source: semantics, section 4. Times are those of `Clock.now`, in s.
 """

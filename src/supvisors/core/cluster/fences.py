@@ -1,9 +1,7 @@
 """The fences: one register for each address, merged the same everywhere.
 
-Must not touch: what a fence does to an address.
 Invariants: a register only rises: generation first, then fenced over not fenced; so the order in
 which agents hear of orders does not matter (semantics, section 3).
-Tests: tests/core/cluster/test_fences.py.
 """
 
 from __future__ import annotations

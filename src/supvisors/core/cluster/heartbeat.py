@@ -1,9 +1,7 @@
 """Numbers the heartbeats of this agent, and decides when one is sent.
 
-Must not touch: what the beat is about.
 Invariants: a beat at every local tick; a change that others decide by is told soon after it,
 but never more often than `spacing_s`. So N agents that start together do not flood.
-Tests: tests/core/cluster/test_heartbeat.py, tests/sim/.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The processes of a lost host: the master declares their states, and all agents show them.
 
-Must not touch: when a host is gone (`membership.py`), how infos are merged (`process_table.py`).
 Invariants: an agent that heard more of a host than the master did shows what it heard; what a
 host says itself, once its list is loaded again, replaces all that was concluded from its loss.
-Tests: tests/core/cluster/test_host_loss.py, tests/stories/, tests/sim/.
 
 Source: semantics, section 5. The agents of one view have judged the host at other instants and
 may have heard other last records. So the master's word goes into its stream and its list.

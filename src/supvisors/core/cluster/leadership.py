@@ -1,9 +1,7 @@
 """This agent's vote, and the master that it obeys.
 
-Must not touch: how votes are weighed (`election.py`), the Supvisors state.
 Invariants: an agent obeys only the master that it votes for; epochs that it has seen never fall;
 an agent that counts fewer addresses than the quorum neither leads nor begins an epoch.
-Tests: tests/core/cluster/test_leadership.py, tests/sim/.
 
 Source: semantics, section 4.
 """

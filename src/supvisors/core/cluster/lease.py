@@ -1,10 +1,8 @@
 """The lease by which a director becomes master on a hub: one key, written by compare-and-set.
 
-Must not touch: the store of the key; the followers of the holder (`leadership.py`).
 Invariants: a holder steps down `HOLD_S` after it *sent* its last accepted write. Another director
 takes the key only after it has seen one revision for `TTL_S`, by its own clock. So no two hold at
 once while clocks run within a third of each other. Every token is above all that its writer knew.
-Tests: tests/core/cluster/test_lease.py, tests/sim/test_hub.py.
 
 Source: semantics, section 4. Times are those of `Clock.now`, in s. The token stands in the value,
 and is not the revision: a bucket that is made anew counts its revisions from 1 again.

@@ -1,10 +1,8 @@
 """The states of the peers, from beats and their absence, checks, fences and good-byes.
 
-Must not touch: processes, votes, the Supvisors state.
 Invariants: nothing but beats, or their absence, says that a host lives or is gone; a host that
 peers still hear is not gone, and one alone is believed for a time; what an isolated address says
 changes nothing, except that it no longer fences us.
-Tests: tests/core/cluster/test_membership.py, tests/stories/, tests/sim/.
 
 Source: semantics, section 3. Times are those of `Clock.now`, in s.
 """

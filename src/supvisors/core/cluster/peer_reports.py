@@ -1,9 +1,7 @@
 """The reports of peers on other addresses, readable by the address that they are about.
 
-Must not touch: time; whether a peer is believed (`reachability.py`).
 Invariants: a set of indexes is read only from a peer with the same address list. Agents name
 addresses too while they know a peer of another list.
-Tests: tests/core/cluster/test_peer_reports.py, tests/sim/.
 """
 
 from __future__ import annotations

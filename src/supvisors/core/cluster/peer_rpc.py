@@ -1,12 +1,10 @@
 """Commands between hosts: each is done at most once, and has exactly one outcome.
 
-Must not touch: why something is asked; what becomes of a process.
 Invariants: a call is done at most once for its id, and has one outcome by its deadline; a lost
 answer is an outcome that says so. Only the master that this agent knows is obeyed. The network may
 lose a call or its answer, so that a call without an answer is repeated under its id. A caller that
 gets `not yet` asks again, under another id, until the deadline; nothing else is tried again by
 itself. A refused start is not: its plan looks first whether it is still wanted.
-Tests: tests/core/cluster/test_peer_rpc.py, tests/sim/.
 
 Source: semantics, section 4.
 """

@@ -1,10 +1,7 @@
 """The peers that are heard here, and the addresses that they hear.
 
-Must not touch: what follows from the answers (`membership.py`, `failure_detector.py`).
 Invariants: the word of one peer, or of peers that are no directors, keeps no host alive for ever.
 The sets are true at the time of the turn, and no peer is visited whose beats come in time.
-Tests: tests/core/cluster/test_membership.py, tests/core/cluster/test_failure_detector.py,
-tests/core/test_flat_cost.py.
 
 Source: semantics, section 3. Times are those of `Clock.now`, in s.
 """

@@ -1,9 +1,7 @@
 """The roster: one register for each address that belongs to the site, or did.
 
-Must not touch: what follows when an address comes or goes (`enrolment.py`); files, keys.
 Invariants: of two registers of one name the higher stamp wins, then the writer's name. Until its
 first change the roster is `address_list`, and nothing of it is told to anybody.
-Tests: tests/core/cluster/test_roster.py.
 
 Source: semantics, section 3. Sets of addresses travel as indexes. So from the first change on, the
 digest of the addresses is one of their order here: agents with another order use names.

@@ -1,8 +1,6 @@
 """The state of Supvisors as a whole, and every change of it.
 
-Must not touch: processes, applications, how an address came to its state; why a change is due.
 Invariants: the state changes by a row of `TRANSITIONS` only; SHUTDOWN is the last.
-Tests: tests/core/cluster/test_system_state.py, tests/core/test_core.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,8 @@
 """The witnesses of the peers' supervisords: whom this agent attends, and what they answer.
 
-Must not touch: when a host is lost (`host_loss.py`); connections.
 Invariants: only the master, the next in the list, and agents without a master attend witnesses. So
 the cost does not grow with the square of the addresses; what was answered before the last beat says
 nothing.
-Tests: tests/core/cluster/test_witnesses.py, tests/sim/.
 
 An agent can be stopped, refused or killed while its supervisord and all programs live. So a peer
 that hears no beats asks supervisord itself before it judges. Times are in s.

@@ -1,11 +1,9 @@
 """Publishes the process events of each supervisord in order, and asks peers for missing ones.
 
-Must not touch: the states of processes: they follow the lists at once, whatever is told late.
 Invariants: of one life of a supervisord events are told in the order of their numbers, each once;
 its lives are told one after the other. A number is passed over only when nobody has its event, and
 that is said, for good: clients drop what comes after it. No peer is asked more than one thing about
 one source at a time.
-Tests: tests/core/ingest/test_event_sequencer.py, tests/sim/.
 
 Source: truth.md, section 3. Numbers are contiguous, so that a hole in them is all that has to be
 looked for. What is missing is asked of the agent whose supervisord it was, then of the others: any

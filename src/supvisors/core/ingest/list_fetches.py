@@ -1,10 +1,8 @@
 """The whole lists that are asked of peers, a few at a time.
 
-Must not touch: why a list is wanted; what becomes of it.
 Invariants: only so many lists are under way; a peer waits for its turn in the order in which it was
 wanted, but no director behind members; a request is repeated ever more rarely, and hardly while
 other lists come in.
-Tests: tests/core/ingest/test_list_fetches.py, tests/sim/test_collapse.py.
 
 An agent that asked all peers at once would be too busy for their beats. It would judge them, and
 then ask them again.

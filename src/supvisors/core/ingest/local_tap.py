@@ -1,8 +1,6 @@
 """Takes the process list and the numbered records of the local supervisord.
 
-Must not touch: peers, votes; what the Supvisors state makes of a good-bye.
 Invariants: every record that is heard here goes into our stream, and none twice.
-Tests: tests/core/test_core.py, tests/core/ingest/test_peer_streams.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The streams of the peers: their lists and records, from the bus to the parts concerned.
 
-Must not touch: when a peer is heard or judged (`membership.py`), the local tap.
 Invariants: what a peer says is heard only while its list is loaded and it is not shut out; a
 record that the list included is not heard again.
-Tests: tests/core/ingest/test_peer_streams.py, tests/sim/.
 """
 
 from __future__ import annotations

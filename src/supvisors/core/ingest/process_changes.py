@@ -1,9 +1,7 @@
 """Applies the lists and records of an address to the process table, and publishes the changes.
 
-Must not touch: the states of addresses; the source, be it the local tap or a peer's stream.
 Invariants: for one change of a process the order is `event`, `process`, `application`
 (semantics, section 2).
-Tests: tests/core/test_core.py, tests/core/test_properties.py.
 """
 
 from __future__ import annotations

@@ -1,5 +1,1 @@
-"""The known state: addresses, processes, applications.
-
-Must not touch: what follows from a change.
-Tests: tests/core/state/.
-"""
+"""The known state: addresses, processes, applications."""

@@ -1,9 +1,7 @@
 """One machine per address of the list: is it there, and do we know its processes?
 
-Must not touch: processes, the Supvisors state, other addresses.
 Invariants: an address changes state by a row of `TRANSITIONS` only; the records of the local
 tap are followed in one unbroken sequence per boot.
-Tests: tests/core/state/test_address.py.
 
 What does not fit the table: a list may be loaded before the first beat. It is remembered, and
 `CHECKED` is fired again after the beat. When a trigger is due is `membership.py`'s to say.

@@ -1,8 +1,6 @@
 """All addresses of the site.
 
-Must not touch: why an address changes its state, comes or goes.
 Invariants: an address keeps its index for the life of the agent, also while it is removed.
-Tests: tests/core/test_core.py.
 """
 
 from __future__ import annotations

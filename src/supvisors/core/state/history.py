@@ -1,8 +1,6 @@
 """The last changes of each process, with their causes in words.
 
-Must not touch: what is done about a failure.
 Invariants: the last `TRANSITIONS_MAX` changes of a process are kept, oldest first.
-Tests: tests/core/state/test_history.py.
 
 The words come from the supervisord of the address: who started or stopped it (`ProcessInfo.cause`)
 and how its run ended (`ExitFacts`).

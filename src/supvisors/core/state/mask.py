@@ -1,9 +1,7 @@
 """Sets of addresses as bit masks, and their short form in messages.
 
-Must not touch: what a set means.
 Invariants: bit `i` stands for entry `i` of the address list; no text is longer than a quarter of
 that list, or than `INDEXES_MAX` numbers.
-Tests: tests/core/state/test_mask.py.
 
 Python joins, cuts and counts such sets of thousands of addresses in a fraction of a microsecond. So
 a question about all peers needs no visit to any of them.

@@ -1,9 +1,7 @@
 """One process: what each address says of it, and what follows from all of that.
 
-Must not touch: applications, the states of addresses, other processes.
 Invariants: the merged state depends on the set of infos alone, not on the order in which they
 came (semantics, section 5). So agents that heard the same in another order agree.
-Tests: tests/core/state/test_process_table.py, tests/core/test_properties.py.
 """
 
 from __future__ import annotations

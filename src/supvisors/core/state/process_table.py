@@ -1,9 +1,7 @@
 """All processes that any address knows, as all addresses together see them.
 
-Must not touch: applications, the states of addresses, what to do about a conflict.
 Invariants: the loading of an address is the sum over what is present there; the conflicts are
 those whose rule says so, whatever came before.
-Tests: tests/core/state/test_process_table.py, tests/core/test_properties.py.
 """
 
 from __future__ import annotations

@@ -1,5 +1,1 @@
-"""The namespace `supvisors` on supervisord's HTTP servers.
-
-Must not touch: what a command means.
-Tests: tests/plugin/, tests/live/test_rpc.py.
-"""
+"""The namespace `supvisors` on supervisord's HTTP servers."""

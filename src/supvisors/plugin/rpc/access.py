@@ -1,9 +1,7 @@
 """The access policy of each HTTP server of supervisord, from the option `xmlrpc_commands`.
 
-Must not touch: the methods.
 Invariants: a mistake in the option denies access, and never grants it; every refusal names the
 reason and the cure.
-Tests: tests/plugin/test_access.py, tests/live/test_doors.py.
 
 A call reaches the whole site: where a stranger may call, a password of one host would else be
 missing for all of them.

@@ -1,9 +1,6 @@
 """Answers that arrive whole, whatever text they hold.
 
-Holds: `fault`; `count_bytes`, which mends how Supervisor sends a deferred answer.
-Must not touch: what is answered.
 Invariants: no text makes an answer that cannot be read.
-Tests: tests/plugin/test_interface.py, tests/live/test_texts.py.
 
 Supervisor tells the length of a deferred answer in characters, and sends bytes: one `é` in it,
 and its reader misses the end. All answers of `supvisors.*` are deferred ones, and so are those

@@ -1,9 +1,7 @@
 """The caller of the request that supervisord is serving right now.
 
-Must not touch: what a server lets through (`access.py`); what follows from a caller.
 Invariants: what Supervisor does by itself, or because the agent asks, has no caller. An update
 that the agent asks for is a caller of its own.
-Tests: tests/live/test_doors.py, tests/live/test_hold_back.py, tests/live/test_control_groups.py.
 
 `supervisorctl update` stops a group and removes it over one connection; an operator's `stop` and
 `remove` come over two. Nothing else tells an intended stop from one that only serves the removal.

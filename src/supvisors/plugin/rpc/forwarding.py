@@ -1,9 +1,7 @@
 """Calls of `supvisors.*` on their way to the agent and back.
 
-Must not touch: what a command means: the agent's table of commands knows that.
 Invariants: never blocks; every call is answered, by a fault at its deadline at the latest;
 fault codes are Supervisor's own, since supervisorctl ends at one that it does not know.
-Tests: tests/plugin/test_interface.py, tests/live/test_rpc.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The XML-RPC namespace `supvisors` on supervisord's HTTP servers.
 
-Must not touch: what a command means: the agent's table of commands knows that.
 Invariants: every method is listed on every server, and refused where the access policy forbids it.
-Tests: tests/plugin/test_interface.py, tests/live/test_rpc.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Detects requests that a page of another site may have sent.
 
-Must not touch: what follows from it (`interface.py`, `callers.py`).
 Invariants: what no browser sent passes, as long as it names this host or an address.
-Tests: tests/plugin/test_web_pages.py, tests/live/test_doors.py.
 
 A browser on a host reaches what listens on its loopback address, and sends there what any page
 tells it to. It names the page in `Origin`. A page counts as ours for the browser if its name leads

@@ -1,9 +1,7 @@
 """Processes that an earlier supervisord of this host left running are taken over, not doubled.
 
-Must not touch: sockets of the agent; what is to become of a process: Supervisor goes on with it.
 Invariants: a process that is taken over is one of Supervisor's like any other. Only its output and
 its exit status are unknown; `autostart` starts no second copy of it.
-Tests: tests/live/test_orphans_host.py, tests/shared/test_process_roll.py.
 
 A supervisord that dies alone leaves its programs running. They are nobody's children any more,
 so that no SIGCHLD tells of their end: a pidfd in supervisord's poll does.

@@ -1,8 +1,6 @@
 """The plugin's state for one process, and its hooks on five methods of Supervisor's.
 
-Must not touch: `process.config` (a change there makes `update` stop the process), decisions.
 Invariants: an overridden method does what Supervisor's own does, and raises what that raises.
-Tests: tests/live/test_plugin_facts.py, tests/live/test_process_facts.py.
 
 Supervisor's events lack the pid of a STARTING, the exit code and signal of an end, and why a
 process is started or stopped. All are known inside `spawn`, `finish`, `stop` and `transition`,

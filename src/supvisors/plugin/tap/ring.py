@@ -1,9 +1,7 @@
 """The numbered records that the tap keeps and sends, and how they are written as bytes.
 
-Must not touch: sockets, supervisord.
 Invariants: numbers rise by one; the ring holds a contiguous range of them. Process events have
 a second number, which counts them alone: it is the one that clients know.
-Tests: tests/plugin/test_ring.py.
 """
 
 from __future__ import annotations

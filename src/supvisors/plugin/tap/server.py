@@ -1,11 +1,7 @@
 """The tap's unix socket, served from supervisord's own loop.
 
-Holds: `TapListener` and the two kinds of connection: `RecordStream` (records to the agent) and
-`CommandConnection` (lines both ways).
-Must not touch: the meaning of a record or a line; threads.
 Invariants: never blocks; memory of a connection is bounded whatever the agent does; only
 the agent that supervisord started is served.
-Tests: tests/plugin/test_server.py, tests/live/test_tap.py.
 
 There are two connections because registering a descriptor for writing takes its reading out of
 Supervisor's poller. On one connection, commands would starve behind a blocked stream.

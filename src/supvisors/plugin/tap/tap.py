@@ -1,10 +1,8 @@
 """Changes of supervisord's processes, as numbered records.
 
-Must not touch: sockets, the agent, decisions.
 Invariants: one record for each change, numbered in the order in which Supervisor made them;
 a snapshot is the effect of all records up to the ring's last; ring, numbers and boot
 identity survive a reload.
-Tests: tests/live/test_tap.py.
 """
 
 from __future__ import annotations

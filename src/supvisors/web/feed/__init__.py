@@ -1,5 +1,1 @@
-"""The door's knowledge of the site, and the streams that readers get of it.
-
-Must not touch: HTTP.
-Tests: tests/web/.
-"""
+"""The door's knowledge of the site, and the streams that readers get of it."""

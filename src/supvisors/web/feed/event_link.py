@@ -1,9 +1,7 @@
 """A synchroniser on the agent's event port, read one message at a time.
 
-Must not touch: what a notification means.
 Invariants: unprocessed messages are limited in bytes, and the rest waits in the agent. The
 synchroniser outlives the socket, and repairs what it missed in between.
-Tests: tests/web/test_feed.py, tests/web/test_streams.py.
 """
 
 from __future__ import annotations

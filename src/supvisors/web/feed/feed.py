@@ -1,9 +1,7 @@
 """The door's mirror of the site, and the ring of its changes.
 
-Must not touch: readers.
 Invariants: the mirror is what the ring adds up to. The event port is heard only while the agent is
 at the desk. Any local user may take the port of an agent that is down.
-Tests: tests/web/test_feed.py, tests/web/test_streams.py.
 """
 
 from __future__ import annotations

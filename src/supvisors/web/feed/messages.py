@@ -1,8 +1,6 @@
 """The messages of a stream, and the ids by which a reader resumes.
 
-Must not touch: the framing of SSE, NDJSON or WebSocket.
 Invariants: a body is that of the event interface, and is encoded once for all readers.
-Tests: tests/web/test_feed.py.
 """
 
 from __future__ import annotations

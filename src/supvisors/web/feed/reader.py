@@ -1,9 +1,7 @@
 """The stream of one reader: gap, snapshot, the past, then every change.
 
-Must not touch: how messages reach the reader.
 Invariants: the id of any message resumes without a hole and without a double. A reader that falls
 behind is ended, and never skipped.
-Tests: tests/web/test_feed.py, tests/web/test_streams.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The process events of the past, read from the agent's journal for one reader.
 
-Must not touch: the ring; filters.
 Invariants: each record after the reader's place comes once and in order, or a gap stands for it.
-Tests: tests/web/test_feed.py, tests/web/test_streams.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The last messages of the door, numbered, for all readers together.
 
-Must not touch: readers; each keeps only its place here.
 Invariants: numbers have no holes; the ring is bounded in messages and in bytes.
-Tests: tests/web/test_feed.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Ten minutes of statistics.
 
-Must not touch: how a number is measured.
 Invariants: this host is always sampled. Another host, and a process, are sampled for ten minutes
 after somebody asked for their history, so that doors cost a large site nothing.
-Tests: tests/web/test_cluster.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The filters of a reader, and its starting point.
 
-Must not touch: HTTP; the ring.
 Invariants: a gap or a removal passes wherever a message that it stands for could have passed.
-Tests: tests/web/test_feed.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The output of a process as a stream.
 
-Must not touch: how messages reach the reader.
 Invariants: a tail that cannot read says why, and goes on at its place when it can.
-Tests: tests/web/test_live.py, tests/web/test_cluster.py.
 """
 
 from __future__ import annotations

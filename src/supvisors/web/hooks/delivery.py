@@ -1,8 +1,6 @@
 """One try to deliver one message, to a URL or to a command.
 
-Must not touch: queues and retries.
 Invariants: a try is over by its timeout, and leaves no process then. No shell sees a name.
-Tests: tests/web/test_hooks.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """All hooks of one door: gives each happening to the queues that it concerns.
 
-Must not touch: how a happening is found or delivered.
 Invariants: a host tells the process events of its own supervisord, so one crash is one message.
 No receiver delays another one, or a stream.
-Tests: tests/web/test_hooks.py, tests/web/test_cluster.py.
 """
 
 from __future__ import annotations

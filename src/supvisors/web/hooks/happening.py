@@ -1,9 +1,7 @@
 """A happening as a hook tells it: its id, its sentence, and the body of its message.
 
-Must not touch: which host tells it; delivery.
 Invariants: no value breaks out of a template: it has no control character, and is escaped
 for the media type.
-Tests: tests/web/test_hook_rules.py, tests/web/test_hooks.py.
 """
 
 from __future__ import annotations

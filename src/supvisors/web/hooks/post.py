@@ -1,8 +1,6 @@
 """The program that posts one message: URL, headers and body come as JSON on standard input.
 
-Must not touch: anything but the standard library, so that it starts quickly.
 Invariants: no redirect is followed; a connection error is one line on standard error.
-Tests: tests/web/test_hooks.py.
 
 It is a process of its own, since only a process can be ended whatever a server or a resolver does.
 

@@ -1,9 +1,7 @@
 """The messages that wait for one hook: order, rate, retries.
 
-Must not touch: how a message is delivered; the disk.
 Invariants: a message leaves the queue after its delivery. One that is given up or pushed out is
 counted, and the next message says so.
-Tests: tests/web/test_hook_rules.py, tests/web/test_hooks.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The happenings of the whole site, and the one host that tells them.
 
-Must not touch: clocks, delivery; process events, which each host tells of its own.
 Invariants: every door notices each happening, and only the speaker's door tells it. A new speaker
 tells what the one before may have missed. The half state of an agent that starts is no happening.
-Tests: tests/web/test_hook_rules.py, tests/web/test_cluster.py.
 
 The speaker is the master. A site without a master needs its alarms most, so the first RUNNING
 address speaks then.

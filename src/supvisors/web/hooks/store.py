@@ -1,9 +1,7 @@
 """The state of the hooks on disk, in `state_dir/hooks.json`.
 
-Must not touch: what is delivered.
 Invariants: the place in the journal and the queues are saved together, so that a kill repeats
 messages and loses none. A bad disk costs only that promise, and is told.
-Tests: tests/web/test_hooks.py, tests/web/test_hook_rules.py.
 """
 
 from __future__ import annotations

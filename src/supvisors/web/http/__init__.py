@@ -1,5 +1,1 @@
-"""HTTP below the routes: connections, deadlines, origins, callers.
-
-Must not touch: the meaning of a route.
-Tests: tests/web/.
-"""
+"""HTTP below the routes: connections, deadlines, origins, callers."""

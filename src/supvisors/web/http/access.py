@@ -1,9 +1,7 @@
 """The callers of the door and their roles: by token, by session, or anonymous on loopback.
 
-Must not touch: what a role is needed for.
 Invariants: a missing, wrong, removed or expired token is refused in the same words and time. A
 valid token is never locked out by the failures of others.
-Tests: tests/web/test_access.py, tests/web/test_sessions.py.
 """
 
 from __future__ import annotations

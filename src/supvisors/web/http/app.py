@@ -1,9 +1,7 @@
 """The way of every request: origin, route, caller and role, then its handler.
 
-Must not touch: what a handler does.
 Invariants: no route is without its role, or without the word that it needs none. Routes match the
 path as it was sent, so that a name may hold any character. No CORS header and no cookie is sent.
-Tests: tests/web/test_access.py, tests/web/test_roles.py, tests/web/test_hostile.py.
 """
 
 from __future__ import annotations

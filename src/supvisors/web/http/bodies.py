@@ -1,8 +1,6 @@
 """The values in a request, read strictly, and JSON as a response.
 
-Must not touch: the meaning of a value.
 Invariants: a key that is unknown, doubled or of a wrong type is refused by its name.
-Tests: tests/web/test_hostile.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """The TLS certificate in force, read anew when its files change.
 
-Must not touch: connections.
 Invariants: a renewal that is wrong, or half done, leaves the certificate before in force.
-Tests: tests/web/test_tls.py.
 """
 
 from __future__ import annotations

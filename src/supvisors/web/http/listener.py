@@ -1,9 +1,7 @@
 """Accepts connections, within bounds, and hands them to uvicorn's protocol.
 
-Must not touch: requests.
 Invariants: at a limit the oldest connection that serves no known caller makes room, so that
 strangers shut nobody out.
-Tests: tests/web/test_hostile.py, tests/web/test_tls.py.
 
 `uvicorn.Server` is not used: it wakes ten times a second, and counts no TLS handshakes.
 """

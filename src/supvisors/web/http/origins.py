@@ -1,8 +1,6 @@
 """Keeps the pages of other sites out: DNS rebinding, cross-site requests and WebSockets.
 
-Must not touch: tokens.
 Invariants: a refusal names what came, what is ours, and the option that would allow it.
-Tests: tests/web/test_access.py.
 """
 
 from __future__ import annotations

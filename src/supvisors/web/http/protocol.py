@@ -1,8 +1,6 @@
 """The protocols of uvicorn, with deadlines and without the leniency that helps request smuggling.
 
-Must not touch: routes.
 Invariants: a connection always has a deadline, unless its request is being answered.
-Tests: tests/web/test_hostile.py.
 
 Source: RFC 9112, sections 2.2 (bare LF), 5.2 (folding) and 6.1 (two lengths).
 """

@@ -1,5 +1,1 @@
-"""The routes of the door.
-
-Must not touch: connections; the decisions of the agent.
-Tests: tests/web/.
-"""
+"""The routes of the door."""

@@ -1,8 +1,4 @@
-"""The routes of events: the stream, and pages of the past.
-
-Must not touch: how a stream resumes (`web/feed/reader.py`).
-Tests: tests/web/test_streams.py.
-"""
+"""The routes of events: the stream, and pages of the past."""
 
 from __future__ import annotations
 

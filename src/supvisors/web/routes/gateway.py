@@ -1,9 +1,7 @@
 """The commands of HTTP and WebSocket callers on their way to the agent.
 
-Must not touch: requests and frames.
 Invariants: an order goes on when its caller leaves, and has one line in the log. An order with a
 known `Idempotency-Key` gets the first outcome again.
-Tests: tests/web/test_rest.py, tests/web/test_roles.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """The WebSocket of a page: watches, tails and commands on one connection.
 
-Must not touch: what a stream tells; what a command means.
 Invariants: nothing is served before the first message has named the caller. Every answer has the id
 of its request. Conflation drops old statuses, and never an event.
-Tests: tests/web/test_live.py.
 """
 
 from __future__ import annotations

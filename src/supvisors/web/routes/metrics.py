@@ -1,9 +1,7 @@
 """The metrics for Prometheus.
 
-Must not touch: the state that it reads.
 Invariants: a series of one process exists only on its own host. Without the agent, only the
 series of the door are told: a stale state is no state.
-Tests: tests/web/test_metrics.py.
 """
 
 from __future__ import annotations

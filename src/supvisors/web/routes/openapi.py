@@ -1,8 +1,4 @@
-"""The OpenAPI 3.1 document, read off the tables of commands and of other routes.
-
-Must not touch: handlers.
-Tests: tests/web/test_roles.py, tests/web/test_openapi.py.
-"""
+"""The OpenAPI 3.1 document, read off the tables of commands and of other routes."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""The routes of the commands, read off their table.
-
-Must not touch: what a command means.
-Tests: tests/web/test_rest.py, tests/web/test_roles.py.
-"""
+"""The routes of the commands, read off their table."""
 
 from __future__ import annotations
 

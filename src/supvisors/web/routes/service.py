@@ -1,8 +1,6 @@
 """The routes of the door itself: sessions, health, the OpenAPI document, the files of its page.
 
-Must not touch: commands.
 Invariants: only the files of `ASSETS` are ever opened, and none through a link.
-Tests: tests/web/test_access.py, tests/web/test_process.py, tests/web/test_hostile.py.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Carries streams to their readers, and ends them in words.
 
-Must not touch: what a stream tells.
 Invariants: a stream is checked twice a second, also while its reader takes nothing. Every stream
 that the door ends is counted, and gets `end` if its reader still reads.
-Tests: tests/web/test_streams.py, tests/web/test_feed.py.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The routes that are no commands, with their roles. The router and OpenAPI are read off it.
-
-Must not touch: handlers.
-Tests: tests/web/test_roles.py.
-"""
+"""The routes that are no commands, with their roles. The router and OpenAPI are read off it."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """What a client knows of the cluster: the last status of everything.
 
-Must not touch: where statuses come from (`synchroniser.py`).
 Invariants: one status for each name; nothing that was removed.
-Tests: tests/wire/test_synchroniser.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,8 @@
 """The process events of a client: live ones, joined to those of the journal.
 
-Must not touch: subscriptions, but through its `RetryingRequest`; statuses.
 Invariants: an event is told once, by its source. Live events wait while a replay goes on, so
     that all are told in the order of their publication. The numbers of a life of a supervisord
     have no holes: those that were not told are `Missed`.
-Tests: tests/wire/test_synchroniser.py, tests/wire/test_sync_properties.py.
 """
 
 from __future__ import annotations

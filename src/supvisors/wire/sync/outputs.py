@@ -1,8 +1,4 @@
-"""What the synchroniser asks for and tells.
-
-Must not touch: behaviour.
-Tests: tests/wire/test_synchroniser.py.
-"""
+"""What the synchroniser asks for and tells."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """Requests that are answered, or asked again.
 
-Must not touch: what is asked for.
 Invariants: at most one topic of a question is subscribed at any time; two first tries of one
     question are at least `RETRY_FIRST_S` apart.
-Tests: tests/wire/test_synchroniser.py.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """The synchroniser: what a client makes of the messages of dialect 2, in any language.
 
-Must not touch: sockets, clocks, threads: `now` is given, and subscriptions are outputs.
 Invariants: first `Joined`, then every change in order, each once; the mirror is what the
     outputs add up to; a message that was published and did not come is told as a `Gap`.
-Tests: tests/wire/test_synchroniser.py, tests/wire/test_sync_properties.py. The same machine for
-    every language: wire/README.md, section "The synchroniser".
 """
 
 from __future__ import annotations

@@ -1,13 +1,7 @@
 """Which process events somebody has: a number for each address, and cursors.
 
-Holds: `HighWatermarks`, which tells a new event from one that was had before; `JournalPosition`,
-    how far somebody is in a journal; `Cursor`, what a client saves to go on where it stopped;
-    `DeliveredCursor`, its cursor
-    while it works through events.
-Must not touch: events beyond their source id.
 Invariants: of one life of a supervisord, an id is new only if its number is above all that
     were taken before. `Cursor.decode(cursor.encode()) == cursor`.
-Tests: tests/wire/test_watermarks.py. For every language: wire/README.md, section "Dialect 2".
 """
 
 from __future__ import annotations
