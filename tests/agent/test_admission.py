@@ -17,6 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.agent.command_runner import Invocation
+from supvisors.agent.handlers import CommandRejectedError, Deferred
 from supvisors.agent.newcomer import NewcomerDesk
 from supvisors.bus.invitation import (
     Invitation,
@@ -29,7 +30,6 @@ from supvisors.bus.zmq.reception import knock
 from supvisors.cli.commands.joining import join_site, leave_site
 from supvisors.cli.conf.key_target import site_of
 from supvisors.cli.errors import CommandError
-from supvisors.commands import CommandRejectedError, Deferred
 from supvisors.config import HostFacts, parse_settings
 from supvisors.config.addresslist import AddressEntry, parse_address_list
 from supvisors.core.cluster.enrolment import ONLY_NEW

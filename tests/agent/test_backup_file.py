@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 
 from supvisors.agent.backup_file import check_origin, decode, encode
-from supvisors.commands import CommandRejectedError
+from supvisors.agent.handlers import CommandRejectedError
 from supvisors.core.messages import Backup, Fence, RosterEntry
 from supvisors.core.records import Cause, CauseKind, DesiredState, RulesRecord
 

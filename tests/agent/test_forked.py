@@ -10,7 +10,7 @@ from collections.abc import Callable
 import pytest
 
 from supvisors.agent.forked import WAITING_MAX, ForkedWorker
-from supvisors.commands import CommandRejectedError
+from supvisors.agent.handlers import CommandRejectedError
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")
 

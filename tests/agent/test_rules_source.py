@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
+from supvisors.agent.handlers.rules_update import apply_rules
 from supvisors.agent.rules_source import RulesSource
-from supvisors.commands.rules_update import apply_rules
 from supvisors.core.records import NO_STORED_RULES
 from supvisors.core.view import Intent, copy_name
 from supvisors.model import ExtraArgs
 from supvisors.rules import parse_rules
-from tests.commands.contexts import VIEW, see
+from tests.agent.handlers.contexts import VIEW, see
 from tests.config.test_settings import parse
 
 TWO_MACHINES = {"address_list": "<rack1>192.0.2.1, <rack2>192.0.2.2"}

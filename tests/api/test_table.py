@@ -6,7 +6,7 @@ import inspect
 
 import pytest
 
-from supvisors import commands
+from supvisors.agent import handlers
 from supvisors.api.table import ROUTED, SPECS
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.supervisorctl.commands import COMMANDS as OF_SUPERVISORCTL
@@ -26,7 +26,7 @@ PARTS_OF_OTHERS = {
 
 
 def test_all_doors_have_the_same_commands() -> None:
-    assert commands.COMMANDS.keys() == SPECS.keys()
+    assert handlers.COMMANDS.keys() == SPECS.keys()
     assert {name for name in vars(SupvisorsRPCInterface) if name[0] != "_"} == SPECS.keys()
     assert {
         n for row in OF_SUPERVISORCTL.values() for n in (row.method, row.one) if n
@@ -39,7 +39,7 @@ def test_all_doors_have_the_same_commands() -> None:
 
 @pytest.mark.parametrize("name", SPECS)
 def test_all_doors_have_the_same_parameters(name: str) -> None:
-    _, *of_agent = inspect.signature(commands.COMMANDS[name]).parameters.values()
+    _, *of_agent = inspect.signature(handlers.COMMANDS[name]).parameters.values()
     _, *of_xmlrpc = inspect.signature(getattr(SupvisorsRPCInterface, name)).parameters.values()
     for row, agent, xmlrpc in zip(SPECS[name].parameters, of_agent, of_xmlrpc, strict=True):
         assert row.kind.__name__ in agent.annotation

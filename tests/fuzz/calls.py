@@ -14,8 +14,7 @@ from typing import Any, Final, NoReturn
 import msgspec
 from supervisor.xmlrpc import Faults, RPCError
 
-from supvisors.agent.tap_frames import CallFrame, decode_command
-from supvisors.commands import (
+from supvisors.agent.handlers import (
     COMMANDS,
     CommandContext,
     CommandRejectedError,
@@ -24,6 +23,7 @@ from supvisors.commands import (
     Immediate,
     perform,
 )
+from supvisors.agent.tap_frames import CallFrame, decode_command
 from supvisors.core.inputs import Started
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import CompleteRequest
@@ -32,7 +32,7 @@ from supvisors.plugin.rpc.access import RpcAccess as HttpDoor
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.plugin.tap.ring import frame
-from tests.commands.contexts import STRATEGIES
+from tests.agent.handlers.contexts import STRATEGIES
 from tests.contract.member import RULES
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import Managed

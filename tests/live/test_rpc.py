@@ -10,7 +10,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from supvisors.commands import API_VERSION, COMMANDS
+from supvisors.agent.handlers import API_VERSION, COMMANDS
 from tests.live.harness import Site, wait_for
 
 

@@ -8,9 +8,9 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors import commands
+from supvisors.agent import handlers
+from supvisors.agent.handlers.context import CheckedRules
 from supvisors.bus.memory import DeliveryRule
-from supvisors.commands.context import CheckedRules
 from supvisors.core.inputs import RequestId
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.records import RulesRecord
@@ -268,10 +268,10 @@ class Operators:
 
     def _execute(self, call: _Call, method: str, params: tuple[object, ...]) -> None:
         try:
-            deferred = commands.perform(_context(call.executor), method, params)
-        except commands.CommandRejectedError:
+            deferred = handlers.perform(_context(call.executor), method, params)
+        except handlers.CommandRejectedError:
             return
-        assert isinstance(deferred, commands.Deferred), f"{method} is answered by the core"
+        assert isinstance(deferred, handlers.Deferred), f"{method} is answered by the core"
         request = len(self._calls) + 1
         self._calls[request] = call
         if call.command is not None:
@@ -308,10 +308,10 @@ class _RulesFile:
         return self.check(self.host.rules_file.encode(), "rules.xml")
 
 
-def _context(agent: Agent) -> commands.CommandContext:
+def _context(agent: Agent) -> handlers.CommandContext:
     setting = agent.host.setting
     policy = setting.site.policy
-    return commands.CommandContext(
+    return handlers.CommandContext(
         make_view=lambda: agent.view,
         addresses=agent.core.addresses(),
         infos=agent.core.infos,
@@ -319,7 +319,7 @@ def _context(agent: Agent) -> commands.CommandContext:
         snapshot=agent.core.snapshot,
         rules=setting.site.rules,
         history=lambda _since_ms: (),
-        strategies=commands.Strategies(
+        strategies=handlers.Strategies(
             setting.limits.auto_fence, policy.starting, policy.conciliation
         ),
         rules_checker=_RulesFile(agent.host),

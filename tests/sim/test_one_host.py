@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import pytest
 
-from supvisors import commands
+from supvisors.agent import handlers
 from supvisors.core import PeerLimits
 from supvisors.core.inputs import Input
 from supvisors.core.outputs import CompleteRequest, Output
@@ -109,8 +109,8 @@ class Cluster(World):
         return supervisord
 
     def send(self, method: str, *params: object) -> int:
-        deferred = commands.perform(_context(self.agent()), method, params)
-        assert isinstance(deferred, commands.Deferred)
+        deferred = handlers.perform(_context(self.agent()), method, params)
+        assert isinstance(deferred, handlers.Deferred)
         self._requests += 1
         self.agent().turn(deferred.order(self._requests))
         return self._requests
@@ -124,12 +124,12 @@ class Cluster(World):
     def do(self, method: str, *params: object) -> str:
         try:
             return self.result(self.send(method, *params))
-        except commands.CommandRejectedError as error:
+        except handlers.CommandRejectedError as error:
             return f"{error.fault}: {error.text}"
 
     def preview(self, namespec: str, action: str, host: str) -> list[str]:
-        found = commands.perform(_context(self.agent()), "plan_on_host", (namespec, action, host))
-        assert isinstance(found, commands.Computation)
+        found = handlers.perform(_context(self.agent()), "plan_on_host", (namespec, action, host))
+        assert isinstance(found, handlers.Computation)
         body: Any = found.work()
         return [f"{each['verb']} {each['namespec']} {each['address']}" for each in body["orders"]]
 
@@ -345,8 +345,8 @@ def test_keep_stops_the_copies_on_all_other_hosts(cluster: Cluster, host: str) -
 def test_keep_fails_if_the_copy_ends_before_the_master_decides(cluster: Cluster) -> None:
     cluster.duplicate(DB, "gamma")
     before = cluster.pids(DB)["alpha"]
-    deferred = commands.perform(_context(cluster.agent()), "keep_copy", (DB, "gamma", True))
-    assert isinstance(deferred, commands.Deferred)
+    deferred = handlers.perform(_context(cluster.agent()), "keep_copy", (DB, "gamma", True))
+    assert isinstance(deferred, handlers.Deferred)
     cluster.supervisord("gamma").crash(_key(DB))
     cluster.pass_time(1.0)
     cluster.agent().turn(deferred.order(99))

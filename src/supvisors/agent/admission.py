@@ -16,6 +16,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.agent.command_runner import Invocation
+from supvisors.agent.handlers import CommandRejectedError, Deferred
 from supvisors.bus import Answered
 from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
 from supvisors.bus.invitation import (
@@ -29,7 +30,6 @@ from supvisors.bus.invitation import (
 from supvisors.bus.recent import RECENT_S
 from supvisors.bus.zmq.reception import ReceptionPort
 from supvisors.bus.zmq.sockets import BusPortInUseError
-from supvisors.commands import CommandRejectedError, Deferred
 from supvisors.config import Settings, shared_options
 from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.inputs import MasterRequest

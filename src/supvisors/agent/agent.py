@@ -16,12 +16,14 @@ from functools import partial
 import msgspec
 import zmq
 
-from supvisors import __version__, commands
+from supvisors import __version__
+from supvisors.agent import handlers
 from supvisors.agent.backup_file import BackupFile
 from supvisors.agent.command_runner import CommandRunner, Invocation
 from supvisors.agent.desk import Desk, DeskServices, order_facts
 from supvisors.agent.director_role import check_director, with_public_keys
 from supvisors.agent.engines import interest_of, make_engine
+from supvisors.agent.handlers.queries import board, metrics
 from supvisors.agent.input_limits import input_limit
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.local_actions import LocalActions
@@ -55,7 +57,6 @@ from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
 from supvisors.api.roles import CALLER_NAME
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered, HubFact, LocalAgent
-from supvisors.commands.queries import board, metrics
 from supvisors.config import Settings, digests, shared_options
 from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
 from supvisors.core.inputs import (
@@ -501,9 +502,9 @@ class Agent:
             *(self._state_lock.warnings() if self._state_lock is not None else ()),
         )
 
-    def _command_context(self) -> commands.CommandContext:
+    def _command_context(self) -> handlers.CommandContext:
         settings = self._settings_in_use
-        return commands.CommandContext(
+        return handlers.CommandContext(
             lambda: self._outlet.completed(self._view()),
             self._core.addresses(),
             self._core.infos,
@@ -511,7 +512,7 @@ class Agent:
             self._core.snapshot,
             self._core.rules,
             self._events.history.since,
-            commands.Strategies(
+            handlers.Strategies(
                 settings.auto_fence,
                 settings.starting_strategy,
                 settings.conciliation_strategy,

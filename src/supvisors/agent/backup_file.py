@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import msgspec
 
+from supvisors.agent.handlers import CommandRejectedError
 from supvisors.bus.validation import InvalidValueError, check_backup
-from supvisors.commands import CommandRejectedError
 from supvisors.core.messages import Backup
 from supvisors.core.operators.backups import Backups, RestorePlan
 from supvisors.core.orchestration.requests import RequestRejectedError

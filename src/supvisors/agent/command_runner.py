@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, Protocol
 
-from supvisors import commands
+from supvisors.agent import handlers
 from supvisors.agent.forked import ForkedWorker
 from supvisors.api.desk import NOT_SAVED
 from supvisors.api.roles import Role, redact
@@ -62,43 +62,43 @@ class CommandRunner:
 
     def __init__(
         self,
-        context: Callable[[], commands.CommandContext],
+        context: Callable[[], handlers.CommandContext],
         turn: Callable[[Input], None],
         ask_door: Callable[[str, Sequence[str], Reply], None],
         registers: Callable[[], Registers],
     ) -> None:
         self._registers = registers
         self._context, self._turn, self._ask_door = context, turn, ask_door
-        self._waiting: dict[RequestId, tuple[commands.Deferred, Reply]] = {}
+        self._waiting: dict[RequestId, tuple[handlers.Deferred, Reply]] = {}
         self._worker = ForkedWorker()
         self._computing: set[asyncio.Task[None]] = set()
 
     def run(self, call: Invocation) -> None:
         """Begin a command; its reply is called once, now or later."""
         try:
-            result = commands.perform(self._context(), call.method, call.params)
-        except commands.CommandRejectedError as refused:
+            result = handlers.perform(self._context(), call.method, call.params)
+        except handlers.CommandRejectedError as refused:
             call.reply(fault=refused.fault, text=refused.text)
             return
-        if isinstance(result, commands.Immediate | commands.Deferred):
+        if isinstance(result, handlers.Immediate | handlers.Deferred):
             send = partial(self._reply, call.send, self._registers().save_counts())
             call = replace(call, send=send)
         match result:
-            case commands.Immediate():
+            case handlers.Immediate():
                 self._turn(result.input_)
                 call.reply(result=result.result(self._context().view))
-            case commands.Deferred():
+            case handlers.Deferred():
                 self.defer(call, result)
-            case commands.Computation():
+            case handlers.Computation():
                 task = asyncio.create_task(self._compute(result, call.reply, call.by))
                 self._computing.add(task)
                 task.add_done_callback(self._computing.discard)
-            case commands.ForDoor():
+            case handlers.ForDoor():
                 self._ask_door(call.method, result.params, call.reply)
             case _:
                 call.reply(result=result)
 
-    def defer(self, call: Invocation, command: commands.Deferred) -> None:
+    def defer(self, call: Invocation, command: handlers.Deferred) -> None:
         """Give the core an order; the reply is called with its outcome."""
         self._waiting[call.request] = command, call.reply
         order = command.order(call.request)
@@ -112,7 +112,7 @@ class CommandRunner:
             return
         try:
             reply(result=command.answer(outcome.result))
-        except commands.CommandRejectedError as refused:
+        except handlers.CommandRejectedError as refused:
             reply(fault=refused.fault, text=refused.text)
 
     def _reply(
@@ -143,8 +143,8 @@ class CommandRunner:
             text = f"the command was applied, but not saved on {self._context().view.local}"
             reply(fault=NOT_SAVED, text=f"{text}. {causes} The agent keeps retrying.")
 
-    async def _compute(self, command: commands.Computation, reply: Reply, by: str) -> None:
+    async def _compute(self, command: handlers.Computation, reply: Reply, by: str) -> None:
         try:
             reply(result=await self._worker.compute(command.work, by))
-        except commands.CommandRejectedError as refused:
+        except handlers.CommandRejectedError as refused:
             reply(fault=refused.fault, text=refused.text)

@@ -19,8 +19,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Final, NoReturn
 
+from supvisors.agent.handlers import CommandRejectedError
 from supvisors.api.desk import UNAVAILABLE
-from supvisors.commands import CommandRejectedError
 
 #: Below the time that supervisord gives a call.
 TIMEOUT_S: Final = 9

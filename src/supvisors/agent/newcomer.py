@@ -11,8 +11,8 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from supvisors.agent.command_runner import Invocation
+from supvisors.agent.handlers import CommandRejectedError, Deferred
 from supvisors.bus.validation import ADDRESS_NAME, PORT_MAX
-from supvisors.commands import CommandRejectedError, Deferred
 from supvisors.config import AddressEntry, Settings
 from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
 from supvisors.core.cluster.host_names import why_invalid

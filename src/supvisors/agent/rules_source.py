@@ -9,8 +9,8 @@ import zlib
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from supvisors.commands import CommandRejectedError
-from supvisors.commands.context import CheckedRules
+from supvisors.agent.handlers import CommandRejectedError
+from supvisors.agent.handlers.context import CheckedRules
 from supvisors.config import ConfigError, Settings
 from supvisors.core.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook

@@ -4,9 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import (
+    CommandContext,
+    CommandRejectedError,
+    Deferred,
+    Newcomers,
+)
 from supvisors.api.results import RemovalBody
-from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred, Newcomers
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import Request
 from supvisors.core.operators.removal import ONLY_DEAD

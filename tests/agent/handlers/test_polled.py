@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.commands import CommandContext, perform
+from supvisors.agent.handlers import CommandContext, perform
 from supvisors.core.rulebook import NO_RULES
 from supvisors.model import ApplicationRule, ProcessRule
-from tests.commands.contexts import STRATEGIES
+from tests.agent.handlers.contexts import STRATEGIES
 from tests.core.managed import Managed
 
 POLLED: dict[str, list[object]] = {

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from supvisors.api.results import RulesBody
-from supvisors.commands import lookup
-from supvisors.commands.context import (
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import (
     CheckedRules,
     CommandContext,
     CommandRejectedError,
     Deferred,
     RulesChecker,
 )
+from supvisors.api.results import RulesBody
 from supvisors.core import ClusterView
 from supvisors.core.inputs import MasterRequest, RequestId
 from supvisors.core.messages import Request

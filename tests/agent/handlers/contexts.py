@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from typing import Any, Final
 
-from supvisors.commands import CommandContext, Strategies
+from supvisors.agent.handlers import CommandContext, Strategies
 from supvisors.core import ClusterView
 from supvisors.core.reconciler.model import Cluster
 from supvisors.core.rulebook import NO_RULES, RuleBook

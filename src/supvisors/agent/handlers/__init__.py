@@ -12,8 +12,7 @@ import inspect
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from supvisors.api.table import API_VERSION
-from supvisors.commands import (
+from supvisors.agent.handlers import (
     administration,
     backup,
     control,
@@ -27,7 +26,7 @@ from supvisors.commands import (
     upkeep,
     what_if,
 )
-from supvisors.commands.context import (
+from supvisors.agent.handlers.context import (
     CommandContext,
     CommandRejectedError,
     Computation,
@@ -36,6 +35,7 @@ from supvisors.commands.context import (
     Immediate,
     Strategies,
 )
+from supvisors.api.table import API_VERSION
 
 __all__ = [
     "API_VERSION",

@@ -9,10 +9,10 @@ import re
 from functools import partial
 from typing import Any, Final
 
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.agent.handlers.remote import checked
 from supvisors.api.results import CheckBody, RereadBody, UpdateBody, VersionsBody
-from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred
-from supvisors.commands.remote import checked
 from supvisors.core.inputs import RemoteQuery
 from supvisors.core.messages import UpkeepVerb
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from supvisors.commands import lookup
-from supvisors.commands.clocks import clock_offsets_ms, local_date_ms
-from supvisors.commands.context import CommandContext
-from supvisors.commands.rules_info import of_application, of_process
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.clocks import clock_offsets_ms, local_date_ms
+from supvisors.agent.handlers.context import CommandContext
+from supvisors.agent.handlers.rules_info import of_application, of_process
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import SlotStatus, Why
 from supvisors.model import ExitFacts, Transition

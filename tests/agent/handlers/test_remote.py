@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.commands import CommandRejectedError, remote
+from supvisors.agent.handlers import CommandRejectedError, remote
 from supvisors.core.inputs import RemoteQuery
-from tests.commands.contexts import VIEW, see
+from tests.agent.handlers.contexts import VIEW, see
 
 
 @pytest.mark.parametrize(

@@ -11,12 +11,12 @@ from typing import Final
 
 import msgspec
 
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.clocks import NS_PER_MS
+from supvisors.agent.handlers.context import CommandContext
+from supvisors.agent.handlers.copies import copies
 from supvisors.api.desk import AgentMetrics, Board, NatsMetrics
 from supvisors.api.table import API_VERSION
-from supvisors.commands import lookup
-from supvisors.commands.clocks import NS_PER_MS
-from supvisors.commands.context import CommandContext
-from supvisors.commands.copies import copies
 from supvisors.core import ClusterView
 from supvisors.core.view import Intent, PlanStatus, Wanted
 from supvisors.model import (

@@ -6,8 +6,8 @@ every one is there; what the file leaves open is told as what holds.
 
 from __future__ import annotations
 
-from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, Strategies
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import CommandContext, Strategies
 from supvisors.model import AddressMarker, ApplicationRule, ProcessRule, ProcessStatus
 
 

@@ -12,7 +12,7 @@ from unittest.mock import ANY
 import pytest
 from supervisor.xmlrpc import Faults
 
-from supvisors.commands import API_VERSION, COMMANDS, CommandRejectedError, Immediate, perform
+from supvisors.agent.handlers import API_VERSION, COMMANDS, CommandRejectedError, Immediate, perform
 from supvisors.core import ClusterView
 from supvisors.core.inputs import SetAbsence, SetFence
 from supvisors.core.messages import Absence, Fence
@@ -20,7 +20,7 @@ from supvisors.core.view import Intent, PlanStatus
 from supvisors.model import AddressState, AddressStatus
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.wire import body_as_dict
-from tests.commands.contexts import (
+from tests.agent.handlers.contexts import (
     ALPHA,
     BETA,
     CRON,

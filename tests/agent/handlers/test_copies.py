@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from supvisors.commands import perform
+from supvisors.agent.handlers import perform
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent
 from supvisors.model import BY_SURVIVAL, USUAL_TIMING, ProcessInfo, ProcessState
 from supvisors.rules import parse_rules
-from tests.commands.contexts import ALPHA, BETA, VIEW, see
+from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, see
 
 EVENT_MS = 1_769_860_800_000
 RUNNING = ProcessInfo("web", "db", ProcessState.RUNNING, pid=7, event_ns=EVENT_MS * 1_000_000)

@@ -11,10 +11,10 @@ from typing import Any, Final
 
 import msgspec
 
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.api.results import HostStatistics, OutputBody, ProcessStatistics
 from supvisors.api.table import OUTPUT_BYTES_MAX
-from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.core.inputs import RemoteQuery
 
 CHANNELS: Final = ("stdout", "stderr")

@@ -9,8 +9,13 @@ from collections.abc import Callable
 from dataclasses import asdict
 from functools import partial
 
-from supvisors.commands import administration, control, lookup
-from supvisors.commands.context import CommandContext, CommandRejectedError, Computation, Deferred
+from supvisors.agent.handlers import administration, control, lookup
+from supvisors.agent.handlers.context import (
+    CommandContext,
+    CommandRejectedError,
+    Computation,
+    Deferred,
+)
 from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.orchestration.requests import RequestRejectedError

@@ -8,7 +8,13 @@ from typing import Any
 import pytest
 from supervisor.xmlrpc import Faults
 
-from supvisors.commands import CommandContext, CommandRejectedError, Deferred, Strategies, perform
+from supvisors.agent.handlers import (
+    CommandContext,
+    CommandRejectedError,
+    Deferred,
+    Strategies,
+    perform,
+)
 from supvisors.core.inputs import DirectCommand, Input, MasterRequest, RemoteQuery
 from supvisors.core.messages import Request
 from supvisors.core.state.process import ProcessOnAddress
@@ -24,7 +30,7 @@ from supvisors.model import (
     SupvisorsState,
     SupvisorsStatus,
 )
-from tests.commands.contexts import VIEW, WEB_2, see
+from tests.agent.handlers.contexts import VIEW, WEB_2, see
 from tests.core.fixed_rules import FixedRules
 
 RULES = FixedRules(

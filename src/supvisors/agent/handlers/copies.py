@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
+from supvisors.agent.handlers.clocks import clock_offsets_ms, local_date_ms
+from supvisors.agent.handlers.context import CommandContext
+from supvisors.agent.handlers.control import AGENT, DOOR
+from supvisors.agent.handlers.lookup import name_of
 from supvisors.api.results import CopiesBody, CopyBody
-from supvisors.commands.clocks import clock_offsets_ms, local_date_ms
-from supvisors.commands.context import CommandContext
-from supvisors.commands.control import AGENT, DOOR
-from supvisors.commands.lookup import name_of
 from supvisors.core.reconciler.placement import allowed
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import HELD, copy_name

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.commands.context import CommandContext
+from supvisors.agent.handlers.context import CommandContext
 
 NS_PER_MS: Final = 1_000_000
 #: A smaller offset is ignored, because it cannot be told from the delay of a heartbeat.

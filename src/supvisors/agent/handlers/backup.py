@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import BackupFiles, CommandContext, Deferred
 from supvisors.api.results import RestoreBody
-from supvisors.commands import lookup
-from supvisors.commands.context import BackupFiles, CommandContext, Deferred
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import Request
 from supvisors.core.operators.backups import HOSTS_ONLY

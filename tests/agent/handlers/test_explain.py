@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.commands import CommandRejectedError, perform
+from supvisors.agent.handlers import CommandRejectedError, perform
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import LostHostState, ProcessOnAddress
 from supvisors.core.view import Intent, SlotStatus, Why
@@ -26,7 +26,7 @@ from supvisors.model import (
     Transition,
 )
 from supvisors.rules.table import OF_APPLICATION, OF_PROGRAM
-from tests.commands.contexts import ALPHA, BETA, VIEW, WEB_1, see
+from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, WEB_1, see
 from tests.core.fixed_rules import FixedRules
 
 MS = 1_000_000

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, TypeVar
 
-from supvisors.commands.context import CommandContext, CommandRejectedError
+from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
 from supvisors.core import ClusterView
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.view import Intent, Wanted

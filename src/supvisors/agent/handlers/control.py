@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.core import refusals
 from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.core.messages import Request, RequestVerb

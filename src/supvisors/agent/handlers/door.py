@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from supvisors.agent.handlers import lookup
+from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, ForDoor
 from supvisors.api.roles import CALLER_NAME, Role
-from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, CommandRejectedError, ForDoor
 
 
 def open_session(_context: CommandContext, role: str, user: str) -> ForDoor:

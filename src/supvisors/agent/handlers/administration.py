@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
-from supvisors.commands import control, lookup
-from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred, Immediate
+from supvisors.agent.handlers import control, lookup
+from supvisors.agent.handlers.context import (
+    CommandContext,
+    CommandRejectedError,
+    Deferred,
+    Immediate,
+)
 from supvisors.core import ClusterView
 from supvisors.core.inputs import MasterRequest, RecoverQuorum, SetAbsence, SetFence
 from supvisors.core.messages import Request
