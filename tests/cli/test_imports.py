@@ -39,7 +39,7 @@ def imported(*arguments: str) -> set[str]:
         (
             ["supvisors.agent"],
             math.inf,
-            ["rich", "typer", "supervisor", "supvisors.cli", "supvisors.relay", "nats"],
+            ["rich", "typer", "supervisor", "supvisors.cli", "supvisors.agent.relay", "nats"],
         ),
     ],
     ids=["help", "status", "agent"],

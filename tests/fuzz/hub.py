@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final, get_args
 
 from supvisors import wire
+from supvisors.agent.relay.messages import Batch, FeedItem, RelayCall, RelayedPage, decode
 from supvisors.bus import Answered, HubFact, Interest, LocalAgent
 from supvisors.bus.codec import Envelope
 from supvisors.bus.nats.connection import HubOptions
@@ -26,7 +27,6 @@ from supvisors.core.messages import LeaseValue, PastWanted
 from supvisors.core.outputs import ReadLease, WriteLease
 from supvisors.journal.outbox import read_past
 from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
-from supvisors.relay.messages import Batch, FeedItem, RelayCall, RelayedPage, decode
 from supvisors.wire.dialect2 import encode_record
 from tests.contract.anything import Anything
 from tests.fuzz.door import WORDS, Door, bend

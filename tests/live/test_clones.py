@@ -10,7 +10,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from supvisors.agent.relay_outlet import STREAM_MARK
+from supvisors.agent.relay.router import STREAM_MARK
 from supvisors.system.position_file import PositionFile
 from tests.live.clones import CLONE, booted_clone, wait_for_rejection
 from tests.live.cluster import QUICK

@@ -53,7 +53,7 @@ AIMED: Final = 0.7
 TWICE: Final = 0.2
 #: The probability that an operator reloads the unchanged rules instead, which must do nothing.
 RELOAD: Final = 0.04
-#: A member asks its director for a lost response at this interval (`agent/member.py`).
+#: A member asks its director for a lost response at this interval (`agent/relay/member.py`).
 RETRY_S: Final = 2.0
 
 

@@ -276,7 +276,7 @@ class Agent:
         )
         self._outlet = Outlet(services)
         if settings.topology is not Topology.MESH:
-            from supvisors.agent.relay_outlet import RelayOutlet  # a mesh starts without it
+            from supvisors.agent.relay.router import RelayOutlet  # a mesh starts without it
 
             self._outlet = RelayOutlet(settings, services, self._peers, store, self._log)
 

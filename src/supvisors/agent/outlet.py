@@ -1,6 +1,6 @@
 """The way of events, commands and the board through an agent of a mesh.
 
-`agent/relay_outlet.py` has the same for directors and members.
+`agent/relay/router.py` has the same for directors and members.
 """
 
 from __future__ import annotations

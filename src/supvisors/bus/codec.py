@@ -200,7 +200,7 @@ class PastReply(msgspec.Struct, frozen=True, tag_field="kind", tag="past"):
 
 
 class RelayRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="relay"):
-    """A request of a member to a director; `relay/messages.py` reads it.
+    """A request of a member to a director; `agent/relay/messages.py` reads it.
 
     Attributes:
         number: comes back in the answer.

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
+from supvisors.agent.relay.last_known import APPLICATION, PROCESS, PartialView, StatusKey, key_of
+from supvisors.agent.relay.messages import FeedItem
 from supvisors.core.messages import LastKnown
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.core.rulebook import RuleBook
@@ -21,8 +23,6 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsStatus,
 )
-from supvisors.relay.last_known import APPLICATION, PROCESS, PartialView, StatusKey, key_of
-from supvisors.relay.messages import FeedItem
 from supvisors.wire.sync.watermarks import HighWatermarks, Lives
 
 

@@ -10,7 +10,12 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.relay_service import RelayService, RelayServices
+from supvisors.agent.relay import checkpoints, feed, follower
+from supvisors.agent.relay.checkpoints import CHECKPOINTS_MAX, MARGIN_MS, PERIOD_MS, Checkpoints
+from supvisors.agent.relay.follower import OWN, FeedFollower, RelayHost
+from supvisors.agent.relay.messages import Follow, RunCommand
+from supvisors.agent.relay.mirror import SiteMirror
+from supvisors.agent.relay.service import RelayService, RelayServices
 from supvisors.api.desk import Board, as_json
 from supvisors.bus import Answered
 from supvisors.core.cluster.directors import Standing
@@ -30,11 +35,6 @@ from supvisors.model import (
 )
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
-from supvisors.relay import checkpoints, feed, follower
-from supvisors.relay.checkpoints import CHECKPOINTS_MAX, MARGIN_MS, PERIOD_MS, Checkpoints
-from supvisors.relay.follower import OWN, FeedFollower, RelayHost
-from supvisors.relay.messages import Follow, RunCommand
-from supvisors.relay.mirror import SiteMirror
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 from tests.journal.test_outbox import until

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.agent.relay.messages import FeedItem, decode, encode_item
+from supvisors.agent.relay.mirror import SiteMirror
 from supvisors.core.outputs import EventOutput, Publish
 from supvisors.model import (
     AddressState,
@@ -19,11 +21,9 @@ from supvisors.model import (
     ProcessState,
     ProcessStatus,
 )
-from supvisors.relay.messages import FeedItem, decode, encode_item
-from supvisors.relay.mirror import SiteMirror
+from tests.agent.relay.test_relay import Site, play
 from tests.core.fixed_rules import FixedRules
 from tests.journal.test_outbox import until
-from tests.relay.test_relay import Site, play
 
 RULES = FixedRules(
     {

@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.agent import member
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.member import MemberCommands, MemberServices
+from supvisors.agent.relay import member
+from supvisors.agent.relay.command_cache import ANSWERS_MAX, RelayedOrders
+from supvisors.agent.relay.member import MemberCommands, MemberServices
 from supvisors.api.roles import Role
 from supvisors.bus import Answered
-from supvisors.relay.orders import ANSWERS_MAX, RelayedOrders
+from tests.agent.relay.test_relay import Site, play
 from tests.journal.test_outbox import until
-from tests.relay.test_relay import Site, play
 
 DONE = {"result": True, "fault": "", "text": ""}
 

@@ -20,6 +20,18 @@ import msgspec
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.desk import BOARD_SHARE, order_facts
 from supvisors.agent.lane import Lane
+from supvisors.agent.relay.command_cache import RelayedOrders
+from supvisors.agent.relay.feed import KEEP_ALIVE_S, SiteFeed
+from supvisors.agent.relay.messages import (
+    AwaitCommand,
+    Follow,
+    RecallEvents,
+    RelayCall,
+    RelayedPage,
+    ReplayPage,
+    RunCommand,
+    decode,
+)
 from supvisors.api.desk import UNAVAILABLE, Board, DeskAnswer, as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED
@@ -30,18 +42,6 @@ from supvisors.core.messages import PastWanted
 from supvisors.core.outputs import EventOutput, LogEntry
 from supvisors.journal import PageRead
 from supvisors.publisher.service import EventService
-from supvisors.relay.feed import KEEP_ALIVE_S, SiteFeed
-from supvisors.relay.messages import (
-    AwaitCommand,
-    Follow,
-    RecallEvents,
-    RelayCall,
-    RelayedPage,
-    ReplayPage,
-    RunCommand,
-    decode,
-)
-from supvisors.relay.orders import RelayedOrders
 from supvisors.shared.plain_text import printable
 from supvisors.system.clock import wall_clock_ms
 from supvisors.wire.requests import PAGE_RECORDS_MAX

@@ -117,7 +117,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
         ends_snapshot: the member has had every status with this batch.
         journal: identity and position of the director's journal; all up to there was in a batch.
         board: when it is wanted, and another one than before.
-        is_partial: the statuses lack the reports of some hosts; see `relay/last_known.py`.
+        is_partial: the statuses lack the reports of some hosts; see `agent/relay/last_known.py`.
     """
 
     items: msgspec.Raw = msgspec.Raw(b"[]")

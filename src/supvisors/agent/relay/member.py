@@ -16,15 +16,15 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.relay_service import OWN_COMMANDS, UNKNOWN_OUTCOME
+from supvisors.agent.relay.follower import FeedFollower
+from supvisors.agent.relay.messages import AwaitCommand, RunCommand, decode
+from supvisors.agent.relay.service import OWN_COMMANDS, UNKNOWN_OUTCOME
 from supvisors.api.desk import UNAVAILABLE, Board, DeskAnswer, as_json
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered
 from supvisors.bus.codec import ASK_BYTES_MAX
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.view import DirectorHeard
-from supvisors.relay.follower import FeedFollower
-from supvisors.relay.messages import AwaitCommand, RunCommand, decode
 
 #: Below the time that supervisord gives a call.
 QUESTION_TIMEOUT_S: Final = 8.0

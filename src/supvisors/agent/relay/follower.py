@@ -17,16 +17,9 @@ from typing import Final
 
 import msgspec
 
-from supvisors.api.desk import Board, as_json
-from supvisors.bus import Answered
-from supvisors.core.messages import Past
-from supvisors.core.outputs import EventOutput
-from supvisors.core.view import DirectorHeard
-from supvisors.journal import PageRead
-from supvisors.model import SupvisorsState
-from supvisors.relay.checkpoints import Checkpoints
-from supvisors.relay.feed import KEEP_ALIVE_S
-from supvisors.relay.messages import (
+from supvisors.agent.relay.checkpoints import Checkpoints
+from supvisors.agent.relay.feed import KEEP_ALIVE_S
+from supvisors.agent.relay.messages import (
     Batch,
     FeedItem,
     Follow,
@@ -37,7 +30,14 @@ from supvisors.relay.messages import (
     ReplayPage,
     decode,
 )
-from supvisors.relay.mirror import SiteMirror
+from supvisors.agent.relay.mirror import SiteMirror
+from supvisors.api.desk import Board, as_json
+from supvisors.bus import Answered
+from supvisors.core.messages import Past
+from supvisors.core.outputs import EventOutput
+from supvisors.core.view import DirectorHeard
+from supvisors.journal import PageRead
+from supvisors.model import SupvisorsState
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task

@@ -14,11 +14,11 @@ from typing import Final
 
 import msgspec
 
+from supvisors.agent.relay.messages import Batch, Follow, encode_item
+from supvisors.agent.relay.mirror import PublishedState
 from supvisors.api.desk import Board, as_json
 from supvisors.bus import Answered
 from supvisors.core.outputs import EventOutput
-from supvisors.relay.messages import Batch, Follow, encode_item
-from supvisors.relay.mirror import PublishedState
 from supvisors.wire.sync.watermarks import Lives
 
 BATCH_ITEMS: Final = 1000

@@ -10,10 +10,14 @@ from collections.abc import Sequence
 from typing import Final
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.member import MemberCommands, MemberServices
 from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.peers import PeerBus
-from supvisors.agent.relay_service import RelayService, RelayServices
+from supvisors.agent.relay.checkpoints import Checkpoints
+from supvisors.agent.relay.follower import FeedFollower, RelayHost
+from supvisors.agent.relay.last_known import completed
+from supvisors.agent.relay.member import MemberCommands, MemberServices
+from supvisors.agent.relay.mirror import SiteMirror
+from supvisors.agent.relay.service import RelayService, RelayServices
 from supvisors.api.desk import Board, NatsMetrics
 from supvisors.bus import Answered
 from supvisors.bus.engine import EventStore
@@ -26,10 +30,6 @@ from supvisors.model import (
     PRESENT_STATES,
     ProcessEvent,
 )
-from supvisors.relay.checkpoints import Checkpoints
-from supvisors.relay.follower import FeedFollower, RelayHost
-from supvisors.relay.last_known import completed
-from supvisors.relay.mirror import SiteMirror
 from supvisors.state.background_save import RegisterSaver
 from supvisors.state.register_file import CHECKPOINTS, LAST_KNOWN
 from supvisors.system.log import Log
