@@ -7,8 +7,8 @@ import time
 
 from bench.sites import cpu_ns, pss_mib
 from bench.table import percentiles_ms, row
-from tests.top.harness import Terminal, terminal
-from tests.top.large_site import flood, large_site
+from tests.cli.top.harness import Terminal, terminal
+from tests.cli.top.large_site import flood, large_site
 from tests.web.harness import running
 
 REFERENCE = """

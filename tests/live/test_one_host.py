@@ -11,10 +11,10 @@ import pytest
 
 from supvisors.client.commands import Commands
 from tests.cli.harness import run
+from tests.cli.top.harness import terminal
 from tests.live.cluster import Cluster, now
 from tests.live.harness import wait_for
 from tests.live.managed import PLAIN, copies, managed, pid_of, programs, wait_copies
-from tests.top.harness import terminal
 from tests.web.harness import DOOR, Host
 
 pytestmark = pytest.mark.slow

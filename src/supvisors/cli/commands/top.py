@@ -25,12 +25,12 @@ from supvisors.cli.conf.event_port import (
 )
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.server import Server, find_server
+from supvisors.cli.top.agent_client import AgentClient
+from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.controller import Controller
+from supvisors.cli.top.port_reader import PortReader
 from supvisors.config import EVENT_HOST
 from supvisors.shared.installation import extra_hint
-from supvisors.top.agent_client import AgentClient
-from supvisors.top.controller import Controller
-from supvisors.top.port_reader import PortReader
-from supvisors.top.site import SiteModel
 
 
 def top(
@@ -67,7 +67,7 @@ def top(
     with closing(reader), closing(AgentClient(server, reader, is_read_only=watch)) as agent:
         if not all(map(os.isatty, range(3))):
             raise CommandError("'supvisors top' needs a terminal", "use 'supvisors status' instead")
-        from supvisors.top.terminal import TopApp
+        from supvisors.cli.top.terminal import TopApp
 
         app = TopApp(Controller(SiteModel(reader, agent)))
         app.run(mouse=False)

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from supvisors.cli.show.console import BAD, QUIET
-from supvisors.top import tables
-from supvisors.top.site import SiteModel
-from supvisors.top.tables import Row, Subject, ViewTable
-from supvisors.top.text import BOLD, CHOSEN, Line, fit, plain, width_of
+from supvisors.cli.top import tables
+from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.tables import Row, Subject, ViewTable
+from supvisors.cli.top.text import BOLD, CHOSEN, Line, fit, plain, width_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from supvisors.top.log_buffer import LINES_MAX, LogBuffer
-from supvisors.top.text import cell, fit, plain, width_of, wrap
+from supvisors.cli.top.log_buffer import LINES_MAX, LogBuffer
+from supvisors.cli.top.text import cell, fit, plain, width_of, wrap
 
 
 @given(st.text("ab 日🙂\x1b\n\u202e\u0301["), st.integers(2, 12))

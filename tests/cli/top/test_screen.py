@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from supvisors.model import ProcessFacts, ProcessState
+from tests.cli.top.harness import Terminal, terminal
+from tests.cli.top.large_site import change, flood, large_site, process
 from tests.live.harness import alive, wait_for
-from tests.top.harness import Terminal, terminal
-from tests.top.large_site import change, flood, large_site, process
 from tests.web.synthetic import SyntheticAgent
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux")]

@@ -17,14 +17,24 @@ from supvisors.cli.commands.why import why_lines
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import is_named, plan_concerns
 from supvisors.cli.show.console import BUSY, QUIET
+from supvisors.cli.top.agent_client import PAUSE_MIN_S, AgentClient, pause_after
+from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.log_buffer import LogBuffer, note_span
+from supvisors.cli.top.poller import Poller
+from supvisors.cli.top.port_reader import STALE_S, now_s
+from supvisors.cli.top.tables import TABLE_OF, ProcessRows, Subject
+from supvisors.cli.top.text import (
+    BOLD,
+    Line,
+    Span,
+    age_text,
+    cell,
+    plain,
+    state_span,
+    time_text,
+    wrap,
+)
 from supvisors.model import ProcessState
-from supvisors.top.agent_client import PAUSE_MIN_S, AgentClient, pause_after
-from supvisors.top.log_buffer import LogBuffer, note_span
-from supvisors.top.poller import Poller
-from supvisors.top.port_reader import STALE_S, now_s
-from supvisors.top.site import SiteModel
-from supvisors.top.tables import TABLE_OF, ProcessRows, Subject
-from supvisors.top.text import BOLD, Line, Span, age_text, cell, plain, state_span, time_text, wrap
 
 KEYS: Final = (
     ("g o, g h, g a", "Overview, Hosts, Applications"),

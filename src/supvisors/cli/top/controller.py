@@ -10,10 +10,10 @@ from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.top.panels import DetailPanel, KeysPanel, Panel, TailPanel, WhyPanel
-from supvisors.top.site import SiteModel
-from supvisors.top.tables import Subject
-from supvisors.top.views import RowFilter, views_of
+from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.panels import DetailPanel, KeysPanel, Panel, TailPanel, WhyPanel
+from supvisors.cli.top.tables import Subject
+from supvisors.cli.top.views import RowFilter, views_of
 
 VERBS: Final = {"s": "start", "x": "stop", "r": "restart", "m": "move", "c": "keep"}
 FIND_LENGTH_MAX: Final = 200

@@ -12,10 +12,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.cli.top.harness import USER, Terminal, terminal
 from tests.live.cluster import Cluster
 from tests.live.harness import alive, wait_for
 from tests.live.managed import copies, managed, pid_of, programs, wait_copies
-from tests.top.harness import USER, Terminal, terminal
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux")]
 

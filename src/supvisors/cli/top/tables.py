@@ -13,9 +13,8 @@ from typing import ClassVar, Final, Generic, TypeVar
 
 from supvisors.api.results import PlanBody
 from supvisors.cli.show.console import BAD, BUSY, QUIET
-from supvisors.model import ProcessFacts
-from supvisors.top.site import SiteModel
-from supvisors.top.text import (
+from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.text import (
     LAST_KNOWN,
     Line,
     Span,
@@ -25,7 +24,8 @@ from supvisors.top.text import (
     state_span,
     time_text,
 )
-from supvisors.top.timeline import TimelineEntry, exit_text
+from supvisors.cli.top.timeline import TimelineEntry, exit_text
+from supvisors.model import ProcessFacts
 
 Row = TypeVar("Row")
 #: What a row is about: `host`, `application` or `process` and its name; or `text` and a text.

@@ -9,7 +9,7 @@ from collections import deque
 from typing import Final
 
 from supvisors.cli.show.console import BUSY
-from supvisors.top.text import Span
+from supvisors.cli.top.text import Span
 
 LINES_MAX: Final = 1_000
 LINE_LENGTH_MAX: Final = 1_000

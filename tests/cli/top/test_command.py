@@ -16,8 +16,8 @@ import pytest
 from supvisors.cli.remote.server import ask, find_server
 from supvisors.keys import KeyKind, KeyStore
 from tests.cli.harness import check_one_line, run
+from tests.cli.top.harness import USER, terminal
 from tests.live.harness import Site, free_port
-from tests.top.harness import USER, terminal
 
 pytestmark = pytest.mark.slow
 

@@ -14,9 +14,9 @@ import zmq
 from zmq.utils.monitor import recv_monitor_message
 
 from supvisors.cli.remote.reachability import HINT_DELAY_S, why_unheard
+from supvisors.cli.top.poller import Poller
+from supvisors.cli.top.text import age_text
 from supvisors.client.eventsocket import Curve, connected, endpoint_of, set_topic
-from supvisors.top.poller import Poller
-from supvisors.top.text import age_text
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import WireError
 from supvisors.wire.sync.outputs import Notification, Output, Subscribe, Unsubscribe

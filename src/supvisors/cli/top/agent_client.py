@@ -15,8 +15,8 @@ from supvisors.api.results import BoardBody, HappeningBody
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import is_process
 from supvisors.cli.remote.server import WAIT_TIMEOUT_S, Server, ask
-from supvisors.top.poller import Poller
-from supvisors.top.port_reader import STALE_S, PortReader, now_s
+from supvisors.cli.top.poller import Poller
+from supvisors.cli.top.port_reader import STALE_S, PortReader, now_s
 
 #: The pause between two questions grows with their cost, within these bounds.
 PAUSE_MIN_S: Final = 1.0

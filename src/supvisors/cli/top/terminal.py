@@ -22,9 +22,9 @@ from textual.geometry import Region
 from textual.strip import Strip
 from textual.widget import Widget
 
-from supvisors.top.controller import Controller
-from supvisors.top.frame import MARGIN_LINES, frame
-from supvisors.top.text import Line
+from supvisors.cli.top.controller import Controller
+from supvisors.cli.top.frame import MARGIN_LINES, frame
+from supvisors.cli.top.text import Line
 
 #: The pause between two frames; the short one holds while messages wait. A key is drawn at once.
 PAUSE_S: Final = 0.25

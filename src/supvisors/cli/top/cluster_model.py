@@ -9,11 +9,11 @@ from bisect import bisect_left, insort
 from collections import Counter
 from itertools import zip_longest
 
+from supvisors.cli.top.agent_client import AgentClient
+from supvisors.cli.top.port_reader import LIVE, PortReader
+from supvisors.cli.top.text import natural_key
+from supvisors.cli.top.timeline import Timeline, gap_text, has_failed
 from supvisors.model import AddressState, ProcessState, ProcessStatus, namespec
-from supvisors.top.agent_client import AgentClient
-from supvisors.top.port_reader import LIVE, PortReader
-from supvisors.top.text import natural_key
-from supvisors.top.timeline import Timeline, gap_text, has_failed
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 

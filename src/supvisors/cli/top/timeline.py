@@ -14,8 +14,8 @@ from typing import Final
 
 from supvisors.api.results import HappeningBody
 from supvisors.cli.show.console import BAD, BUSY
+from supvisors.cli.top.text import Span, state_span
 from supvisors.model import ProcessFacts, ProcessState, namespec
-from supvisors.top.text import Span, state_span
 from supvisors.wire.sync.outputs import Event, Gap, Missed
 
 ENTRIES_MAX: Final = 2_000

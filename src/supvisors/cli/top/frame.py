@@ -11,10 +11,10 @@ from typing import Final
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.remote.names import plan_concerns
 from supvisors.cli.show.console import BAD, BUSY, GOOD, QUIET
-from supvisors.top.controller import Confirmation, Controller, GivenOrder
-from supvisors.top.panels import Panel, TailPanel
-from supvisors.top.site import SiteModel
-from supvisors.top.text import (
+from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.controller import Confirmation, Controller, GivenOrder
+from supvisors.cli.top.panels import Panel, TailPanel
+from supvisors.cli.top.text import (
     BOLD,
     CHOSEN,
     LAST_KNOWN,
