@@ -19,10 +19,10 @@ from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import InstructPlugin, Output
 from supvisors.core.publication import StatusPublisher
 from supvisors.core.records import Assignment, Cause, CauseKind, DesiredState, RunRecord
+from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.core.storage.table import Table
 from supvisors.model import (
     AddressState,
     ApplicationRule,

@@ -24,7 +24,7 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.outputs import Output, SaveTable, SendTableMessage, TableStreamOutput
 from supvisors.core.records import ApplicationRecord
-from supvisors.core.storage.quorum import Quorum
+from supvisors.core.replication.quorum import Quorum
 from supvisors.model import Topology
 from supvisors.system.log import Log
 from tests.live.hub import servers
@@ -264,7 +264,7 @@ def test_deleted_stream_is_restored_from_the_newest_copy(stream: RealStream) -> 
 def test_long_stream_is_replaced_by_a_snapshot(
     stream: RealStream, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("supvisors.core.storage.streamed.STREAM_LENGTH_MAX", 3)
+    monkeypatch.setattr("supvisors.core.replication.streamed.STREAM_LENGTH_MAX", 3)
     cluster = Cluster(stream=stream)
     records = [ApplicationRecord(f"application{n}") for n in range(7)]
     for record in records:

@@ -89,6 +89,8 @@ from supvisors.core.outputs import (
 )
 from supvisors.core.publication import StatusPublisher
 from supvisors.core.reconciler.model import Application, Cluster
+from supvisors.core.replication.streamed import StreamStore
+from supvisors.core.replication.table import Table
 from supvisors.core.report import SelfReport
 from supvisors.core.rulebook import NO_RULES, RuleBook, RulesParser
 from supvisors.core.shared import Shared
@@ -96,8 +98,6 @@ from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.core.storage.streamed import StreamStore
-from supvisors.core.storage.table import Table
 from supvisors.core.turn import Turn
 from supvisors.core.view import (
     ClusterView,

@@ -2,7 +2,7 @@
 
 Invariants: of two registers of one address the higher stamp wins, then the writer's name; nobody
 who lives stays absent, since each agent says of its own address that it is there.
-A mark changes the quorum only when the master commits new voters (`core/storage/quorum.py`).
+A mark changes the quorum only when the master commits new voters (`core/replication/quorum.py`).
 
 Source: semantics, section 4. The registers are kept over restarts: a host that comes back alone
 knows who was expected when it left.

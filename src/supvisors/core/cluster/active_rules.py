@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from supvisors.core.outputs import PersistRules
 from supvisors.core.records import NO_STORED_RULES, RulesRecord
+from supvisors.core.replication.table import Table
 from supvisors.core.rulebook import RuleBook, RulesParser
 from supvisors.core.shared import Shared
-from supvisors.core.storage.table import Table
 
 
 class ActiveRules:

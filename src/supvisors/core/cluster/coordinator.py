@@ -28,12 +28,12 @@ from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.inputs import BusFact, HeartbeatReceived, RemovalReported
 from supvisors.core.messages import SavedTable
 from supvisors.core.records import Machine
+from supvisors.core.replication.quorum import Quorum
+from supvisors.core.replication.replicated import ReplicatedStore
+from supvisors.core.replication.streamed import StreamStore
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.mask import Mask
-from supvisors.core.storage.quorum import Quorum
-from supvisors.core.storage.replicated import ReplicatedStore
-from supvisors.core.storage.streamed import StreamStore
 from supvisors.model import AddressState, Topology
 
 

@@ -13,10 +13,10 @@ from dataclasses import replace
 from supvisors.core.messages import Location
 from supvisors.core.outputs import AppendRecord, PersistDesiredState
 from supvisors.core.records import NO_CAUSE, RULES, Cause, DesiredState, Key
+from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process_table import ChangeFeed
-from supvisors.core.storage.table import Table
 from supvisors.model import ExtraArgs
 
 

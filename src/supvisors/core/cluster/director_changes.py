@@ -22,11 +22,11 @@ from supvisors.core.inputs import SnapshotReceived
 from supvisors.core.messages import HostSets, Request, RosterEntry
 from supvisors.core.outputs import DirectorsChanged, FetchStream, RosterChanged
 from supvisors.core.records import DIRECTORS_KEY, Director, DirectorRecord
+from supvisors.core.replication.quorum import Quorum
+from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.mask import Mask, with_member
-from supvisors.core.storage.quorum import Quorum
-from supvisors.core.storage.table import Table
 from supvisors.model import DIRECTORS_MAX
 
 #: The hosts that one message names.

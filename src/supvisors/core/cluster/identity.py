@@ -25,9 +25,9 @@ from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.messages import NameClaim, NameDecision, NameVerdict
 from supvisors.core.outputs import AttendedWitness, ProbeHolders, SendNameMessage
 from supvisors.core.records import HostRecord, Machine
+from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, SHUT_OUT, Address
-from supvisors.core.storage.table import Table
 from supvisors.model import Topology
 
 #: A claimant is a duplicate once the holder has been alive in this many ticks beside it. Fewer

@@ -17,9 +17,9 @@ from supvisors.core.orchestration.explain import describe
 from supvisors.core.plausibility import is_stamp
 from supvisors.core.reconciler.observe import is_operator_stop
 from supvisors.core.records import Assignment, Cause, CauseKind, DesiredState, Key
+from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.storage.table import Table
 from supvisors.model import AddressState
 from supvisors.runs import Origin, Phase
 

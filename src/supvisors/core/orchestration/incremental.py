@@ -35,8 +35,8 @@ from supvisors.core.reconciler.placement import LOADING_MAX
 from supvisors.core.reconciler.reconcile import AUTOMATIC_STARTS, reconcile
 from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.records import Assignment, DesiredState, Key, RunRecord
+from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
-from supvisors.core.storage.table import Table
 from supvisors.model import ConciliationStrategy
 from supvisors.runs import Phase
 

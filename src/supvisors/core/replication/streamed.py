@@ -20,10 +20,10 @@ from supvisors.core.messages import (
 )
 from supvisors.core.outputs import ReadTableStream, WriteTableStream
 from supvisors.core.records import VOTERS_KEY, VoterRecord
+from supvisors.core.replication.quorum import ANY_DISK
+from supvisors.core.replication.store import MOVE_EPOCH_STEP, PATIENCE_S, RETRY_S, Store
 from supvisors.core.state.address import Address
 from supvisors.core.state.mask import Mask
-from supvisors.core.storage.quorum import ANY_DISK
-from supvisors.core.storage.store import MOVE_EPOCH_STEP, PATIENCE_S, RETRY_S, Store
 
 #: The stream is replaced by one snapshot when it has this many messages.
 STREAM_LENGTH_MAX: Final = 1000

@@ -10,9 +10,9 @@ from typing import Final
 
 from supvisors.core.messages import NO_VERSION, Batch, TableProbe, TableState, TableUpdate, Vote
 from supvisors.core.records import DIRECTORS_KEY, DirectorRecord, TableRecord, VoterRecord
+from supvisors.core.replication.store import RETRY_S, Store
 from supvisors.core.state.address import Address
 from supvisors.core.state.mask import Mask
-from supvisors.core.storage.store import RETRY_S, Store
 
 #: A recovery skips this many epochs, to exceed those that only the lost hosts knew.
 RECOVERY_EPOCH_STEP: Final = 1000

@@ -23,12 +23,12 @@ from supvisors.core.messages import (
 )
 from supvisors.core.outputs import SendTableMessage
 from supvisors.core.records import VOTERS_KEY, VoterRecord
+from supvisors.core.replication.quorum import Quorum
+from supvisors.core.replication.replica import Replica
+from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.mask import Mask
-from supvisors.core.storage.quorum import Quorum
-from supvisors.core.storage.replica import Replica
-from supvisors.core.storage.table import Table
 
 #: The time after which a master repeats its request, until it has waited for `PATIENCE_S`.
 RETRY_S: Final = 0.25
