@@ -11,7 +11,7 @@ import pytest
 from supvisors.api.roles import Role
 from supvisors.cli.commands.tokens import add, list_tokens, remove, show
 from supvisors.cli.errors import CommandError
-from supvisors.state.tokens import TokenStore
+from supvisors.storage.tokens import TokenStore
 from tests.cli.harness import BASE, write
 from tests.intruder import NOBODY, common_directory
 

@@ -78,7 +78,7 @@ from supvisors.core.records import (
 from supvisors.model import ExitFacts, ProcessEvent, ProcessInfo
 from supvisors.model import ProcessState as S
 from supvisors.runs import Origin, Phase, ProgramReport, Run, RunCommand
-from supvisors.state.table_format import encode_message
+from supvisors.storage.table_format import encode_message
 from tests.contract.member import BOOT, NAME, Member
 
 EXTREMES: Final = (-NUMBER_MAX - 1, 0, 2**31, 2**53 - 1, NUMBER_MAX)

@@ -54,7 +54,7 @@ from supvisors.journal.recall import PAGE_EVENTS
 from supvisors.keys import Keys
 from supvisors.model import AddressState, AddressStatus, ProcessEvent, ProcessInfo, ProcessState
 from supvisors.shared.run_tracker import RunTracker
-from supvisors.state.roster_file import first_roster
+from supvisors.storage.roster_file import first_roster
 from supvisors.system.file_limit import raise_limit
 from supvisors.system.host_facts import host_facts
 from supvisors.system.log import Log

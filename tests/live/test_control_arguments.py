@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 
 from supvisors.core.records import DesiredState
-from supvisors.state.table_file import TableFile
+from supvisors.storage.table_file import TableFile
 from tests.live.cluster import Cluster
 from tests.live.harness import wait_for
 from tests.live.managed import managed, pid_of, programs, wait_copies

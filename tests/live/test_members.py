@@ -22,7 +22,7 @@ import pytest
 
 from supvisors.api.roles import Role
 from supvisors.client import Event, connect
-from supvisors.state.tokens import TokenStore, new_token
+from supvisors.storage.tokens import TokenStore, new_token
 from tests.clients.followers import Follower, Followers
 from tests.clients.test_three_live import commands_of_all
 from tests.live.cluster import EVERY_S, LONG, Cluster, now, pause

@@ -14,7 +14,7 @@ from playwright.sync_api import Browser, BrowserContext, expect
 from supvisors.api.roles import Role
 from supvisors.model import AddressState, ProcessState
 from supvisors.publisher import publisher
-from supvisors.state.tokens import TokenStore, new_token
+from supvisors.storage.tokens import TokenStore, new_token
 from tests.live.harness import wait_for
 from tests.page.browser import Tab, profile
 from tests.page.large import change, fill, tick

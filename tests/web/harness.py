@@ -21,7 +21,7 @@ from xmlrpc.client import Fault
 from prometheus_client.parser import text_string_to_metric_families
 
 from supvisors.api.roles import Role
-from supvisors.state.tokens import TokenStore, new_token
+from supvisors.storage.tokens import TokenStore, new_token
 from tests.live.harness import TIMEOUT_S, Site, wait_for
 from tests.ports import free_port
 from tests.runner.requirements import find_program

@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.api.roles import Role
 from supvisors.model import ProcessEvent, ProcessState, ProcessStatus
-from supvisors.state.tokens import TokenStore, new_token
+from supvisors.storage.tokens import TokenStore, new_token
 from supvisors.web import limits
 from supvisors.web.feed.messages import StreamMessage, message_of
 from supvisors.web.feed.ring import MessageRing

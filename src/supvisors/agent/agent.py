@@ -93,9 +93,9 @@ from supvisors.core.view import Why
 from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
 from supvisors.rules import SiteRules
-from supvisors.state.registers import Registers
-from supvisors.state.roster_file import with_directors, with_roster
-from supvisors.state.table_file import TableWriter
+from supvisors.storage.registers import Registers
+from supvisors.storage.roster_file import with_directors, with_roster
+from supvisors.storage.table_file import TableWriter
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition

@@ -14,7 +14,7 @@ from supvisors.api.desk import NOT_SAVED
 from supvisors.api.roles import Role, redact
 from supvisors.core.inputs import Input, RemoteQuery, RequestId
 from supvisors.core.outputs import CompleteRequest
-from supvisors.state.registers import Registers
+from supvisors.storage.registers import Registers
 
 #: How long a reply waits for a slow disk. This is well below the timeout of a call.
 SAVE_TIMEOUT_S: Final = 4.0

@@ -27,11 +27,11 @@ from supvisors.publisher import HOST, ClientAuth, CurvePort, EventPort, EventPor
 from supvisors.publisher.service import EventService
 from supvisors.rules import SiteRules, load_rules
 from supvisors.shared.instance import from_json
-from supvisors.state.credentials import hub_faults
-from supvisors.state.directory_check import StateDir, examine, examine_logfile
-from supvisors.state.directory_lock import StateDirInUseError, StateDirLock
-from supvisors.state.registers import Registers
-from supvisors.state.roster_file import first_roster, overruled, with_directors, with_roster
+from supvisors.storage.credentials import hub_faults
+from supvisors.storage.directory_check import StateDir, examine, examine_logfile
+from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
+from supvisors.storage.registers import Registers
+from supvisors.storage.roster_file import first_roster, overruled, with_directors, with_roster
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.file_limit import raise_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts

@@ -9,7 +9,7 @@ from supvisors.bus.codec import ASK_BYTES_MAX, TablePart
 from supvisors.bus.validation import InvalidValueError, check_table_message
 from supvisors.core.inputs import BusFact, TableMessageReceived
 from supvisors.core.messages import TableFetch, TableMessage
-from supvisors.state.table_format import TableFormatError, decode_message, encode_message
+from supvisors.storage.table_format import TableFormatError, decode_message, encode_message
 
 #: The room that an envelope needs around its data.
 ENVELOPE_BYTES: Final = 256

@@ -62,7 +62,7 @@ class Settings:
         statistics: the agent measures its host when it is asked.
         cluster_name, cluster_credentials, cluster_cert, cluster_key, cluster_ca: of a hub.
         consoles: the members whose orders this director does.
-        removed: names of the addresses that the roster has no longer; see `state/roster_file.py`.
+        removed: names of the addresses that the roster has no longer; see `storage/roster_file.py`.
     """
 
     addresses: tuple[AddressEntry, ...]

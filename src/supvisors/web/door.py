@@ -22,7 +22,7 @@ from supvisors.api.desk import Board, DeskCall
 from supvisors.api.roles import Role
 from supvisors.config.http import HttpSettings
 from supvisors.model import Body
-from supvisors.state.tokens import TokenStore
+from supvisors.storage.tokens import TokenStore
 from supvisors.system.log import Log
 from supvisors.system.retry import Retry
 from supvisors.web.agent_link import AgentLink

@@ -30,8 +30,8 @@ from supvisors.model import (
     PRESENT_STATES,
     ProcessEvent,
 )
-from supvisors.state.background_save import RegisterSaver
-from supvisors.state.register_file import CHECKPOINTS, LAST_KNOWN
+from supvisors.storage.background_save import RegisterSaver
+from supvisors.storage.register_file import CHECKPOINTS, LAST_KNOWN
 from supvisors.system.log import Log
 from supvisors.system.position_file import PositionFile
 

@@ -35,7 +35,7 @@ from supvisors.bus.validation import InvalidValueError, check_batch
 from supvisors.core.inputs import TableStreamRead, TableStreamWritten
 from supvisors.core.messages import Batch, Version
 from supvisors.core.outputs import ReadTableStream, WriteTableStream
-from supvisors.state.table_format import TableFormatError, decode_batch, encode_batch
+from supvisors.storage.table_format import TableFormatError, decode_batch, encode_batch
 
 PART_BYTES_MAX: Final = 256 * 1024
 #: The room that headers need in a message.

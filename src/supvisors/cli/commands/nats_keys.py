@@ -31,7 +31,7 @@ from supvisors.config.addresslist import is_name
 from supvisors.shared.exposure import exposed
 from supvisors.shared.files import read_whole
 from supvisors.shared.installation import extra_hint
-from supvisors.state.credentials import FILE_BYTES_MAX, SEED
+from supvisors.storage.credentials import FILE_BYTES_MAX, SEED
 
 _AGAIN: Final = collect_hint("supvisors keys nats --init")
 _ADD_ROLES: Final = (

@@ -19,7 +19,7 @@ from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.shared.plain_text import json_text
-from supvisors.state.tokens import TokenStore, new_token, record_of
+from supvisors.storage.tokens import TokenStore, new_token, record_of
 
 TokenName = Annotated[
     str, typer.Argument(metavar="NAME", help="Name of the token, shown in the history and in logs.")

@@ -46,7 +46,7 @@ from supvisors.keys import KeyStore
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.shared.expansion import expand
 from supvisors.shared.state_dir import SYSTEM_DIRECTORY, other_owner
-from supvisors.state import directory_check
+from supvisors.storage import directory_check
 from supvisors.system.host_facts import host_facts
 
 #: The rules file, in the directory of the main configuration file.

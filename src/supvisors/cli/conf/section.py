@@ -20,9 +20,9 @@ from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import SiteRules, against, load_rules
 from supvisors.shared.releases import stable_path
 from supvisors.shared.state_dir import other_owner
-from supvisors.state import directory_check
-from supvisors.state.credentials import hub_faults
-from supvisors.state.roster_file import (
+from supvisors.storage import directory_check
+from supvisors.storage.credentials import hub_faults
+from supvisors.storage.roster_file import (
     first_roster,
     overruled,
     saved_directors,

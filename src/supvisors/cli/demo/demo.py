@@ -43,7 +43,7 @@ from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.cli.show.show import clock_text, show
 from supvisors.client.commands import Commands
 from supvisors.shared.installation import extra_hint, pip_command
-from supvisors.state import credentials
+from supvisors.storage import credentials
 from supvisors.web.startup import LIBRARIES
 
 ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)

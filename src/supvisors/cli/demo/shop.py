@@ -11,7 +11,7 @@ from typing import Final
 
 from supvisors.api.roles import Role
 from supvisors.cli.demo.hosts import SupervisordHost
-from supvisors.state.tokens import TokenStore, new_token
+from supvisors.storage.tokens import TokenStore, new_token
 
 
 def _chatter(line: str) -> str:

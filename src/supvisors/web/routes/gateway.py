@@ -15,7 +15,7 @@ import msgspec
 from supvisors.api.desk import NOT_SAVED, UNAVAILABLE, DeskAnswer
 from supvisors.api.results import OutcomeBody
 from supvisors.api.table import CommandSpec
-from supvisors.state.tokens import digest_of
+from supvisors.storage.tokens import digest_of
 from supvisors.system.log import Log
 from supvisors.web import limits
 from supvisors.web.agent_link import CALL_TIMEOUT_S, WAIT_TIMEOUT_S, AgentLink

@@ -20,7 +20,7 @@ from typing import Final
 from supvisors.core.messages import Batch, SavedTable
 from supvisors.core.plausibility import is_count, is_plausible_table_record
 from supvisors.shared.files import read_whole
-from supvisors.state.table_format import TableFormatError, decode_saved, encode_saved
+from supvisors.storage.table_format import TableFormatError, decode_saved, encode_saved
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 from supvisors.system.log import Log
 

@@ -25,9 +25,9 @@ from supvisors.journal.pending_journal import OPEN_ERRORS, PendingJournal
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from supvisors.publisher.service import EventService
-from supvisors.state import background_save
-from supvisors.state.background_save import RegisterSaver
-from supvisors.state.register_file import FENCES, StateFile
+from supvisors.storage import background_save
+from supvisors.storage.background_save import RegisterSaver
+from supvisors.storage.register_file import FENCES, StateFile
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 from supvisors.system.position_file import PositionFile

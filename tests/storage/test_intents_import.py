@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from supvisors.core.records import DesiredState
-from supvisors.state.registers import Registers
+from supvisors.storage.registers import Registers
 from supvisors.system.log import Log
 
 INTENTS = [

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.state.credentials import hub_faults
+from supvisors.storage.credentials import hub_faults
 from tests.config.test_settings import parse
 
 SEED = "SU" + "A" * 56
@@ -60,7 +60,7 @@ def test_a_missing_credential_is_temporary_and_an_invalid_one_is_not(tmp_path: P
 def test_without_the_extra_the_cure_is_to_install_it() -> None:
     program = (
         "import sys; sys.modules['nats'] = None\n"
-        "from tests.state.test_credentials import faults; print(faults('nats://127.0.0.1'))"
+        "from tests.storage.test_credentials import faults; print(faults('nats://127.0.0.1'))"
     )
     said = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=120)
     assert "not installed: nats. " in said

@@ -8,8 +8,8 @@ from pathlib import Path
 from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.core.messages import RosterEntry
 from supvisors.model import ExtraArgs
-from supvisors.state.register_file import ROSTER, StateFile
-from supvisors.state.roster_file import first_roster, overruled, saved_roster, with_roster
+from supvisors.storage.register_file import ROSTER, StateFile
+from supvisors.storage.roster_file import first_roster, overruled, saved_roster, with_roster
 
 #: Beta was removed, and delta added.
 CHANGED = (

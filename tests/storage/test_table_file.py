@@ -9,8 +9,8 @@ import pytest
 
 from supvisors.core.messages import Batch, SavedTable, Version, Vote
 from supvisors.core.records import ApplicationRecord, Cause, DesiredState, HostRecord
-from supvisors.state.table_file import DAMAGED_NAME, FILE_NAME, TableFile, TableWriter
-from supvisors.state.table_format import TableFormatError
+from supvisors.storage.table_file import DAMAGED_NAME, FILE_NAME, TableFile, TableWriter
+from supvisors.storage.table_format import TableFormatError
 from supvisors.system.log import Log
 
 PROMISE = Vote(3, "alpha", "1")

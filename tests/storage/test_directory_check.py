@@ -14,7 +14,7 @@ from supvisors.agent.startup import StartupError, keys_in, open_log, security_of
 from supvisors.agent.tap_frames import HelloFrame
 from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.keys import KeyStore
-from supvisors.state.directory_check import StateDir, examine, examine_logfile
+from supvisors.storage.directory_check import StateDir, examine, examine_logfile
 from supvisors.system.log import Log
 from tests.contract.test_curve import Heard
 from tests.intruder import NOBODY

@@ -22,9 +22,9 @@ from supvisors.core.outputs import (
 from supvisors.core.plausibility import are_plausible
 from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, RulesRecord
 from supvisors.runs import Instructions
-from supvisors.state.background_save import RegisterSaver
-from supvisors.state.intents_import import to_desired_state
-from supvisors.state.register_file import (
+from supvisors.storage.background_save import RegisterSaver
+from supvisors.storage.intents_import import to_desired_state
+from supvisors.storage.register_file import (
     ABSENCES,
     DESIRED,
     DIRECTORS,
