@@ -25,9 +25,9 @@ from supervisor.states import ProcessStates
 from supvisors.plugin.causes import BY_SURVIVAL, Causes, why_leaving
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.log_reading import ProgramLog
 from supvisors.plugin.process_health import ProcessHealth
 from supvisors.plugin.rpc.callers import is_local
-from supvisors.shared.log_reading import ProgramLog
 
 ATTRIBUTE = "supvisors"
 CHANNELS = ("stdout", "stderr")
