@@ -19,7 +19,7 @@ from tests.architecture.tree import packages, sources
 ENTRIES = {
     "supvisors": "everybody",
     "supvisors.agent.__main__": "the plugin, as the program of the agent",
-    "supvisors.bus.memory": "the tests and the simulation, as a second engine of the bus",
+    "tests.memory_bus": "the tests and the simulation, as a second engine of the bus",
     "supvisors.cli": "the console command",
     "supvisors.cli.__main__": "python -m supvisors.cli",
     "supvisors.web.__main__": "the plugin, as the program of the door",

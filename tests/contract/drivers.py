@@ -29,7 +29,6 @@ from supvisors.bus.codec import (
     StreamRequest,
 )
 from supvisors.bus.endpoint import Endpoint
-from supvisors.bus.memory import MemoryTransport, Message, Network, NetworkEnd
 from supvisors.bus.nats.connection import HubOptions
 from supvisors.bus.nats.subjects import Subjects
 from supvisors.bus.nats.transport import HELLO, NatsTransport
@@ -50,6 +49,7 @@ from supvisors.core.messages import CallResult as Outcome
 from supvisors.model import ProcessState, SupvisorsState
 from supvisors.system.log import Log
 from tests.contract.raw_user import RawUser
+from tests.memory_bus import MemoryTransport, Message, Network, NetworkEnd
 from tests.ports import internal_port
 
 NAMES = ("alpha", "beta", "gamma")

@@ -11,7 +11,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.bus import LocalAgent
-from supvisors.bus.memory import WAITING_MAX, MemoryTransport
 from supvisors.bus.stream import StreamOutbox
 from supvisors.core.inputs import (
     BusFact,
@@ -25,6 +24,7 @@ from supvisors.core.inputs import (
 from supvisors.core.messages import Heartbeat
 from supvisors.model import SupvisorsState
 from tests.contract.drivers import MemoryDriver, a_list, changed
+from tests.memory_bus import WAITING_MAX, MemoryTransport
 
 BEAT_S = 1.0
 

@@ -14,7 +14,6 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.bus.memory import DeliveryRule, Network, NetworkEnd, Schedule
 from supvisors.core.inputs import CallReceived, HubLink, Input
 from supvisors.core.messages import PastWanted
 from supvisors.core.outputs import (
@@ -29,6 +28,7 @@ from supvisors.core.outputs import (
 )
 from supvisors.core.records import HostRecord
 from supvisors.model import Topology
+from tests.memory_bus import DeliveryRule, Network, NetworkEnd, Schedule
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Host, Servers
 from tests.sim.invariant import InvariantError

@@ -8,7 +8,6 @@ from functools import partial
 from typing import Final
 
 from supvisors.bus import LocalAgent
-from supvisors.bus.memory import Network
 from supvisors.core import Core, CoreOptions
 from supvisors.core.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
 from supvisors.core.messages import HostLost
@@ -20,6 +19,7 @@ from supvisors.core.outputs import (
     SendTableMessage,
 )
 from supvisors.model import AddressState, ProcessInfo, ProcessState
+from tests.memory_bus import Network
 from tests.sim.scheduler import Scheduler
 
 PROCESSES: Final = 30

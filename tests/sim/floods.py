@@ -17,7 +17,7 @@ from random import Random
 from typing import Final
 
 from supvisors.bus.flood_limit import MESSAGES_MAX, FloodLimit
-from supvisors.bus.memory import DeliveryRule
+from tests.memory_bus import DeliveryRule
 from tests.sim.faults import FIRST_FAULT_S, Fault, Plan
 from tests.sim.scheduler import Scheduler
 

@@ -13,7 +13,6 @@ from random import Random
 from typing import Final, Literal, Protocol
 
 from supvisors.bus import Interest, LocalAgent
-from supvisors.bus.memory import MemoryTransport
 from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.inputs import (
@@ -80,6 +79,7 @@ from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessInfo, Topology
 from tests.checker.history import Configuration, Ending, FaultKind, History
+from tests.memory_bus import MemoryTransport
 from tests.sim.invariant import InvariantError
 from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action, Scheduler

@@ -10,13 +10,13 @@ from typing import Final
 
 from supvisors.agent import handlers
 from supvisors.agent.handlers.context import CheckedRules
-from supvisors.bus.memory import DeliveryRule
 from supvisors.core.inputs import RequestId
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.records import RulesRecord
 from supvisors.model import ConciliationStrategy, StartingStrategy
 from tests.checker.history import Action, Command, History, Result, application_of
 from tests.checker.slots import APPLICATION_ACTIONS
+from tests.memory_bus import DeliveryRule
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 from tests.sim.scheduler import Scheduler

@@ -6,9 +6,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from supvisors.bus.memory import DeliveryRule
 from supvisors.core.cluster.lease import HOLD_S
 from supvisors.model import Topology
+from tests.memory_bus import DeliveryRule
 from tests.sim.faults import SERVERS, Fault
 from tests.sim.floods import Floods
 from tests.sim.host import Setting

@@ -8,7 +8,6 @@ from itertools import permutations
 
 import pytest
 
-from supvisors.bus.memory import DeliveryRule
 from supvisors.core.records import ApplicationRecord
 from supvisors.model import (
     AddressState,
@@ -20,6 +19,7 @@ from supvisors.model import (
     Topology,
 )
 from tests.checker.history import NEVER, Action
+from tests.memory_bus import DeliveryRule
 from tests.sim.faults import NAMES
 from tests.sim.hub import LOOK_S
 from tests.sim.site import Program, Site

@@ -12,7 +12,6 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.bus.memory import DeliveryRule
 from supvisors.core import Core
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.inputs import Input, RecoverQuorum, SetFence
@@ -22,6 +21,7 @@ from supvisors.model import AddressState, AddressStatus, Topology
 from tests.checker import history as recorded
 from tests.checker.check import check
 from tests.checker.report import Report
+from tests.memory_bus import DeliveryRule
 from tests.sim.clones import FIRST_CLONE_SEED, CloneNetwork, Clones
 from tests.sim.deaths import SHUT_OUT
 from tests.sim.director_changes import DirectorChanges

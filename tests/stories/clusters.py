@@ -13,11 +13,11 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from supvisors.bus.memory import Network
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.inputs import Input, SetFence
 from supvisors.core.outputs import LogEntry, Output, Publish
 from supvisors.model import AddressStatus, ProcessInfo, ProcessState, SupvisorsStatus
+from tests.memory_bus import Network
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.scheduler import Scheduler
 from tests.sim.short import short
