@@ -18,7 +18,7 @@ from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, 
 from supvisors.model import ProcessInfo, Timing
 from supvisors.model import ProcessState as S
 from supvisors.runs import Instruction, Instructions, Phase, RunCommand
-from supvisors.shared.process_roll import RollEntry, start_time
+from supvisors.shared.pid_table import RollEntry, start_time
 from supvisors.system.log import Log
 
 #: Runs until it is ended.
@@ -74,7 +74,7 @@ class Orphans:
     def keep(self, is_ours: bool = True) -> OrphanKeeper:
         """Let a keeper begin, with the roll as a supervisord that died left it."""
         code = f"""
-from supvisors.shared.process_roll import Roll, RollEntry
+from supvisors.shared.pid_table import Roll, RollEntry
 Roll({str(self.roll)!r}, ({"".join(f"{entry!r}, " for entry in self.entries)})).rewrite()
 """
         writer = subprocess.Popen([sys.executable, "-c", code])

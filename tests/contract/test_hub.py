@@ -17,7 +17,7 @@ import pytest
 
 from supvisors.bus.codec import ANSWER_BYTES_MAX, RelayReply
 from supvisors.bus.nats import jetstream
-from supvisors.bus.nats.refusals import TROUBLES_MAX, HubTroubles
+from supvisors.bus.nats.server_errors import TROUBLES_MAX, HubTroubles
 from supvisors.bus.nats.subjects import api, name_of, token_of
 from supvisors.bus.nats.transport import PART
 from supvisors.cli.demo.servers import NatsServers, ServerPlace

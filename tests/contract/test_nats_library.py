@@ -25,7 +25,7 @@ from nats.aio.msg import Msg
 from supvisors.bus.nats import overrides
 from supvisors.bus.nats.client import HubClient, HubOptions
 from supvisors.bus.nats.overrides import HubMessage
-from supvisors.bus.nats.refusals import HubTroubles
+from supvisors.bus.nats.server_errors import HubTroubles
 from supvisors.cli.demo.servers import NatsServers
 from tests.contract.raw_user import TIMEOUT_S, RawUser
 from tests.journal.harness import Heard

@@ -17,8 +17,8 @@ import zmq
 from supvisors.core.messages import Absence, Fence
 from supvisors.core.records import DesiredState
 from supvisors.keys import KeysError, KeyStore
-from supvisors.storage.register_file import ABSENCES, DESIRED, FENCES, INTENTS, RegisterKind
-from supvisors.storage.registers import Registers
+from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, INTENTS, RegisterKind
+from supvisors.storage.saved_records import Registers
 from tests.contract.anything import Anything
 from tests.contract.member import RULES
 from tests.core.managed import Managed

@@ -26,7 +26,7 @@ from supervisor import supervisorctl
 from supervisor.xmlrpc import SupervisorTransport
 
 import supvisors
-from supvisors.shared import pid_tables
+from supvisors.shared import pid_table_files
 from tests.forked import run_forked
 from tests.ports import free_port as free_port
 
@@ -339,7 +339,7 @@ class Site:
     def pid_tables(self) -> list[Path]:
         """Return the directories with a PID table of this host, which are outside `directory`."""
         users = {os.geteuid(), pwd.getpwnam("nobody").pw_uid}
-        found = pid_tables.find(users)
+        found = pid_table_files.find(users)
         return [Path(path) for path, owner in found if str(self.conf) in owner.conf]
 
     def children(self, supervisord_pid: int | None = None) -> list[int]:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.shared.instance import configured, pid_namespace
-from supvisors.shared.process_roll import boot_id, start_time
+from supvisors.shared.pid_table import boot_id, start_time
 from tests.cli.harness import run
 from tests.live.harness import BASE, Site, wait_for
 from tests.ports import free_port

@@ -12,9 +12,9 @@ import pytest
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.pid_table import PidTable
-from supvisors.shared import pid_tables
+from supvisors.shared import pid_table_files
 from supvisors.shared.instance import Instance, pid_namespace
-from supvisors.shared.process_roll import RollEntry, boot_id, start_time, survivors
+from supvisors.shared.pid_table import RollEntry, boot_id, start_time, survivors
 from tests.intruder import NOBODY
 
 PID = os.getpid()
@@ -33,7 +33,7 @@ def parents(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
     found = [tmp_path / "run", tmp_path / "shm"]
     for parent in found:
         parent.mkdir()
-    monkeypatch.setattr(pid_tables, "PARENTS", tuple(map(str, found)))
+    monkeypatch.setattr(pid_table_files, "PARENTS", tuple(map(str, found)))
     return found
 
 
@@ -108,7 +108,7 @@ def test_removed_table_is_recreated(start: Open, is_name_taken: bool) -> None:
         directory.touch()
     table.repair()
     assert survivors(table.path, PID) == (PROGRAM,)
-    assert [owner for _, owner in pid_tables.find({os.geteuid()})] == [RUNNING]
+    assert [owner for _, owner in pid_table_files.find({os.geteuid()})] == [RUNNING]
 
 
 def test_failure_is_reported_until_a_directory_can_be_written(

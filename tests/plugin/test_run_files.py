@@ -12,7 +12,7 @@ import pytest
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.run_files import RunFiles
 from supvisors.runs import Instruction, Instructions
-from supvisors.storage.registers import Registers
+from supvisors.storage.saved_records import Registers
 from supvisors.system.log import Log
 from tests.intruder import NOBODY
 from tests.live.harness import wait_for

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
-from supvisors.core.cluster.witnesses import ASK_TICKS
+from supvisors.core.cluster.liveness_probes import ASK_TICKS
 from supvisors.core.inputs import HeartbeatReceived, Input, SetFence, Started, WitnessReport
 from supvisors.core.messages import Absence, Fence, Heartbeat
 from supvisors.model import AddressState

@@ -12,7 +12,7 @@ import pytest
 from supvisors.core.messages import Fence
 from supvisors.storage import background_save as module
 from supvisors.storage.background_save import RegisterSaver
-from supvisors.storage.register_file import FENCES, StateFile
+from supvisors.storage.record_file import FENCES, StateFile
 from supvisors.system.log import Log
 from tests.journal.harness import Heard
 from tests.live.harness import wait_for

@@ -14,7 +14,7 @@ from supervisor.options import UnhosedConfigParser
 
 from supvisors.plugin.config_hook import collect
 from supvisors.shared.instance import Instance, configured, owner_of, pid_namespace
-from supvisors.shared.process_roll import boot_id, start_time
+from supvisors.shared.pid_table import boot_id, start_time
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
 
 HOLD = """

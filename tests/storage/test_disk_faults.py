@@ -27,7 +27,7 @@ from supvisors.keys.pairs import new_pair
 from supvisors.publisher.service import EventService
 from supvisors.storage import background_save
 from supvisors.storage.background_save import RegisterSaver
-from supvisors.storage.register_file import FENCES, StateFile
+from supvisors.storage.record_file import FENCES, StateFile
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 from supvisors.system.position_file import PositionFile

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from supvisors.core.records import DesiredState
-from supvisors.storage.registers import Registers
+from supvisors.storage.saved_records import Registers
 from supvisors.system.log import Log
 
 INTENTS = [

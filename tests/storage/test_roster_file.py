@@ -8,7 +8,7 @@ from pathlib import Path
 from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.core.messages import RosterEntry
 from supvisors.model import ExtraArgs
-from supvisors.storage.register_file import ROSTER, StateFile
+from supvisors.storage.record_file import ROSTER, StateFile
 from supvisors.storage.roster_file import first_roster, overruled, saved_roster, with_roster
 
 #: Beta was removed, and delta added.

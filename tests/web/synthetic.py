@@ -16,8 +16,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.desk import Desk, DeskServices
-from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
+from supvisors.agent.control_socket import Desk, DeskServices
+from supvisors.api.control_socket import AgentMetrics, Board, BoardUpdate
 from supvisors.core.outputs import EventGap, EventOutput, Publish
 from supvisors.journal import Journal, JournalLimits
 from supvisors.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus

@@ -15,7 +15,7 @@ from supvisors.config.hooks import FORM_TYPE, HookSettings, parse_hook
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import Subject
 from supvisors.web.hooks.delivery import deliver
-from supvisors.web.hooks.happening import Happening, render
+from supvisors.web.hooks.notification import Happening, render
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection
 from supvisors.web.routes.streaming import race

@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.api.desk import Board
+from supvisors.api.control_socket import Board
 from supvisors.config.hooks import HookSettings, parse_hook
 from supvisors.model import AddressState, AddressStatus, ProcessState, ProcessStatus
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import Subject
-from supvisors.web.hooks.happening import Happening, render
+from supvisors.web.hooks.cluster_watch import SiteWatch
+from supvisors.web.hooks.notification import Happening, render
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.rejection import DeliveryFailure
-from supvisors.web.hooks.site_watch import SiteWatch
 from supvisors.web.hooks.store import HookStore
 from supvisors.web.routes.streaming import race
 from supvisors.wire.sync.cluster import Cluster

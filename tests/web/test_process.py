@@ -138,5 +138,5 @@ def test_the_door_frees_its_port_when_supervisord_dies(fresh: Host) -> None:
 
 
 def test_the_door_loads_neither_the_core_nor_the_command_line() -> None:
-    loaded = succeed(sys.executable, "-c", "import sys, supvisors.web.door; print(*sys.modules)")
+    loaded = succeed(sys.executable, "-c", "import sys, supvisors.web.server; print(*sys.modules)")
     assert {"supvisors.core", "supervisor", "rich", "lxml", "psutil"}.isdisjoint(loaded.split())

@@ -20,18 +20,20 @@ from supvisors import __version__
 from supvisors.agent import handlers
 from supvisors.agent.backup_file import BackupFile
 from supvisors.agent.command_runner import CommandRunner, Invocation
-from supvisors.agent.desk import Desk, DeskServices, order_facts
+from supvisors.agent.control_socket import Desk, DeskServices, order_facts
 from supvisors.agent.director_role import check_director, with_public_keys
 from supvisors.agent.engines import interest_of, make_engine
 from supvisors.agent.handlers.queries import board, metrics
 from supvisors.agent.input_limits import input_limit
 from supvisors.agent.input_trace import InputTrace
+from supvisors.agent.join import NewcomerDesk
+from supvisors.agent.liveness_monitor import WitnessMonitor
 from supvisors.agent.local_actions import LocalActions
-from supvisors.agent.newcomer import NewcomerDesk
+from supvisors.agent.maintenance import HostUpkeep
 from supvisors.agent.orphan_keeper import OrphanKeeper, OrphanWitness
-from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.own_machine import OwnMachine
 from supvisors.agent.peers import PeerBus
+from supvisors.agent.router import Outlet, OutletServices
 from supvisors.agent.rules_source import RulesSource
 from supvisors.agent.startup import (
     StartupError,
@@ -51,9 +53,7 @@ from supvisors.agent.statistics import LocalStatistics
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapLink
 from supvisors.agent.tick_phase import until_next_tick_s
-from supvisors.agent.upkeep import HostUpkeep
-from supvisors.agent.witness_monitor import WitnessMonitor
-from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
+from supvisors.api.control_socket import AgentMetrics, Board, BoardUpdate
 from supvisors.api.roles import CALLER_NAME
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered, HubFact, LocalAgent
@@ -93,8 +93,8 @@ from supvisors.core.view import Why
 from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
 from supvisors.rules import SiteRules
-from supvisors.storage.registers import Registers
 from supvisors.storage.roster_file import with_directors, with_roster
+from supvisors.storage.saved_records import Registers
 from supvisors.storage.table_file import TableWriter
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log

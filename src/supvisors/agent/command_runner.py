@@ -10,11 +10,11 @@ from typing import Final, Protocol
 
 from supvisors.agent import handlers
 from supvisors.agent.forked import ForkedWorker
-from supvisors.api.desk import NOT_SAVED
+from supvisors.api.control_socket import NOT_SAVED
 from supvisors.api.roles import Role, redact
 from supvisors.core.inputs import Input, RemoteQuery, RequestId
 from supvisors.core.outputs import CompleteRequest
-from supvisors.storage.registers import Registers
+from supvisors.storage.saved_records import Registers
 
 #: How long a reply waits for a slow disk. This is well below the timeout of a call.
 SAVE_TIMEOUT_S: Final = 4.0

@@ -20,7 +20,7 @@ from collections.abc import Callable
 from typing import Final, NoReturn
 
 from supvisors.agent.handlers import CommandRejectedError
-from supvisors.api.desk import UNAVAILABLE
+from supvisors.api.control_socket import UNAVAILABLE
 
 #: Below the time that supervisord gives a call.
 TIMEOUT_S: Final = 9

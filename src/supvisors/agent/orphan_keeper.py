@@ -27,10 +27,10 @@ from supvisors.model import (
     namespec,
 )
 from supvisors.runs import Instructions
+from supvisors.shared.liveness_probe import WitnessPlace, WitnessPort
+from supvisors.shared.pid_table import PidTableReplacedError, RollEntry, start_time, survivors
 from supvisors.shared.process_group import ProcessGroup
-from supvisors.shared.process_roll import PidTableReplacedError, RollEntry, start_time, survivors
 from supvisors.shared.run_tracker import RunTracker
-from supvisors.shared.witness import WitnessPlace, WitnessPort
 from supvisors.system.log import Log
 
 #: How often is looked whether they live, besides what their pidfds tell.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from supvisors.agent.witness_monitor import WitnessMonitor
+from supvisors.agent.liveness_monitor import WitnessMonitor
 from supvisors.bus import LocalAgent
 from supvisors.bus.codec import VERSION_MISMATCH
 from supvisors.bus.engine import Engine, EventStore

@@ -30,8 +30,8 @@ from supvisors.shared.instance import from_json
 from supvisors.storage.credentials import hub_faults
 from supvisors.storage.directory_check import StateDir, examine, examine_logfile
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
-from supvisors.storage.registers import Registers
 from supvisors.storage.roster_file import first_roster, overruled, with_directors, with_roster
+from supvisors.storage.saved_records import Registers
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.file_limit import raise_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts

@@ -68,7 +68,7 @@ class ProcessFrame(msgspec.Struct):
 class HelloFrame(msgspec.Struct, tag="hello"):
     """First frame of a stream: whose it is, and the options of `[supvisors]`.
 
-    `roll` is the file in which supervisord keeps what it runs (`shared/process_roll.py`).
+    `roll` is the file in which supervisord keeps what it runs (`shared/pid_table.py`).
     `instance` identifies that supervisord, as JSON (`shared/instance.py`).
     `witness` is the secret that a predecessor of this agent handed over, '' when none did.
     `conf` is supervisord's main file.

@@ -7,7 +7,7 @@ file, option, value and cure (semantics, section 10).
 from supvisors.config.addresslist import AddressEntry, HostFacts, leaves_loopback
 from supvisors.config.digests import digests, shared_options
 from supvisors.config.locate import Where, locate, locate_in_files
-from supvisors.config.mistake import ConfigError, Mistake
+from supvisors.config.problem import ConfigError, Mistake
 from supvisors.config.settings import Settings, parse_settings
 from supvisors.config.table import (
     BUS_PORT_OFFSETS,

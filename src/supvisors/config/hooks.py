@@ -15,7 +15,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from supvisors.config.locate import Where
-from supvisors.config.mistake import ConfigError
+from supvisors.config.problem import ConfigError
 from supvisors.config.reading import SectionReading
 from supvisors.config.table import BOOLEAN, Option, OptionKind, integer_kind, path_kind, read_names
 from supvisors.model import AddressState, ApplicationState, ProcessState, SupvisorsState

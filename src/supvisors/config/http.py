@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.config.locate import Where
-from supvisors.config.mistake import ConfigError
+from supvisors.config.problem import ConfigError
 from supvisors.config.reading import SectionReading
 from supvisors.config.table import (
     BOOLEAN,

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from supvisors.config.locate import Where
-from supvisors.config.mistake import SECTION, Mistake
+from supvisors.config.problem import SECTION, Mistake
 from supvisors.config.table import Option
 
 

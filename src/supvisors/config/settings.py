@@ -18,7 +18,7 @@ from supvisors.config.addresslist import (
 )
 from supvisors.config.cluster import CLUSTER_NAME, MESH, ClusterOption
 from supvisors.config.locate import Where
-from supvisors.config.mistake import ConfigError, Mistake
+from supvisors.config.problem import ConfigError, Mistake
 from supvisors.config.reading import SectionReading
 from supvisors.config.table import BUS_PORT_OFFSETS, HTTP_PREFIX, OPTIONS
 from supvisors.model import (

@@ -64,6 +64,7 @@ from supvisors.core.inputs import (
     Wake,
     WitnessReport,
 )
+from supvisors.core.iteration import Turn
 from supvisors.core.messages import (
     Call,
     CallResult,
@@ -98,7 +99,6 @@ from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.core.turn import Turn
 from supvisors.core.view import (
     ClusterView,
     DirectorHeard,

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.core import refusals
+from supvisors.core import rejections
 from supvisors.core.messages import Request
 from supvisors.core.orchestration import explain
 from supvisors.core.reconciler.model import (
@@ -105,7 +105,7 @@ def _left_out(request: Request, slot: Slot) -> str:
     if slot.live_runs:
         return explain.left_running(slot, is_drain=False) if is_restart else ""
     is_needed = slot.rule.required and request.verb in ("start_application", "restart_application")
-    return refusals.disabled(slot.namespec) if is_needed and slot.desired.is_disabled else ""
+    return rejections.disabled(slot.namespec) if is_needed and slot.desired.is_disabled else ""
 
 
 def _stop_at_once(view: ClusterView, request: Request) -> DryRunOutcome:

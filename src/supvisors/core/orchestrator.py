@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.core import refusals
+from supvisors.core import rejections
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -286,9 +286,9 @@ class Orchestrator:
     def _conciliate(self, strategy: ConciliationStrategy) -> None:
         conflicts = sorted(process.namespec for process in self._shared.processes.conflicts)
         if not conflicts:
-            raise RequestRejectedError("FAILED", refusals.NO_CONFLICT)
+            raise RequestRejectedError("FAILED", rejections.NO_CONFLICT)
         if strategy is ConciliationStrategy.USER:
-            raise RequestRejectedError("INCORRECT_PARAMETERS", refusals.USER_STRATEGY)
+            raise RequestRejectedError("INCORRECT_PARAMETERS", rejections.USER_STRATEGY)
         if not self.reconciler.may_act:
             raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
         for namespec in conflicts:

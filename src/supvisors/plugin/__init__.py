@@ -18,9 +18,9 @@ from supvisors.plugin.assembly import Assembly
 from supvisors.plugin.event_listeners import hide_own_programs
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc import access
-from supvisors.plugin.rpc.answers import count_bytes
 from supvisors.plugin.rpc.callers import note_callers
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
+from supvisors.plugin.rpc.responses import count_bytes
 from supvisors.plugin.tap.start_commands import check_start_commands
 
 __all__ = ["make_supvisors_rpcinterface"]

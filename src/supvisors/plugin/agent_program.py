@@ -20,8 +20,8 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import getProcessStateDescription
 
 from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
-from supvisors.plugin.door_program import is_door
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.http_program import is_door
 from supvisors.plugin.own_program import STEADY_S, OwnProgram
 from supvisors.plugin.tap.process_hooks import spawn_error_of
 

@@ -15,9 +15,10 @@ from supvisors import __version__
 from supvisors.plugin import config_hook
 from supvisors.plugin.actions import SupervisorActions, failed
 from supvisors.plugin.agent_program import AgentProgram, is_ours
-from supvisors.plugin.door_program import DoorProgram
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.http_program import DoorProgram
+from supvisors.plugin.liveness_file import WitnessFile
 from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
@@ -31,10 +32,9 @@ from supvisors.plugin.tap.run_control import RunControl
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
-from supvisors.plugin.witness_file import WitnessFile
 from supvisors.shared.expansion import without_environment
+from supvisors.shared.liveness_probe import WitnessPort
 from supvisors.shared.run_json import instructions_from_json
-from supvisors.shared.witness import WitnessPort
 
 #: How `TapListener` stands in supervisord's list of HTTP servers: `family` is none of theirs.
 SERVER_CONFIG = {"family": None, "section": config_hook.SECTION}

@@ -8,7 +8,7 @@ from typing import Any
 
 from supvisors.plugin.config_hook import PATHS
 from supvisors.shared.instance import Instance, configured, owner_of, pid_namespace
-from supvisors.shared.process_roll import boot_id, start_time
+from supvisors.shared.pid_table import boot_id, start_time
 from supvisors.shared.state_dir import other_owner
 
 

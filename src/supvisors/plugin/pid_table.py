@@ -8,9 +8,9 @@ import secrets
 from collections.abc import Callable
 
 from supvisors.plugin.guard import Guard
-from supvisors.shared import pid_tables, run_directory
+from supvisors.shared import pid_table_files, run_directory
 from supvisors.shared.instance import OWNER_NAME, Instance
-from supvisors.shared.process_roll import Roll, RollEntry, survivors
+from supvisors.shared.pid_table import Roll, RollEntry, survivors
 
 
 class PidTable:
@@ -30,12 +30,12 @@ class PidTable:
     @property
     def path(self) -> str:
         """The file of the table, or '' if it could never be written."""
-        return self._directory and os.path.join(self._directory, pid_tables.TABLE_NAME)
+        return self._directory and os.path.join(self._directory, pid_table_files.TABLE_NAME)
 
     @property
     def secret_path(self) -> str:
         """The file for the liveness secret, or '' if the table could never be written."""
-        return self._directory and os.path.join(self._directory, pid_tables.SECRET_NAME)
+        return self._directory and os.path.join(self._directory, pid_table_files.SECRET_NAME)
 
     def open(self, instance: Instance) -> tuple[RollEntry, ...]:
         """Start the table after a start or a reload; return the predecessor's running processes."""
@@ -43,7 +43,7 @@ class PidTable:
         left: list[RollEntry] = []
         ended: list[Instance] = []
         obsolete: list[str] = []
-        for directory, owner in pid_tables.find({os.geteuid()}):
+        for directory, owner in pid_table_files.find({os.geteuid()}):
             if not owner.is_same(instance) or owner.is_running():
                 continue
             ended.append(owner)
@@ -57,8 +57,8 @@ class PidTable:
         self._roll = Roll(self.path, tuple(left))
         self._write()
         for directory in obsolete:
-            pid_tables.remove(directory)
-        for owner in (*ended, *pid_tables.remove_stale()):
+            pid_table_files.remove(directory)
+        for owner in (*ended, *pid_table_files.remove_stale()):
             _remove_sockets(owner, instance)
         return tuple(left)
 
@@ -84,10 +84,10 @@ class PidTable:
         self._instance = None
         self._roll.close()
         if is_last:
-            pid_tables.remove(self._directory)
+            pid_table_files.remove(self._directory)
 
     def _read(self, directory: str) -> tuple[RollEntry, ...]:
-        path = os.path.join(directory, pid_tables.TABLE_NAME)
+        path = os.path.join(directory, pid_table_files.TABLE_NAME)
         try:
             return survivors(path)
         except (OSError, ValueError) as error:
@@ -101,8 +101,8 @@ class PidTable:
 
     def _write(self) -> None:
         """Write everything to the current directory, or else to the first new one that works."""
-        name = pid_tables.PREFIX + secrets.token_hex(8)
-        fresh = [os.path.join(parent, name) for parent in pid_tables.PARENTS]
+        name = pid_table_files.PREFIX + secrets.token_hex(8)
+        fresh = [os.path.join(parent, name) for parent in pid_table_files.PARENTS]
         errors: dict[str, str | None] = {}
         for directory in filter(None, (self._directory, *fresh)):
             try:
@@ -110,10 +110,10 @@ class PidTable:
             except OSError as error:
                 errors[os.path.dirname(directory)] = error.strerror
                 if directory != self._directory:
-                    pid_tables.remove(directory)
+                    pid_table_files.remove(directory)
                 continue
             if directory != self._directory:
-                pid_tables.remove(self._directory)
+                pid_table_files.remove(self._directory)
             self._directory = directory
             self.problem = ""
             return
@@ -133,7 +133,7 @@ class PidTable:
         if not self._is_ours(directory):
             os.mkdir(directory, 0o700)
             os.chmod(directory, 0o755)  # the agent and the command line may run as other users
-        self._roll.path = os.path.join(directory, pid_tables.TABLE_NAME)
+        self._roll.path = os.path.join(directory, pid_table_files.TABLE_NAME)
         self._roll.rewrite()
         record = os.path.join(directory, OWNER_NAME)
         with contextlib.suppress(FileNotFoundError):
@@ -146,7 +146,7 @@ class PidTable:
 
     @staticmethod
     def _is_ours(directory: str) -> bool:
-        return pid_tables.is_trusted(directory, {os.geteuid()})
+        return pid_table_files.is_trusted(directory, {os.geteuid()})
 
 
 def _remove_sockets(ended: Instance, own: Instance) -> None:

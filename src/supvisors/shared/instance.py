@@ -16,7 +16,7 @@ from dataclasses import asdict, dataclass
 from typing import Any, Final
 
 from supvisors.shared.files import read_whole
-from supvisors.shared.process_roll import boot_id, start_time
+from supvisors.shared.pid_table import boot_id, start_time
 from supvisors.shared.releases import stable_path
 
 #: The name of the record in `state_dir` and in the directory of a PID table.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 
-from supvisors.shared.process_roll import start_time
+from supvisors.shared.pid_table import start_time
 
 
 class ProcessGroup:

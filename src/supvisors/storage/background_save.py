@@ -10,7 +10,7 @@ from __future__ import annotations
 import threading
 from typing import Final, Generic
 
-from supvisors.storage.register_file import Register, RegisterKind, StateError, StateFile
+from supvisors.storage.record_file import Register, RegisterKind, StateError, StateFile
 from supvisors.system.log import Log
 
 #: How long a save waits for the disk; a good one takes some ms.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from supvisors.core.records import Cause, CauseKind, DesiredState
-from supvisors.storage.register_file import SavedIntent
+from supvisors.storage.record_file import SavedIntent
 
 
 def to_desired_state(intents: Iterable[SavedIntent]) -> Iterator[DesiredState]:

@@ -13,7 +13,7 @@ from supvisors.config import AddressEntry, Mistake, Settings, Where
 from supvisors.config.cluster import MESH
 from supvisors.core.messages import FIRST_STAMP, RosterEntry
 from supvisors.core.records import DirectorRecord
-from supvisors.storage.register_file import DIRECTORS, ROSTER, StateFile
+from supvisors.storage.record_file import DIRECTORS, ROSTER, StateFile
 
 
 def saved_roster(settings: Settings) -> tuple[RosterEntry, ...]:

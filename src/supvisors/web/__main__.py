@@ -49,7 +49,7 @@ def main() -> int:
         write_file(locate(refusal), f"{os.getpid()} {text}".encode())
         return EXIT_REFUSED
 
-    from supvisors.web.door import Door
+    from supvisors.web.server import Door
 
     os.nice(NICENESS)
     with contextlib.suppress(OSError):  # a container may forbid it

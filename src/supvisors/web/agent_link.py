@@ -14,8 +14,8 @@ from typing import Any, Final
 
 import msgspec
 
-from supvisors.api import desk
-from supvisors.api.desk import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
+from supvisors.api import control_socket
+from supvisors.api.control_socket import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
 from supvisors.api.roles import Role
 from supvisors.shared.run_directory import locate
 from supvisors.system.log import Log
@@ -80,7 +80,7 @@ class AgentLink:
         """Return the outcome of a command, which may be a fault."""
         number, writer = next(self._ids), self._writer
         if writer is None or writer.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
-            return DeskAnswer(number, fault=desk.UNAVAILABLE, text=NO_AGENT)
+            return DeskAnswer(number, fault=control_socket.UNAVAILABLE, text=NO_AGENT)
         answer = self._calls[number] = asyncio.get_running_loop().create_future()
         until_s = time.monotonic() + BEGIN_TIMEOUT_S
         _send(writer, DeskCall(number, method, list(params), by, until_s, role))
@@ -120,7 +120,7 @@ class AgentLink:
     ) -> None:
         self._log.write("info", "connected to the agent")
         while True:
-            match line := desk.decode_line(await reader.readuntil()):
+            match line := control_socket.decode_line(await reader.readuntil()):
                 case BoardUpdate():
                     self._heard(line)
                 case DeskAnswer() if line.id in self._calls:
@@ -130,7 +130,10 @@ class AgentLink:
 
     async def _perform(self, writer: asyncio.StreamWriter, call: DeskCall) -> None:
         try:
-            _send(writer, DeskAnswer(call.id, msgspec.Raw(desk.as_json(await self._answer(call)))))
+            _send(
+                writer,
+                DeskAnswer(call.id, msgspec.Raw(control_socket.as_json(await self._answer(call)))),
+            )
         except HttpError as problem:
             _send(writer, DeskAnswer(call.id, fault=problem.fault, text=problem.detail))
 
@@ -154,6 +157,6 @@ def _unanswered(number: int) -> DeskAnswer:
     return DeskAnswer(number, fault=NO_ANSWER, text=text)
 
 
-def _send(writer: asyncio.StreamWriter, line: desk.DeskLine) -> None:
+def _send(writer: asyncio.StreamWriter, line: control_socket.DeskLine) -> None:
     if not writer.is_closing():
-        writer.write(desk.encode_line(line))
+        writer.write(control_socket.encode_line(line))

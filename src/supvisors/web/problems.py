@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Final, TypedDict
 
-from supvisors.api.desk import UNAVAILABLE
+from supvisors.api.control_socket import UNAVAILABLE
 
 MEDIA_TYPE: Final = "application/problem+json"
 #: The fault of a call whose answer never came.

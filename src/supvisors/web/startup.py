@@ -19,7 +19,7 @@ from typing import Any, Final
 from supvisors.config import ConfigError, Mistake, Where, locate_in_files
 from supvisors.config.hooks import HookSettings, parse_hook
 from supvisors.config.http import HttpSettings, parse_http
-from supvisors.config.mistake import SECTION
+from supvisors.config.problem import SECTION
 from supvisors.shared.files import opened
 from supvisors.shared.installation import extra_hint
 

@@ -16,7 +16,7 @@ from supvisors.agent.relay.follower import OWN, FeedFollower, RelayHost
 from supvisors.agent.relay.messages import Follow, RunCommand
 from supvisors.agent.relay.mirror import SiteMirror
 from supvisors.agent.relay.service import RelayService, RelayServices
-from supvisors.api.desk import Board, as_json
+from supvisors.api.control_socket import Board, as_json
 from supvisors.bus import Answered
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.messages import Checkpoint

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
-from supvisors.core import refusals
+from supvisors.core import rejections
 from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.core.messages import Request, RequestVerb
 from supvisors.model import AddressState, ConciliationStrategy, ProcessStatus, StartingStrategy
@@ -162,7 +162,7 @@ def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> 
     lookup.check_address(context.addresses, address)
     meant = tuple(name for name in names if name in context.view.conflicts)
     if not meant:
-        raise CommandRejectedError("FAILED", refusals.not_in_conflict(named))
+        raise CommandRejectedError("FAILED", rejections.not_in_conflict(named))
     lookup.check_master(context.view)
     return _request("keep", wait, names=meant, address=address)
 
@@ -245,9 +245,9 @@ def conciliate(context: CommandContext, strategy: str | int) -> Deferred:
     chosen = lookup.strategy(ConciliationStrategy, "conciliation", strategy)
     chosen = chosen or context.strategies.conciliation
     if chosen is ConciliationStrategy.USER:
-        raise CommandRejectedError("BAD_ARGUMENTS", refusals.USER_STRATEGY)
+        raise CommandRejectedError("BAD_ARGUMENTS", rejections.USER_STRATEGY)
     if not context.view.conflicts:
-        raise CommandRejectedError("FAILED", refusals.NO_CONFLICT)
+        raise CommandRejectedError("FAILED", rejections.NO_CONFLICT)
     lookup.check_master(context.view)
     return _request("conciliate", wait=False, strategy=chosen.name)
 
@@ -293,7 +293,7 @@ def _check_args(
     for name in meant if extra_args else ():
         group, _, process = name.partition(":")
         allowed = context.rules.process(group, process).extra_args or context.strategies.extra_args
-        refused = refusals.extra_arguments(name, allowed, is_here=is_here)
+        refused = rejections.extra_arguments(name, allowed, is_here=is_here)
         if refused:
             raise CommandRejectedError("FAILED", refused)
 
@@ -310,7 +310,7 @@ def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
     enabled = tuple(n for n in meant if lookup.wanted(context.view, "process", n) != "disabled")
     if enabled:
         return enabled
-    raise CommandRejectedError("FAILED", refusals.disabled(named))
+    raise CommandRejectedError("FAILED", rejections.disabled(named))
 
 
 def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.copies import copies
-from supvisors.api.desk import AgentMetrics, Board, NatsMetrics
+from supvisors.api.control_socket import AgentMetrics, Board, NatsMetrics
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
 from supvisors.core.view import Intent, PlanStatus, Wanted

@@ -16,7 +16,7 @@ import msgspec
 
 from supvisors.agent.relay.messages import Batch, Follow, encode_item
 from supvisors.agent.relay.mirror import PublishedState
-from supvisors.api.desk import Board, as_json
+from supvisors.api.control_socket import Board, as_json
 from supvisors.bus import Answered
 from supvisors.core.outputs import EventOutput
 from supvisors.wire.sync.watermarks import Lives

@@ -31,7 +31,7 @@ from supvisors.agent.relay.messages import (
     decode,
 )
 from supvisors.agent.relay.mirror import SiteMirror
-from supvisors.api.desk import Board, as_json
+from supvisors.api.control_socket import Board, as_json
 from supvisors.bus import Answered
 from supvisors.core.messages import Past
 from supvisors.core.outputs import EventOutput

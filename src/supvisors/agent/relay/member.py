@@ -19,7 +19,7 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay.follower import FeedFollower
 from supvisors.agent.relay.messages import AwaitCommand, RunCommand, decode
 from supvisors.agent.relay.service import OWN_COMMANDS, UNKNOWN_OUTCOME
-from supvisors.api.desk import UNAVAILABLE, Board, DeskAnswer, as_json
+from supvisors.api.control_socket import UNAVAILABLE, Board, DeskAnswer, as_json
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered
 from supvisors.bus.codec import ASK_BYTES_MAX

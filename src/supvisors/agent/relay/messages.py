@@ -9,7 +9,7 @@ from typing import Annotated, Final, TypeVar
 
 import msgspec
 
-from supvisors.api.desk import Board, as_json
+from supvisors.api.control_socket import Board, as_json
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.model import (
     AddressStatus,

@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.relay.checkpoints import Checkpoints
 from supvisors.agent.relay.follower import FeedFollower, RelayHost
@@ -18,7 +17,8 @@ from supvisors.agent.relay.last_known import completed
 from supvisors.agent.relay.member import MemberCommands, MemberServices
 from supvisors.agent.relay.mirror import SiteMirror
 from supvisors.agent.relay.service import RelayService, RelayServices
-from supvisors.api.desk import Board, NatsMetrics
+from supvisors.agent.router import Outlet, OutletServices
+from supvisors.api.control_socket import Board, NatsMetrics
 from supvisors.bus import Answered
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
@@ -31,7 +31,7 @@ from supvisors.model import (
     ProcessEvent,
 )
 from supvisors.storage.background_save import RegisterSaver
-from supvisors.storage.register_file import CHECKPOINTS, LAST_KNOWN
+from supvisors.storage.record_file import CHECKPOINTS, LAST_KNOWN
 from supvisors.system.log import Log
 from supvisors.system.position_file import PositionFile
 

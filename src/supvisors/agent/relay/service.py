@@ -18,8 +18,7 @@ from typing import Final
 import msgspec
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.desk import BOARD_SHARE, order_facts
-from supvisors.agent.lane import Lane
+from supvisors.agent.control_socket import BOARD_SHARE, order_facts
 from supvisors.agent.relay.command_cache import RelayedOrders
 from supvisors.agent.relay.feed import KEEP_ALIVE_S, SiteFeed
 from supvisors.agent.relay.messages import (
@@ -32,7 +31,8 @@ from supvisors.agent.relay.messages import (
     RunCommand,
     decode,
 )
-from supvisors.api.desk import UNAVAILABLE, Board, DeskAnswer, as_json
+from supvisors.agent.throttle import Lane
+from supvisors.api.control_socket import UNAVAILABLE, Board, DeskAnswer, as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered

@@ -18,7 +18,7 @@ from nats import errors
 from nats.aio.subscription import Subscription
 
 from supvisors.bus.nats.overrides import HubMessage, PatchedClient, Take
-from supvisors.bus.nats.refusals import HubTroubles, why_deaf, why_no_connection
+from supvisors.bus.nats.server_errors import HubTroubles, why_deaf, why_no_connection
 
 CONNECT_TIMEOUT_S: Final = 2
 CLOSE_TIMEOUT_S: Final = 0.5

@@ -31,7 +31,7 @@ from supvisors.bus.nats.client import (
 )
 from supvisors.bus.nats.member_connection import MemberConnection, Subscriber
 from supvisors.bus.nats.overrides import HubMessage
-from supvisors.bus.nats.refusals import HubTroubles
+from supvisors.bus.nats.server_errors import HubTroubles
 from supvisors.bus.nats.server_pool import ServerPool
 from supvisors.core.inputs import HubLink
 from supvisors.system.log import Log

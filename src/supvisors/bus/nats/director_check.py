@@ -8,7 +8,7 @@ from typing import Final
 from nats import errors
 
 from supvisors.bus.nats.client import HubClient, HubOptions
-from supvisors.bus.nats.refusals import HubTroubles
+from supvisors.bus.nats.server_errors import HubTroubles
 from supvisors.bus.nats.subjects import Subjects, token_of
 from supvisors.system.log import Log
 

@@ -17,7 +17,7 @@ from nats import errors
 
 from supvisors.bus.nats.client import NO_RESPONSE, QUIET_LOOKS, HubClient, HubOptions
 from supvisors.bus.nats.overrides import Take
-from supvisors.bus.nats.refusals import HubTroubles
+from supvisors.bus.nats.server_errors import HubTroubles
 from supvisors.system.tasks import start_task
 
 _BACKLOG_DISCARDED: Final = "the messages of a flood were discarded"

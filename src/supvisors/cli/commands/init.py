@@ -36,7 +36,7 @@ from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopbac
 from supvisors.config.addresslist import is_name
 from supvisors.config.settings import UNNAMED
 from supvisors.rules import parse_rules
-from supvisors.storage.register_file import ROSTER
+from supvisors.storage.record_file import ROSTER
 from supvisors.system.host_facts import host_facts, reachable_address
 
 _NAMES_SHOWN_MAX: Final = 5

@@ -36,7 +36,7 @@ from supvisors.config.settings import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
 from supvisors.plugin.config_hook import FACTORY
 from supvisors.storage import table_file
-from supvisors.storage.register_file import ABSENCES, FENCES, REPORTS, ROSTER, StateError, StateFile
+from supvisors.storage.record_file import ABSENCES, FENCES, REPORTS, ROSTER, StateError, StateFile
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.host_facts import host_facts
 

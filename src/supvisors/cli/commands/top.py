@@ -13,7 +13,7 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.commands.door import user_name
+from supvisors.cli.commands.http_server import user_name
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.event_port import (
     HostOption,

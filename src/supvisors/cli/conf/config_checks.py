@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from supvisors.cli.conf.door import examine_door
 from supvisors.cli.conf.failover import FailoverGap, failover_gaps
+from supvisors.cli.conf.http_server import examine_door
 from supvisors.cli.conf.interpreter import Outcome, check_interpreter
 from supvisors.cli.conf.places import mistake_at, value_of
 from supvisors.cli.conf.ports import examine_ports

@@ -29,7 +29,7 @@ from supvisors.cli.conf.interpreter_search import (
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.config import Mistake
 from supvisors.plugin.config_hook import TAP_VARIABLE
-from supvisors.shared import pid_tables
+from supvisors.shared import pid_table_files
 from supvisors.shared.installation import classic_conflict, source_arguments
 
 TIMEOUT_S = 30
@@ -188,7 +188,7 @@ def _verify(interpreter: Interpreter, *, checks_agent: bool) -> bool:
 
 def _has_loaded_plugin(interpreter: Interpreter) -> bool:
     users = {0, interpreter.user.uid if interpreter.user else os.geteuid()}
-    owners = (owner for _, owner in pid_tables.find(users))
+    owners = (owner for _, owner in pid_table_files.find(users))
     return any(owner.pid == interpreter.pid and owner.is_running() for owner in owners)
 
 

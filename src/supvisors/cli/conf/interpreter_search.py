@@ -30,7 +30,7 @@ from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
 from supvisors.shared.exposure import exposed
 from supvisors.shared.files import read_end
-from supvisors.shared.process_roll import boot_ns, start_time
+from supvisors.shared.pid_table import boot_ns, start_time
 
 #: In systemd's order of precedence.
 UNIT_DIRECTORIES = (

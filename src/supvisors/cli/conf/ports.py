@@ -19,7 +19,7 @@ from supvisors.cli.conf.places import mistake_at, value_of
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.config import BUS_PORT_OFFSETS, EVENT_HOST, AddressEntry, Mistake
 from supvisors.shared.files import read_end
-from supvisors.shared.witness import listening
+from supvisors.shared.liveness_probe import listening
 
 #: Supervisor binds a name that is longer by its process id, and moves it.
 SOCKET_NAME_BYTES_MAX: Final = 107 - len(".4194304")

@@ -33,7 +33,7 @@ from supvisors.plugin.config_hook import (
     collect_for_door,
     temporary_directory,
 )
-from supvisors.shared import pid_tables
+from supvisors.shared import pid_table_files
 from supvisors.shared.expansion import expand, strict_expansion
 from supvisors.shared.instance import Instance, configured
 
@@ -142,7 +142,7 @@ def _with_running_state_dir(reading: ConfReading, supervisord_user: str) -> Conf
         trusted.add(os.stat(reading.file).st_uid)
         trusted.add(name_to_uid(supervisord_user or "0"))
     collected, own = reading.collected, reading.instance
-    for _, running in pid_tables.find(trusted):
+    for _, running in pid_table_files.find(trusted):
         is_ours = running.is_same(own) and not set(running.conf).isdisjoint(own.conf)
         is_unchanged = running.state_dir_option == collected.state_dir_option
         if not (is_ours and is_unchanged and running.state_dir and running.is_running()):

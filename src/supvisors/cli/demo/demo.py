@@ -24,7 +24,7 @@ import zmq
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.cli.commands.door import open_link
+from supvisors.cli.commands.http_server import open_link
 from supvisors.cli.demo.hosts import (
     NAMES,
     TRIO,

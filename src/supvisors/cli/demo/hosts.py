@@ -25,7 +25,7 @@ from supervisor.xmlrpc import SupervisorTransport
 from supvisors.cli.demo import reaper
 from supvisors.cli.demo.servers import NatsServers, ServerPlace
 from supvisors.plugin.config_hook import TEMPORARY_DIRECTORY_BYTES_MAX, temporary_directory
-from supvisors.shared import pid_tables
+from supvisors.shared import pid_table_files
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "epsilon")
 PREFIX: Final = "supvisors-demo-"
@@ -234,7 +234,7 @@ def hosts(
         if hub is not None:
             hub.kill()
         shutil.rmtree(directory)
-        pid_tables.remove_stale()
+        pid_table_files.remove_stale()
         keeper.communicate()
 
 

@@ -15,7 +15,7 @@ from typing import Any, Final
 from urllib.parse import quote, urlencode, urlsplit
 from xmlrpc.client import Fault
 
-from supvisors.api.desk import UNAVAILABLE
+from supvisors.api.control_socket import UNAVAILABLE
 from supvisors.api.table import CommandSpec
 
 #: Longer than the times for which the server waits for its agent, for a query and for an action.

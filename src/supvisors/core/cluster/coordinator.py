@@ -20,11 +20,11 @@ from supvisors.core.cluster.identity import NameHolders, OwnName
 from supvisors.core.cluster.last_reports import LastReports
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.lease import Lease
+from supvisors.core.cluster.liveness_probes import Witnesses
 from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.roster import Roster
 from supvisors.core.cluster.system_state import ENDING, StateTrigger, SystemState
-from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.inputs import BusFact, HeartbeatReceived, RemovalReported
 from supvisors.core.messages import SavedTable
 from supvisors.core.records import Machine

@@ -15,9 +15,9 @@ from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.host_loss import HostLosses
 from supvisors.core.cluster.host_names import skeleton, why_invalid
+from supvisors.core.cluster.liveness_probes import Witnesses
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import ENTRIES_MAX, Roster
-from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.messages import FIRST_STAMP, Heartbeat, Request, RosterEntry
 from supvisors.core.outputs import RosterChanged
 from supvisors.core.shared import Shared

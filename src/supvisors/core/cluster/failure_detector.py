@@ -15,9 +15,9 @@ from collections.abc import Iterator, Mapping
 from supvisors.core.cluster.host_loss import HostLosses
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.lease import Lease
+from supvisors.core.cluster.liveness_probes import Witnesses
 from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
-from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.messages import Away
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address

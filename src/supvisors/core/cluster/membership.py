@@ -17,10 +17,10 @@ from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.deadlines import Deadlines
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.fences import Fences
+from supvisors.core.cluster.liveness_probes import Witnesses
 from supvisors.core.cluster.peer_reports import member_report, report_of, shares_indexes
 from supvisors.core.cluster.reachability import Reachability
 from supvisors.core.cluster.roster import Roster
-from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.inputs import HeartbeatReceived, HubLink
 from supvisors.core.messages import Fence, Heartbeat
 from supvisors.core.outputs import CutLink, PersistFences, RestoreLink

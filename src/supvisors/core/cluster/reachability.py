@@ -13,8 +13,8 @@ from typing import Final
 
 from supvisors.core.cluster.deadlines import Deadlines
 from supvisors.core.cluster.directors import Directors
+from supvisors.core.cluster.liveness_probes import ASK_TICKS
 from supvisors.core.cluster.peer_reports import ReportIndex
-from supvisors.core.cluster.witnesses import ASK_TICKS
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address, PeerReport
 from supvisors.core.state.mask import EVERY, Mask, with_member

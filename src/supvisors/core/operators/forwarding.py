@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from supvisors.core import refusals
+from supvisors.core import rejections
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -336,7 +336,7 @@ class RequestForwarder:
         if call.argument in ("", argument):
             self._run(call, argument)
         else:
-            text = refusals.extra_arguments(name, allowed)
+            text = rejections.extra_arguments(name, allowed)
             self._calls.done(CallResult(call.call_id, "FAILED", text))
 
     def _run(self, call: Call, argument: str) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from supvisors.core import refusals
+from supvisors.core import rejections
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.inputs import RequestId
@@ -249,7 +249,7 @@ class WaitingRequests:
         if _is_as_requested(wait, outcome):
             return ""
         if status.state is State.DISABLED:
-            return refusals.disabled(name)
+            return rejections.disabled(name)
         if status.state is State.OUTDATED:
             return f"{name} was not stopped, because {hosts} is unreachable; that follows later"
         text = f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome)}"

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from supvisors.core import refusals
+from supvisors.core import rejections
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.messages import Request
 from supvisors.core.orchestration import explain
@@ -101,7 +101,7 @@ class Requests:
             )
             raise RequestRejectedError("BAD_NAME", text)
         for name in request.names if request.argument else ():
-            if refused := refusals.extra_arguments(name, self._desired.allowed(name)):
+            if refused := rejections.extra_arguments(name, self._desired.allowed(name)):
                 raise RequestRejectedError("FAILED", refused)
         records = list(self._by_verb[request.verb](request, cause))
         if arriving := [record.name for record in records if record.move.timestamp]:
@@ -129,7 +129,7 @@ class Requests:
         for outcome in self._sequenced(name):
             slot = outcome.slot
             if slot.rule.required and slot.desired.is_disabled and not slot.live_runs:
-                text = f"{refusals.disabled(slot.namespec)}; nothing of {name} was stopped"
+                text = f"{rejections.disabled(slot.namespec)}; nothing of {name} was stopped"
                 raise RequestRejectedError("FAILED", text)
         for process in self._processes.members(name):
             if process.rule.single and process.awake:
@@ -249,7 +249,7 @@ class Requests:
         for process in map(self._find, request.names):
             name = process.namespec
             if not process.in_conflict:
-                raise RequestRejectedError("FAILED", refusals.not_in_conflict(name))
+                raise RequestRejectedError("FAILED", rejections.not_in_conflict(name))
             hosts = self._active_hosts(process)
             if cause.address not in hosts:
                 text = (
@@ -338,7 +338,7 @@ class Requests:
         processes = map(self._find, request.names)
         enabled = [p for p in processes if not self._desired.get(p.namespec).is_disabled]
         if not enabled:
-            raise RequestRejectedError("FAILED", refusals.disabled(request.names[0]))
+            raise RequestRejectedError("FAILED", rejections.disabled(request.names[0]))
         return enabled
 
     def _runs(self, process: Process, host: str) -> bool:

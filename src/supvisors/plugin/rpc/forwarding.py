@@ -14,8 +14,8 @@ from typing import Any, Protocol
 from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults
 
-from supvisors.plugin.rpc.answers import fault
 from supvisors.plugin.rpc.callers import caller_name
+from supvisors.plugin.rpc.responses import fault
 from supvisors.shared.plain_text import in_xml
 
 #: How long the agent may take to answer.

@@ -10,9 +10,9 @@ from typing import Any
 from supervisor.xmlrpc import Faults
 
 from supvisors.plugin.rpc.access import RpcAccess
-from supvisors.plugin.rpc.answers import fault
 from supvisors.plugin.rpc.callers import why_refused
 from supvisors.plugin.rpc.forwarding import PendingCalls
+from supvisors.plugin.rpc.responses import fault
 
 
 class SupvisorsRPCInterface:

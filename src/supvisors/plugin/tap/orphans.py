@@ -27,7 +27,7 @@ from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
 from supvisors.runs import ACTIVE_PHASES, Phase, Run
-from supvisors.shared.process_roll import RollEntry, boot_ns, start_time
+from supvisors.shared.pid_table import RollEntry, boot_ns, start_time
 from supvisors.shared.run_tracker import RunTracker
 
 #: How long an agent or an event listener may take to make room for its successor, in s.

@@ -22,8 +22,8 @@ from supvisors.plugin.causes import BY_SELF_FENCE
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import state_dir_conflict
-from supvisors.plugin.rpc.answers import fault
 from supvisors.plugin.rpc.callers import caller, is_local
+from supvisors.plugin.rpc.responses import fault
 from supvisors.plugin.run_files import RunFiles
 from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.wake import Wakeups

@@ -17,7 +17,7 @@ from typing import Final
 import msgspec
 import zmq
 
-from supvisors.api.desk import UNAVAILABLE, Board, BoardUpdate, as_json
+from supvisors.api.control_socket import UNAVAILABLE, Board, BoardUpdate, as_json
 from supvisors.model import Body
 from supvisors.system.log import Log
 from supvisors.web import limits

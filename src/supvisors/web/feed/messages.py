@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.model import (
     AddressStatus,
     ApplicationStatus,

@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Final
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.web import limits
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NOWHERE, StreamId, StreamMessage, message_of

@@ -10,7 +10,7 @@ import secrets
 from collections.abc import AsyncGenerator, Iterator
 from typing import Final
 
-from supvisors.api.desk import UNAVAILABLE
+from supvisors.api.control_socket import UNAVAILABLE
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NOWHERE, StreamId, StreamMessage, message_of
 from supvisors.web.problems import HttpError

@@ -10,7 +10,7 @@ import time
 from collections.abc import Mapping
 from typing import Any, Final
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.api.results import OutputBody
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.messages import StreamMessage

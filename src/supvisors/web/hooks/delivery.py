@@ -19,7 +19,7 @@ from typing import Final, cast
 from supvisors import __version__
 from supvisors.config.hooks import HookSettings
 from supvisors.shared.plain_text import printable
-from supvisors.web.hooks.happening import Happening, render
+from supvisors.web.hooks.notification import Happening, render
 from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection, safe_excerpt
 
 _POST: Final = (sys.executable, "-P", "-m", "supvisors.web.hooks.post")

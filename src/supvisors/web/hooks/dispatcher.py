@@ -14,7 +14,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from supvisors.api.desk import Board
+from supvisors.api.control_socket import Board
 from supvisors.api.results import HookBody
 from supvisors.config.hooks import HOOK_OPTIONS
 from supvisors.model import Body
@@ -23,10 +23,10 @@ from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NOWHERE, StreamMessage, Subject
 from supvisors.web.feed.reader import FeedReader, StreamClosedError
 from supvisors.web.feed.selection import ReaderRequest, StreamFilter, now_ms
+from supvisors.web.hooks.cluster_watch import SiteWatch
 from supvisors.web.hooks.delivery import deliver
-from supvisors.web.hooks.happening import Happening, concerns, id_of, of_event
+from supvisors.web.hooks.notification import Happening, concerns, id_of, of_event
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
-from supvisors.web.hooks.site_watch import SiteWatch
 from supvisors.web.hooks.store import HookStore
 from supvisors.web.problems import HttpError
 from supvisors.web.startup import HookReading

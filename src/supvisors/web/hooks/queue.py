@@ -16,7 +16,7 @@ import msgspec
 
 from supvisors.config.hooks import HookSettings
 from supvisors.system.log import Log
-from supvisors.web.hooks.happening import Happening, summary_of
+from supvisors.web.hooks.notification import Happening, summary_of
 from supvisors.web.hooks.rejection import DeliveryFailure
 
 WAITING_MAX: Final = 1000

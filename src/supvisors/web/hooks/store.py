@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.shared.files import read_whole
 from supvisors.system.atomic_file import make_directory, write_file
 from supvisors.system.log import Log

@@ -17,7 +17,7 @@ from starlette.responses import Response
 from starlette.routing import BaseRoute, Route, Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import PREFIX
 from supvisors.config.http import HttpSettings

@@ -14,7 +14,7 @@ from urllib.parse import parse_qs
 from starlette.requests import Request
 from starlette.responses import Response
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.api.table import Parameter
 from supvisors.web import limits
 from supvisors.web.problems import HttpError

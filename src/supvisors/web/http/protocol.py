@@ -21,7 +21,7 @@ from uvicorn.server import ServerState
 from wsproto.connection import ConnectionState
 from wsproto.events import CloseConnection
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.web import limits
 from supvisors.web.problems import MEDIA_TYPE, HttpError
 

@@ -11,7 +11,7 @@ import msgspec
 from starlette.requests import Request
 from starlette.types import ASGIApp
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed import selection
 from supvisors.web.feed.feed import Feed

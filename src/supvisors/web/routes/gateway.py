@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from supvisors.api.desk import NOT_SAVED, UNAVAILABLE, DeskAnswer
+from supvisors.api.control_socket import NOT_SAVED, UNAVAILABLE, DeskAnswer
 from supvisors.api.results import OutcomeBody
 from supvisors.api.table import CommandSpec
 from supvisors.storage.tokens import digest_of

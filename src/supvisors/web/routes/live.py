@@ -16,7 +16,7 @@ import msgspec
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from supvisors import __version__
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.api.table import ROUTED, CommandSpec
 from supvisors.web import limits
 from supvisors.web.agent_link import AgentLink

@@ -19,7 +19,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp
 
 from supvisors import __version__
-from supvisors.api.desk import GET_METRICS, AgentMetrics, Board, NatsMetrics
+from supvisors.api.control_socket import GET_METRICS, AgentMetrics, Board, NatsMetrics
 from supvisors.model import AddressState, ApplicationState, SupvisorsState
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed

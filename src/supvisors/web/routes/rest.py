@@ -14,7 +14,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.api.table import ROUTED, CommandSpec
 from supvisors.web import limits
 from supvisors.web.agent_link import AgentLink

@@ -17,7 +17,7 @@ from urllib.parse import quote_plus, unquote_plus, urlencode
 
 import msgspec
 
-from supvisors.api.desk import as_json
+from supvisors.api.control_socket import as_json
 from supvisors.config.hooks import FORM_TYPE, HookSettings
 from supvisors.shared.plain_text import printable
 from supvisors.web.feed.messages import StreamMessage, Subject

@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.handlers import CommandRejectedError, Deferred
-from supvisors.agent.newcomer import NewcomerDesk
+from supvisors.agent.join import NewcomerDesk
 from supvisors.bus.invitation import (
     Invitation,
     JoinRequest,

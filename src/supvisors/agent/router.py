@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.api.desk import Board, NatsMetrics
+from supvisors.api.control_socket import Board, NatsMetrics
 from supvisors.bus import Answered
 from supvisors.core import ClusterView, Core
 from supvisors.core.outputs import EventOutput, LogEntry

@@ -18,7 +18,7 @@ from typing import Final
 from starlette.routing import WebSocketRoute
 
 from supvisors import __version__
-from supvisors.api.desk import Board, DeskCall
+from supvisors.api.control_socket import Board, DeskCall
 from supvisors.api.roles import Role
 from supvisors.config.http import HttpSettings
 from supvisors.model import Body

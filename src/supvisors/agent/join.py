@@ -21,7 +21,7 @@ from supvisors.keys import Keys, KeysError, KeyStore, read_key
 from supvisors.system.log import Log
 
 if TYPE_CHECKING:
-    from supvisors.agent.admission import Admission
+    from supvisors.agent.invitations import Admission
 
 MINUTES_MAX: Final = 7 * 24 * 60
 GIVE_KEYS = (
@@ -80,7 +80,7 @@ class NewcomerDesk:
                 f"'supvisors cluster remove {name}' first"
             )
         if self._admission is None:
-            from supvisors.agent.admission import Admission, AdmissionServices
+            from supvisors.agent.invitations import Admission, AdmissionServices
 
             used = AdmissionServices(
                 self._settings,

@@ -12,15 +12,15 @@ from typing import Literal
 
 import pytest
 
-from supvisors.agent import witness_monitor as module
+from supvisors.agent import liveness_monitor as module
+from supvisors.agent.liveness_monitor import REFUSALS, WitnessAttendant
 from supvisors.agent.orphan_keeper import OrphanWitness
-from supvisors.agent.witness_monitor import REFUSALS, WitnessAttendant
 from supvisors.bus.endpoint import Resolver
 from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry
 from supvisors.core.inputs import WitnessReport
 from supvisors.core.outputs import AttendedWitness
 from supvisors.plugin.guard import Guard
-from supvisors.shared.witness import WitnessPort
+from supvisors.shared.liveness_probe import WitnessPort
 from supvisors.system.log import Log
 from tests.agent.tapserver import TIMEOUT_S, story
 from tests.plugin.tapserver import BOOT, Loop

@@ -22,9 +22,9 @@ from typing import Final
 import msgspec
 
 from supvisors.agent.command_runner import Invocation, Reply
-from supvisors.agent.lane import BURST_S, WAITING_MAX, Lane
-from supvisors.api import desk
-from supvisors.api.desk import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
+from supvisors.agent.throttle import BURST_S, WAITING_MAX, Lane
+from supvisors.api import control_socket
+from supvisors.api.control_socket import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
 from supvisors.api.table import ROUTED
 from supvisors.core.outputs import LogEntry
 from supvisors.shared.run_directory import locate
@@ -59,7 +59,7 @@ class DeskServices:
     address: Callable[[], str]
     run: Callable[[Invocation], None]
     board: Callable[[], BoardUpdate]
-    metrics: Callable[[], desk.AgentMetrics]
+    metrics: Callable[[], control_socket.AgentMetrics]
     note: Callable[[LogEntry], None]
 
 
@@ -163,7 +163,7 @@ class Desk:
             self.changed()
             with contextlib.suppress(asyncio.CancelledError):  # the agent ends
                 while (line := await reader.readuntil()) and self._door is writer:
-                    self._take(writer, desk.decode_line(line))
+                    self._take(writer, control_socket.decode_line(line))
         except (asyncio.IncompleteReadError, ConnectionError):
             self._services.note(LogEntry("the HTTP server disconnected from the control socket"))
         except (OSError, ValueError, RecursionError, asyncio.LimitOverrunError) as error:
@@ -186,7 +186,7 @@ class Desk:
         while self._asked:
             self._asked.popitem()[1](fault="FAILED", text=NO_DOOR)
 
-    def _take(self, door: asyncio.StreamWriter, line: desk.DeskLine) -> None:
+    def _take(self, door: asyncio.StreamWriter, line: control_socket.DeskLine) -> None:
         match line:
             case DeskCall():
                 if not self._lane_of(line.method).add(partial(self._perform, door, line)):
@@ -194,7 +194,7 @@ class Desk:
                         f"the agent is busy ({WAITING_MAX} calls are already waiting). Hint: try "
                         "again later"
                     )
-                    _reply(door, line.id, "", fault=desk.UNAVAILABLE, text=text)
+                    _reply(door, line.id, "", fault=control_socket.UNAVAILABLE, text=text)
             case DeskAnswer() if line.id in self._asked:
                 result = msgspec.json.decode(line.result)
                 self._asked.pop(line.id)(result=result, fault=line.fault, text=line.text)
@@ -214,10 +214,10 @@ class Desk:
         reply = partial(_reply, door, call.id, f"{self._services.address()}#{request}")
         if call.until_s is not None and time.monotonic() > call.until_s:
             reply(
-                fault=desk.UNAVAILABLE,
+                fault=control_socket.UNAVAILABLE,
                 text="the request timed out before the agent could execute it. Hint: try again",
             )
-        elif call.method == desk.GET_METRICS:
+        elif call.method == control_socket.GET_METRICS:
             reply(result=self._services.metrics())
         elif (spec := ROUTED.get(call.method)) is None:
             reply(
@@ -269,11 +269,13 @@ def _reply(
     fault: str = "",
     text: str = "",
 ) -> None:
-    _send(door, DeskAnswer(call_id, msgspec.Raw(desk.as_json(result)), fault, text, request))
+    _send(
+        door, DeskAnswer(call_id, msgspec.Raw(control_socket.as_json(result)), fault, text, request)
+    )
 
 
-def _send(door: asyncio.StreamWriter, line: desk.DeskLine) -> None:
+def _send(door: asyncio.StreamWriter, line: control_socket.DeskLine) -> None:
     if door.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
         door.transport.abort()
     if not door.is_closing():
-        door.write(desk.encode_line(line))
+        door.write(control_socket.encode_line(line))

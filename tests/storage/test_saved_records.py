@@ -8,8 +8,8 @@ from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.inputs import Started
 from supvisors.core.messages import Absence, Fence
 from supvisors.core.records import Cause, DesiredState
-from supvisors.storage.register_file import ABSENCES, DESIRED, FENCES, StateFile
-from supvisors.storage.registers import Registers
+from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, StateFile
+from supvisors.storage.saved_records import Registers
 from supvisors.system.log import Log
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.witness_file import WitnessFile
+from supvisors.plugin.liveness_file import WitnessFile
 from tests.plugin.tapserver import Loop
 
 PLACE = "5e" * 32, "*", 65005

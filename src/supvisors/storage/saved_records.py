@@ -24,7 +24,7 @@ from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord
 from supvisors.runs import Instructions
 from supvisors.storage.background_save import RegisterSaver
 from supvisors.storage.intents_import import to_desired_state
-from supvisors.storage.register_file import (
+from supvisors.storage.record_file import (
     ABSENCES,
     DESIRED,
     DIRECTORS,

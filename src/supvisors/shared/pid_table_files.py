@@ -20,7 +20,7 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from supvisors.shared.instance import Instance, owner_of
-from supvisors.shared.process_roll import survivors
+from supvisors.shared.pid_table import survivors
 
 #: In order of preference. Only root can write to the first.
 PARENTS: Final = ("/run", "/dev/shm", "/tmp")

@@ -17,7 +17,7 @@ from typing import Final
 
 from supvisors.plugin.guard import Guard
 from supvisors.shared.files import read_whole
-from supvisors.shared.witness import WitnessPlace
+from supvisors.shared.liveness_probe import WitnessPlace
 
 BYTES_MAX: Final = 4096
 

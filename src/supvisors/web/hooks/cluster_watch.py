@@ -14,11 +14,11 @@ from collections import deque
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from supvisors.api.desk import Board
+from supvisors.api.control_socket import Board
 from supvisors.config.hooks import HOOK_STATES
 from supvisors.model import AddressState, AddressStatus, ApplicationStatus, Body, ProcessStatus
 from supvisors.web.feed.messages import Subject, subject_of
-from supvisors.web.hooks.happening import Happening, id_of
+from supvisors.web.hooks.notification import Happening, id_of
 from supvisors.wire import body_as_dict
 from supvisors.wire.sync.cluster import Cluster
 

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.desk import Desk, DeskServices
-from supvisors.agent.lane import BURST_S, TIME_SHARE
-from supvisors.api.desk import AgentMetrics, Board, BoardUpdate, DeskCall, encode_line
+from supvisors.agent.control_socket import Desk, DeskServices
+from supvisors.agent.throttle import BURST_S, TIME_SHARE
+from supvisors.api.control_socket import AgentMetrics, Board, BoardUpdate, DeskCall, encode_line
 from tests.intruder import NOBODY, common_directory
 
 

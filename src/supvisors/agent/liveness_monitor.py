@@ -3,7 +3,7 @@
 Invariants: only a right proof says that a supervisord lives. Only a port that has answered here,
 and refuses again and again, says that it is gone: a firewall refuses too.
 
-The other side is `shared/witness.py`, which also describes the protocol.
+The other side is `shared/liveness_probe.py`, which also describes the protocol.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.inputs import HolderResponded, WitnessReport
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
-from supvisors.shared.witness import WitnessPlace, proof, request_proof
+from supvisors.shared.liveness_probe import WitnessPlace, proof, request_proof
 from supvisors.system.log import Log
 
 CONNECT_TIMEOUT_S: Final = 3.0

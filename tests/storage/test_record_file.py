@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.core.messages import Fence
-from supvisors.storage.register_file import FENCES as KIND
-from supvisors.storage.register_file import FILE_BYTES_MAX, StateError, StateFile
+from supvisors.storage.record_file import FENCES as KIND
+from supvisors.storage.record_file import FILE_BYTES_MAX, StateError, StateFile
 
 FENCES = (Fence("beta", 1, True, "alpha"), Fence("gamma", 2, False, "beta"))
 OTHERS = (Fence("beta", 2, False, "alpha"),)
@@ -24,8 +24,8 @@ OTHERS = (Fence("beta", 2, False, "alpha"),)
 KILLED = """
 import os, signal, sys
 from supvisors.core.messages import Fence
-from supvisors.storage.register_file import FENCES as KIND
-from supvisors.storage.register_file import StateFile
+from supvisors.storage.record_file import FENCES as KIND
+from supvisors.storage.record_file import StateFile
 def killed(*_, **__):
     os.kill(os.getpid(), signal.SIGKILL)
 setattr(os, sys.argv[2], killed)

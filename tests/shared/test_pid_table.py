@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.shared import process_roll
-from supvisors.shared.process_roll import (
+from supvisors.shared import pid_table
+from supvisors.shared.pid_table import (
     PidTableReplacedError,
     Roll,
     RollEntry,
@@ -51,7 +51,7 @@ def written_by_the_dead(path: Path, *entries: RollEntry, more: str = "") -> None
     """Have a process that ends at once write the roll, as a supervisord that was killed did."""
     code = f"""
     from pathlib import Path
-    from supvisors.shared.process_roll import Roll, RollEntry
+    from supvisors.shared.pid_table import Roll, RollEntry
     roll = Roll({str(path)!r})
     roll.rewrite()
     for entry in [{", ".join(map(repr, entries))}]:
@@ -90,7 +90,7 @@ def test_a_pid_that_is_used_again_is_no_survivor(tmp_path: Path, begin: Begin) -
 def test_nothing_survives_a_reboot(tmp_path: Path, begin: Begin) -> None:
     path = tmp_path / "roll"
     written_by_the_dead(path, entry(begin()))
-    boot = Path(process_roll._BOOT_ID).read_text().strip()
+    boot = Path(pid_table._BOOT_ID).read_text().strip()
     path.write_text(path.read_text().replace(boot, "another"))
     assert survivors(str(path)) == ()
 
@@ -122,7 +122,7 @@ def test_a_line_that_was_being_written_counts_for_nothing(tmp_path: Path, begin:
 )
 def test_what_is_no_roll_is_refused(tmp_path: Path, content: str) -> None:
     path = tmp_path / "roll"
-    path.write_text(content.replace("BOOT", Path(process_roll._BOOT_ID).read_text().strip()))
+    path.write_text(content.replace("BOOT", Path(pid_table._BOOT_ID).read_text().strip()))
     with pytest.raises(ValueError, match=r"version|not a valid PID table|Expecting"):
         survivors(str(path))
 
@@ -155,11 +155,11 @@ def test_the_file_does_not_grow_for_ever(tmp_path: Path, begin: Begin) -> None:
     ours.rewrite()
     stays, comes = entry(begin()), entry(begin(), "comes")
     ours.add(stays)
-    for _ in range(2 * process_roll.STALE_LINES_MAX):
+    for _ in range(2 * pid_table.STALE_LINES_MAX):
         ours.add(comes)
         ours.remove(comes.pid)
     lines = Path(ours.path).read_text().splitlines()
-    assert len(lines) < 2 * process_roll.STALE_LINES_MAX
+    assert len(lines) < 2 * pid_table.STALE_LINES_MAX
     assert any(f'"pid": {stays.pid}' in line for line in lines)
     ours.close()
 
