@@ -128,12 +128,12 @@ def _kill(host: Host, count: int) -> list[float]:
 
 
 def _delays_ns(killed_s: list[float], heard: Heard) -> list[int]:
-    heard_s = [
+    received_s = [
         at_s
         for at_s, (header, body) in zip(heard.times, heard.messages, strict=False)
         if header == "event" and body["state"] == EXITED and at_s > killed_s[0]
     ]
-    return [round((end - begin) * 1e9) for begin, end in zip(killed_s, heard_s, strict=True)]
+    return [round((end - begin) * 1e9) for begin, end in zip(killed_s, received_s, strict=True)]
 
 
 def _latency(host: Host, caller: Caller, heard: Heard, samples: int) -> None:

@@ -190,11 +190,11 @@ class MemoryTransport:
 
     # --- verbs -----------------------------------------------------------------------------
 
-    def tick(self, beat: Heartbeat) -> None:
+    def tick(self, heartbeat: Heartbeat) -> None:
         wall_ms = self._network.wall_ms(self._session.address)
-        self._tell(self._session.tick(beat, wall_ms))
+        self._tell(self._session.tick(heartbeat, wall_ms))
         if self._agent.interest is Interest.DIRECTOR:
-            self._tell(self._session.short_tick(beat, wall_ms), is_short=True)
+            self._tell(self._session.short_tick(heartbeat, wall_ms), is_short=True)
 
     def record(self, record: StreamRecord) -> None:
         data = self._session.record(record)

@@ -13,9 +13,15 @@ from typing import Any
 import pytest
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.control_socket import Desk, DeskServices
+from supvisors.agent.control_socket import ControlSocket, ControlSocketServices
 from supvisors.agent.throttle import BURST_S, TIME_SHARE
-from supvisors.api.control_socket import AgentMetrics, Board, BoardUpdate, DeskCall, encode_line
+from supvisors.api.control_socket import (
+    AgentMetrics,
+    ClusterSummary,
+    ControlRequest,
+    SummaryUpdate,
+    encode_line,
+)
 from tests.intruder import NOBODY, common_directory
 
 
@@ -31,8 +37,10 @@ def answers(data: bytes, count: int, cost_s: float = 0.0, uid: int | None = None
     async def talk(path: str) -> list[Any]:
         errors: list[object] = []
         asyncio.get_running_loop().set_exception_handler(lambda _, error: errors.append(error))
-        board, metrics = BoardUpdate(Board(), 1), AgentMetrics([], None)
-        desk = Desk(DeskServices(lambda: "alpha", run, lambda: board, lambda: metrics, print))
+        board, metrics = SummaryUpdate(ClusterSummary(), 1), AgentMetrics([], None)
+        desk = ControlSocket(
+            ControlSocketServices(lambda: "alpha", run, lambda: board, lambda: metrics, print)
+        )
         await desk.open(path)
         assert os.stat(path).st_mode & 0o777 == 0o600
         reader, writer = await asyncio.open_unix_connection(sock=connected(path, uid))
@@ -63,7 +71,7 @@ def connected(path: str, uid: int | None) -> socket.socket:
 
 
 def call(method: str, until_s: float | None = None) -> bytes:
-    return encode_line(DeskCall(1, method, [], until_s=until_s))
+    return encode_line(ControlRequest(1, method, [], until_s=until_s))
 
 
 def test_questions_get_their_share_of_the_time_and_delay_no_order() -> None:

@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.handlers import CommandRejectedError, Deferred
-from supvisors.agent.join import NewcomerDesk
+from supvisors.agent.join import JoinService
 from supvisors.bus.invitation import (
     Invitation,
     JoinRequest,
@@ -27,8 +27,8 @@ from supvisors.bus.invitation import (
     read_invitation,
 )
 from supvisors.bus.zmq.reception import knock
-from supvisors.cli.commands.joining import join_site, leave_site
-from supvisors.cli.conf.key_target import site_of
+from supvisors.cli.commands.joining import join_cluster, leave_cluster
+from supvisors.cli.conf.key_target import key_target_of
 from supvisors.cli.errors import CommandError
 from supvisors.config import HostFacts, parse_settings
 from supvisors.config.addresslist import AddressEntry, parse_address_list
@@ -66,7 +66,7 @@ class Director:
             for slot, entry in enumerate(self.settings.addresses)
         ]
         self.later_s, self.log = 0, Heard()
-        self.admission = NewcomerDesk(
+        self.admission = JoinService(
             lambda: self.settings,
             lambda: self.roster,
             self._order,
@@ -96,7 +96,7 @@ class Director:
         before = Path(conf).read_bytes()
         try:
             asked = AddressEntry(name, "", internal_port())
-            await asyncio.to_thread(join_site, line, asked, conf, example=False, reload=False)
+            await asyncio.to_thread(join_cluster, line, asked, conf, example=False, reload=False)
         except CommandError as error:
             assert Path(conf).read_bytes() == before
             return str(error)
@@ -220,7 +220,7 @@ def test_a_host_gets_all_that_it_needs_and_leaves_without_a_trace(tmp_path: Path
         assert "already belongs to a cluster" in await it.join(it.admission.invite(60), conf)
 
     play(it, story)
-    site = site_of(conf)
+    site = key_target_of(conf)
     state_dir = Path(site.settings.state_dir or "")
     assert site.store.public() == it.roster[-1].key
     assert site.store.peers() == {**it.store.peers(), "alpha": it.store.public()}
@@ -229,8 +229,8 @@ def test_a_host_gets_all_that_it_needs_and_leaves_without_a_trace(tmp_path: Path
     for option in shared:
         assert getattr(site.settings, option) == getattr(it.settings, option)
     (state_dir / "roster.json").unlink()
-    assert site_of(conf).names == ["alpha", "beta", "gamma"], "it never leads alone"
-    leave_site(conf, force=False)
+    assert key_target_of(conf).names == ["alpha", "beta", "gamma"], "it never leads alone"
+    leave_cluster(conf, force=False)
     assert Path(conf).read_bytes() == before
     assert [path.name for path in state_dir.rglob("*") if path.is_file()] == ["self"]
 
@@ -280,7 +280,7 @@ def test_an_invited_host_gets_a_reserved_name_only_after_approval(
         line = director.admission.invite(60)
         assert "the name gamma is reserved" in await director.join(line, conf)
         assert len(director.roster) == 2
-        director.store.add("gamma", site_of(conf).store.public())
+        director.store.add("gamma", key_target_of(conf).store.public())
         assert await director.join(line, conf) == ""
 
     play(director, story)

@@ -13,22 +13,22 @@ from typing import Literal
 import pytest
 
 from supvisors.agent import liveness_monitor as module
-from supvisors.agent.liveness_monitor import REFUSALS, WitnessAttendant
-from supvisors.agent.orphan_keeper import OrphanWitness
+from supvisors.agent.liveness_monitor import REFUSALS, PeerProber
+from supvisors.agent.orphan_keeper import OrphanProbeServer
 from supvisors.bus.endpoint import Resolver
-from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry
-from supvisors.core.inputs import WitnessReport
-from supvisors.core.outputs import AttendedWitness
+from supvisors.config import PROBE_PORT_OFFSET, AddressEntry
+from supvisors.core.inputs import ProbeReport
+from supvisors.core.outputs import ProbeTarget
 from supvisors.plugin.guard import Guard
-from supvisors.shared.liveness_probe import WitnessPort
+from supvisors.shared.liveness_probe import ProbePort
 from supvisors.system.log import Log
 from tests.agent.tapserver import TIMEOUT_S, story
 from tests.plugin.tapserver import BOOT, Loop
 from tests.ports import HOST, internal_port
 
 SECRET = "5e" * 32
-LIVES = WitnessReport("beta", "lives", BOOT, "runs", "")
-GONE, SILENT = WitnessReport("beta", "gone"), WitnessReport("beta", "silent")
+LIVES = ProbeReport("beta", "lives", BOOT, "runs", "")
+GONE, SILENT = ProbeReport("beta", "gone"), ProbeReport("beta", "silent")
 
 
 class Supervisord:
@@ -37,9 +37,9 @@ class Supervisord:
     def __init__(self, port: int, host: str = HOST) -> None:
         self.fate = ("runs", "")
         self._loop = Loop()
-        self._witness = WitnessPort(Guard(), BOOT, lambda: self.fate)
+        self._witness = ProbePort(Guard(), BOOT, lambda: self.fate)
         self._witness.begin(self._loop.socket_map)
-        assert self._witness.take(SECRET, host, port + WITNESS_PORT_OFFSET) == ""
+        assert self._witness.take(SECRET, host, port + PROBE_PORT_OFFSET) == ""
         self.resume()
 
     def resume(self) -> None:
@@ -72,12 +72,12 @@ class Peer:
     """An attendant whose ticks the test makes, and what it told."""
 
     def __init__(self, port: int, host: str = HOST, names: Resolver | None = None) -> None:
-        self.told: list[WitnessReport] = []
+        self.told: list[ProbeReport] = []
         entry = AddressEntry("beta", host, port)
-        self.attendant = WitnessAttendant(entry, names or Resolver(), self.told.append)
+        self.attendant = PeerProber(entry, names or Resolver(), self.told.append)
 
     def attend(self, *, ask: bool = True, secret: str = SECRET) -> None:
-        self.attendant.attend(AttendedWitness("beta", secret, ask))
+        self.attendant.attend(ProbeTarget("beta", secret, ask))
 
     async def until(self, condition: Callable[[], object]) -> None:
         """Let ticks pass until a condition holds."""
@@ -86,7 +86,7 @@ class Peer:
                 await asyncio.sleep(0.01)
                 self.attendant.look()
 
-    async def until_told(self, told: WitnessReport) -> None:
+    async def until_told(self, told: ProbeReport) -> None:
         """Forget what was told, and wait until it is this."""
         self.told.clear()
         await self.until(lambda: told in self.told)
@@ -120,7 +120,7 @@ async def test_one_that_lives_says_so_and_what_became_of_its_agent(host: str) ->
         peer.attend()
         await peer.until_told(LIVES)
         supervisord.fate = ("refused", "event_port = 'sixty'")
-        refused = WitnessReport("beta", "lives", BOOT, "refused", "event_port = 'sixty'")
+        refused = ProbeReport("beta", "lives", BOOT, "refused", "event_port = 'sixty'")
         await peer.until_told(refused)
         # a tick of this test is 10 ms, and an answer may take longer
         assert set(peer.told) <= {LIVES, refused, SILENT}
@@ -139,7 +139,7 @@ async def test_the_probe_tries_the_reported_ip_address_and_the_name(
     clone._witness.secret = "another"
     peer = Peer(port, name)
     try:
-        peer.attendant.attend(AttendedWitness("beta", SECRET, True, reported_ip, port))
+        peer.attendant.attend(ProbeTarget("beta", SECRET, True, reported_ip, port))
         await peer.until_told(LIVES)
     finally:
         peer.attendant.close()
@@ -227,7 +227,7 @@ async def test_words_of_a_later_version(
     async with two() as (supervisord, peer):
         supervisord.fate = fate
         peer.attend()
-        await peer.until_told(WitnessReport("beta", "lives", BOOT, agent, why))
+        await peer.until_told(ProbeReport("beta", "lives", BOOT, agent, why))
 
 
 @story
@@ -251,8 +251,8 @@ async def test_an_agent_answers_for_a_supervisord_that_died(
         await peer.until_told(LIVES)
         supervisord.kill()
         await peer.until(lambda: peer.attendant._refusals > REFUSALS)  # the agent is slow
-        stand_in = OrphanWitness(BOOT, (SECRET, HOST, peer.attendant._port), Log())
-        await peer.until(lambda: WitnessReport("beta", "lives", BOOT, "orphaned") in peer.told)
+        stand_in = OrphanProbeServer(BOOT, (SECRET, HOST, peer.attendant._port), Log())
+        await peer.until(lambda: ProbeReport("beta", "lives", BOOT, "orphaned") in peer.told)
         await peer.settle()
         assert GONE not in peer.told
 
@@ -270,9 +270,9 @@ async def test_an_agent_that_is_heard_again_has_its_time_too(
     async with two() as (supervisord, peer):
         supervisord.fate = ("dies", "")
         peer.attend()
-        await peer.until(lambda: WitnessReport("beta", "lives", BOOT, "dies") in peer.told)
+        await peer.until(lambda: ProbeReport("beta", "lives", BOOT, "dies") in peer.told)
         await peer.settle()
-        peer.attendant.attend(AttendedWitness("beta", SECRET, ask=False))
+        peer.attendant.attend(ProbeTarget("beta", SECRET, ask=False))
         supervisord.kill()
         await peer.until(lambda: peer.attendant._refusals > REFUSALS or GONE in peer.told)
         assert GONE not in peer.told
@@ -356,7 +356,7 @@ async def test_a_stranger_on_the_port_is_no_witness(words: bytes) -> None:
         writer.close()
 
     port = internal_port()
-    async with await asyncio.start_server(answer, HOST, port + WITNESS_PORT_OFFSET):
+    async with await asyncio.start_server(answer, HOST, port + PROBE_PORT_OFFSET):
         peer = Peer(port)
         peer.attend()
         for _ in range(3):

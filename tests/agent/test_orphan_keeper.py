@@ -18,7 +18,7 @@ from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, 
 from supvisors.model import ProcessInfo, Timing
 from supvisors.model import ProcessState as S
 from supvisors.runs import Instruction, Instructions, Phase, RunCommand
-from supvisors.shared.pid_table import RollEntry, start_time
+from supvisors.shared.pid_table import PidEntry, start_time
 from supvisors.system.log import Log
 
 #: Runs until it is ended.
@@ -41,7 +41,7 @@ class Orphans:
         self.leaves_alone: bool | None = None
         self.running: dict[str, subprocess.Popen[str]] = {}
         self.infos: list[ProcessInfo] = []
-        self.entries: list[RollEntry] = []
+        self.entries: list[PidEntry] = []
 
     def spawn(self, name: str, code: str, state: S = S.RUNNING, **options: bool | int) -> str:
         """Start a program; return what it says first."""
@@ -54,7 +54,7 @@ class Orphans:
         said = process.stdout.readline()
         started = start_time(process.pid)
         assert started is not None
-        entry = RollEntry("g", name, process.pid, started, **options)  # type: ignore[arg-type]
+        entry = PidEntry("g", name, process.pid, started, **options)  # type: ignore[arg-type]
         self.entries.append(entry)
         self.know(name, state, process.pid, entry.stopwaitsecs)
         return said
@@ -74,7 +74,7 @@ class Orphans:
     def keep(self, is_ours: bool = True) -> OrphanKeeper:
         """Let a keeper begin, with the roll as a supervisord that died left it."""
         code = f"""
-from supvisors.shared.pid_table import Roll, RollEntry
+from supvisors.shared.pid_table import Roll, PidEntry
 Roll({str(self.roll)!r}, ({"".join(f"{entry!r}, " for entry in self.entries)})).rewrite()
 """
         writer = subprocess.Popen([sys.executable, "-c", code])

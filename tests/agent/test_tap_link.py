@@ -277,7 +277,7 @@ async def test_a_connection_lost_while_it_is_opened_again_is_opened_once_more(pa
         assert await agent.hears(2) == [("list", 0, None)] * 2
         stream.say(event(1))
         await agent.hears(3)
-        agent.link.beat()
+        agent.link.heartbeat()
         assert await commands.line() == {"type": "beat"}
         assert tap.opened["stream"].empty(), "one pair of connections is enough"
 
@@ -302,7 +302,7 @@ async def test_after_close_nothing_is_opened_again(path: str) -> None:
         await asyncio.sleep(0.15)
         assert tap.opened["stream"].empty()
         assert not agent.gone
-        agent.link.beat()  # and nothing that is said is an error
+        agent.link.heartbeat()  # and nothing that is said is an error
 
 
 # --- verbs, calls, words -------------------------------------------------------------------
@@ -311,7 +311,7 @@ async def test_after_close_nothing_is_opened_again(path: str) -> None:
 @story
 async def test_what_the_agent_says_arrives(path: str) -> None:
     async with linked(path) as (_, agent, _, commands):
-        agent.link.beat()
+        agent.link.heartbeat()
         agent.link.serves()
         agent.link.refuse("event_port = x: no port")
         agent.link.answer(5, result=[1, {"a": None}])
@@ -352,7 +352,7 @@ async def test_a_verb_whose_connection_is_lost_is_unknown_and_not_tried_again(pa
         with pytest.raises(TapError, match="lost"):
             await verb
         _, again = await tap.both()
-        agent.link.beat()
+        agent.link.heartbeat()
         await agent.until(lambda: True)
         assert await again.line() == {"type": "beat"}
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from tests.chaos.checks import Check
-from tests.chaos.commands import Verb
+from tests.chaos.commands import RpcAction
 from tests.chaos.faults import Kind
 from tests.chaos.storm import STABLE_S, Runner, Storm, Verdict, running_cluster
 from tests.chaos.testbed import Engine, Layout
@@ -103,7 +103,7 @@ def _parse_arguments() -> argparse.Namespace:
     add("--engine", type=Engine, choices=list(Engine), default=Engine.MESH)
     add("--hostile", action="store_true", help="add a member that sends arbitrary messages")
     add("--faults", type=Kind, nargs="*", choices=list(Kind), default=list(Kind))
-    add("--commands", type=Verb, nargs="*", choices=list(Verb), default=list(Verb))
+    add("--commands", type=RpcAction, nargs="*", choices=list(RpcAction), default=list(RpcAction))
     args = parser.parse_args()
     if args.hostile and args.engine is not Engine.MESH:
         parser.error("the hostile member supports only the mesh: omit --hostile or --engine")

@@ -18,7 +18,7 @@ OPERATORS: Final = 2
 CALM_COMMANDS: Final = 4
 
 
-class Verb(StrEnum):
+class RpcAction(StrEnum):
     """The kinds of command. Most are named after their XML-RPC method."""
 
     START_PROCESS = "start_process"
@@ -39,13 +39,13 @@ class Verb(StrEnum):
 
 
 #: The command that undoes another one.
-UNDO: Final = {Verb.DISABLE: Verb.ENABLE, Verb.DRAIN: Verb.UNDRAIN}
+UNDO: Final = {RpcAction.DISABLE: RpcAction.ENABLE, RpcAction.DRAIN: RpcAction.UNDRAIN}
 _WEIGHTS: Final = {
-    Verb.START_PROCESS: 3,
-    Verb.STOP_PROCESS: 2,
-    Verb.RESTART_APPLICATION: 2,
-    Verb.ROLLING_RESTART: 2,
-    Verb.DRAIN: 2,
+    RpcAction.START_PROCESS: 3,
+    RpcAction.STOP_PROCESS: 2,
+    RpcAction.RESTART_APPLICATION: 2,
+    RpcAction.ROLLING_RESTART: 2,
+    RpcAction.DRAIN: 2,
 }
 
 
@@ -60,7 +60,7 @@ class PlannedCommand:
         at_a_time: the limit of a rolling restart.
     """
 
-    verb: Verb
+    verb: RpcAction
     host: str
     target: str = ""
     at_s: float = 0.0
@@ -69,7 +69,7 @@ class PlannedCommand:
 
 
 def storm_commands(
-    seed: int, storm: int, hosts: Sequence[str], verbs: Sequence[Verb] = tuple(Verb)
+    seed: int, storm: int, hosts: Sequence[str], verbs: Sequence[RpcAction] = tuple(RpcAction)
 ) -> list[PlannedCommand]:
     """Return the commands that are issued during the faults of a storm, ordered by time."""
     rng = random.Random(f"{seed}/{storm}/commands")
@@ -82,7 +82,7 @@ def storm_commands(
 
 
 def calm_commands(
-    seed: int, storm: int, hosts: Sequence[str], verbs: Sequence[Verb] = tuple(Verb)
+    seed: int, storm: int, hosts: Sequence[str], verbs: Sequence[RpcAction] = tuple(RpcAction)
 ) -> list[PlannedCommand]:
     """Return the commands that are issued after the cluster has recovered from a storm."""
     return _choose(random.Random(f"{seed}/{storm}/calm"), [(0.0, 0)] * CALM_COMMANDS, hosts, verbs)
@@ -92,7 +92,7 @@ def _choose(
     rng: random.Random,
     slots: Sequence[tuple[float, int]],
     hosts: Sequence[str],
-    verbs: Sequence[Verb],
+    verbs: Sequence[RpcAction],
 ) -> list[PlannedCommand]:
     commands: list[PlannedCommand] = []
     for at_s, operator in slots if verbs else ():
@@ -104,15 +104,17 @@ def _choose(
     return commands
 
 
-def _targets(verb: Verb, hosts: Sequence[str]) -> Sequence[str]:
+def _targets(verb: RpcAction, hosts: Sequence[str]) -> Sequence[str]:
     match verb:
-        case Verb.DRAIN | Verb.UNDRAIN:
+        case RpcAction.DRAIN | RpcAction.UNDRAIN:
             return hosts
-        case Verb.START_APPLICATION | Verb.STOP_APPLICATION | Verb.RESTART_APPLICATION:
+        case (
+            RpcAction.START_APPLICATION | RpcAction.STOP_APPLICATION | RpcAction.RESTART_APPLICATION
+        ):
             return APPLICATIONS
-        case Verb.ROLLING_RESTART:
+        case RpcAction.ROLLING_RESTART:
             return ("web:*", "web:proxy")
-        case Verb.RELOAD_RULES:
+        case RpcAction.RELOAD_RULES:
             return ("",)
         case _:
             return tuple(PROGRAMS)

@@ -52,10 +52,10 @@ from supvisors.core.messages import (
     Fence,
     Heartbeat,
     Request,
+    RpcAction,
     TableProbe,
     TableState,
     TableUpdate,
-    Verb,
     Version,
     Vote,
 )
@@ -170,8 +170,8 @@ class Hostile:
     def _heartbeat(self) -> Heartbeat:
         """Return a heartbeat that agrees with those of the other hosts."""
         self._number += 1
-        beats = [ticked.beat for ticked in self._heartbeats.values()]
-        model = beats[-1] if beats else Heartbeat(0, SupvisorsState.INITIALIZATION)
+        heartbeats = [ticked.heartbeat for ticked in self._heartbeats.values()]
+        model = heartbeats[-1] if heartbeats else Heartbeat(0, SupvisorsState.INITIALIZATION)
         others = tuple(self._names[1:])
         return Heartbeat(
             self._number,
@@ -208,22 +208,22 @@ class Hostile:
 
     def _claim(self) -> None:
         """Claim to be the master, and send commands that only a master or an operator may."""
-        heard = [ticked.beat.vote for ticked in self._heartbeats.values()]
+        heard = [ticked.heartbeat.vote for ticked in self._heartbeats.values()]
         epoch = max((vote.epoch for vote in heard if vote is not None), default=0) + 1
         vote = Vote(epoch, self._own.name, self._boot)
         states = (SupvisorsState.SHUTTING_DOWN, SupvisorsState.RESTARTING, SupvisorsState.OPERATION)
         state = self._random.choice(states)
         fences = (Fence(self._peer(), epoch, fenced=True, by=self._own.name),)
-        beat = replace(
+        heartbeat = replace(
             self._heartbeat(), state=state, leads=True, vote=vote, obeyed=epoch, follows=False
         )
-        self._mesh.tick(replace(beat, fences=fences if self._random.random() < 0.5 else ()))
+        self._mesh.tick(replace(heartbeat, fences=fences if self._random.random() < 0.5 else ()))
         self._write_table(vote)
         peer = self._peer()
         ticked = self._heartbeats.get(peer)
         if ticked is None:
             return
-        verbs: tuple[Verb, ...] = (
+        verbs: tuple[RpcAction, ...] = (
             "start",
             "stop",
             "cancel",
@@ -237,9 +237,9 @@ class Hostile:
         request = Request("shutdown") if verb == "request" else None
         argument = ARGUMENT if verb == "start" else ""
         identity = f"{self._own.name}-{self._number}"
-        leader = self._random.choice((vote, ticked.beat.vote, None))
+        leader = self._random.choice((vote, ticked.heartbeat.vote, None))
         call = Call(
-            identity, verb, name, argument, leader, ticked.incarnation, ticked.beat.number, 9
+            identity, verb, name, argument, leader, ticked.incarnation, ticked.heartbeat.number, 9
         )
         desired = (self._desired_state(),) if verb == "desired" else ()
         call = replace(call, request=request, desired=desired, cause="an operator")
@@ -274,9 +274,13 @@ class Hostile:
         if not self._received:
             return
         match self._random.choice(self._received):
-            case HeartbeatReceived(incarnation=boot, beat=Heartbeat() as beat, remote_ms=sent_ms):
+            case HeartbeatReceived(
+                incarnation=boot, heartbeat=Heartbeat() as heartbeat, remote_ms=sent_ms
+            ):
                 boots = (boot, self._boot)
-                self._send(HeartbeatEnvelope(self._random.choice(boots), self._seq, sent_ms, beat))
+                self._send(
+                    HeartbeatEnvelope(self._random.choice(boots), self._seq, sent_ms, heartbeat)
+                )
             case StreamRecordReceived(incarnation=boot, record=record):
                 self._send(RecordEnvelope(boot, self._seq + 1, record))
             case CallReceived(call=call):

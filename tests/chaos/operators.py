@@ -13,7 +13,7 @@ from xmlrpc.client import Fault, ProtocolError
 
 from supervisor.xmlrpc import Faults, getFaultDescription
 
-from tests.chaos.commands import PlannedCommand, Verb
+from tests.chaos.commands import PlannedCommand, RpcAction
 from tests.chaos.processes import ProcessMonitor
 from tests.chaos.workload import programs_of
 from tests.checker.history import Action, Command, Result, application_of
@@ -24,18 +24,18 @@ CONNECTION_ERRORS: Final = (OSError, HTTPException, ProtocolError, ExpatError, V
 
 #: The other commands start and stop nothing, or are recorded by supervisord.
 _ACTIONS: Final = {
-    Verb.START_PROCESS: Action.START,
-    Verb.START_ARGS: Action.START_HERE,
-    Verb.STOP_PROCESS: Action.STOP,
-    Verb.RESTART_PROCESS: Action.RESTART,
-    Verb.ROLLING_RESTART: Action.ROLLING_RESTART,
-    Verb.START_APPLICATION: Action.START_APPLICATION,
-    Verb.STOP_APPLICATION: Action.STOP_APPLICATION,
-    Verb.RESTART_APPLICATION: Action.RESTART_APPLICATION,
-    Verb.DISABLE: Action.DISABLE,
-    Verb.ENABLE: Action.ENABLE,
-    Verb.DRAIN: Action.DRAIN,
-    Verb.UNDRAIN: Action.UNDRAIN,
+    RpcAction.START_PROCESS: Action.START,
+    RpcAction.START_ARGS: Action.START_HERE,
+    RpcAction.STOP_PROCESS: Action.STOP,
+    RpcAction.RESTART_PROCESS: Action.RESTART,
+    RpcAction.ROLLING_RESTART: Action.ROLLING_RESTART,
+    RpcAction.START_APPLICATION: Action.START_APPLICATION,
+    RpcAction.STOP_APPLICATION: Action.STOP_APPLICATION,
+    RpcAction.RESTART_APPLICATION: Action.RESTART_APPLICATION,
+    RpcAction.DISABLE: Action.DISABLE,
+    RpcAction.ENABLE: Action.ENABLE,
+    RpcAction.DRAIN: Action.DRAIN,
+    RpcAction.UNDRAIN: Action.UNDRAIN,
 }
 
 
@@ -77,7 +77,7 @@ class Operators:
             self._issue(self._located(each))
 
     def _located(self, planned: PlannedCommand) -> PlannedCommand:
-        if planned.verb is not Verb.SUPERVISORCTL_STOP:
+        if planned.verb is not RpcAction.SUPERVISORCTL_STOP:
             return planned
         hosts = [each.host for each in self._monitor.alive() if each.program == planned.target]
         return replace(planned, host=hosts[0]) if hosts and planned.host not in hosts else planned
@@ -134,19 +134,19 @@ def _call(site: Site, planned: PlannedCommand) -> tuple[Result | None, str]:
 def _invoke(rpc: Any, planned: PlannedCommand) -> None:
     method = getattr(rpc.supvisors, planned.verb)
     match planned.verb:
-        case Verb.SUPERVISORCTL_START:
+        case RpcAction.SUPERVISORCTL_START:
             rpc.supervisor.startProcess(planned.target)
-        case Verb.SUPERVISORCTL_STOP:
+        case RpcAction.SUPERVISORCTL_STOP:
             rpc.supervisor.stopProcess(planned.target)
-        case Verb.RELOAD_RULES:
+        case RpcAction.RELOAD_RULES:
             method()
-        case Verb.ROLLING_RESTART:
+        case RpcAction.ROLLING_RESTART:
             method(planned.target, planned.at_a_time)
         case (
-            Verb.START_PROCESS
-            | Verb.RESTART_PROCESS
-            | Verb.START_APPLICATION
-            | Verb.RESTART_APPLICATION
+            RpcAction.START_PROCESS
+            | RpcAction.RESTART_PROCESS
+            | RpcAction.START_APPLICATION
+            | RpcAction.RESTART_APPLICATION
         ):
             method("", planned.target)  # with the starting strategy of the rules
         case _:

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from tests.chaos.checks import Blackout, Check, Finding, Observation, findings
 from tests.chaos.clients import Client
-from tests.chaos.commands import UNDO, PlannedCommand, Verb, calm_commands, storm_commands
+from tests.chaos.commands import UNDO, PlannedCommand, RpcAction, calm_commands, storm_commands
 from tests.chaos.faults import (
     Kind,
     PlannedFault,
@@ -55,7 +55,12 @@ class Storm:
 
     @classmethod
     def generate(
-        cls, seed: int, number: int, layout: Layout, kinds: Sequence[Kind], verbs: Sequence[Verb]
+        cls,
+        seed: int,
+        number: int,
+        layout: Layout,
+        kinds: Sequence[Kind],
+        verbs: Sequence[RpcAction],
     ) -> Storm:
         faults = host_faults(seed, number, layout.hosts, kinds)
         if layout.engine is Engine.NATS:
@@ -124,7 +129,7 @@ class Runner:
         wait_for(lambda: all(each.has_joined() for each in self._clients), "the clients join")
         verdict = self.settle()
         if not verdict.failures:
-            self.issue([PlannedCommand(Verb.STOP_PROCESS, hosts[0], STOPPED_PROGRAM)])
+            self.issue([PlannedCommand(RpcAction.STOP_PROCESS, hosts[0], STOPPED_PROGRAM)])
         return verdict
 
     def run(self, storm: Storm) -> Verdict:
@@ -235,16 +240,16 @@ class Runner:
         host = hosts[storm.number % len(hosts)]
         given = (*storm.commands, *storm.calm_commands)
         undo = [PlannedCommand(UNDO[c.verb], host, c.target) for c in given if c.verb in UNDO]
-        self.issue([*dict.fromkeys(undo), PlannedCommand(Verb.RELOAD_RULES, host)])
+        self.issue([*dict.fromkeys(undo), PlannedCommand(RpcAction.RELOAD_RULES, host)])
         if undo:  # programs may start now, and a restart is rejected until they have
             self.settle()
         self.issue(
             [
-                PlannedCommand(Verb.RESTART_APPLICATION, host, application, operator=operator)
+                PlannedCommand(RpcAction.RESTART_APPLICATION, host, application, operator=operator)
                 for operator, application in enumerate(APPLICATIONS)
             ]
         )
-        self.issue([PlannedCommand(Verb.STOP_PROCESS, host, STOPPED_PROGRAM)])
+        self.issue([PlannedCommand(RpcAction.STOP_PROCESS, host, STOPPED_PROGRAM)])
 
     def _blackouts(self, history: History) -> list[Blackout]:
         """Return each death of a supervisord, together with the agent outage that preceded it."""

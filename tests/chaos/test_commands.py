@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from supvisors.model import RunningFailureStrategy, StartingFailureStrategy
-from tests.chaos.commands import Verb, calm_commands, storm_commands
+from tests.chaos.commands import RpcAction, calm_commands, storm_commands
 from tests.chaos.workload import APPLICATIONS, PROGRAMS, configuration
 
 HOSTS = ("alpha", "beta", "gamma")
@@ -13,14 +13,16 @@ def test_commands_are_reproducible_and_cover_every_verb_host_and_target() -> Non
     for generate in (storm_commands, calm_commands):
         assert generate(1, 2, HOSTS) == generate(1, 2, HOSTS)
         commands = [command for storm in range(200) for command in generate(1, storm, HOSTS)]
-        assert {command.verb for command in commands} == set(Verb)
+        assert {command.verb for command in commands} == set(RpcAction)
         assert {command.host for command in commands} == set(HOSTS)
         assert {command.target for command in commands} >= {*PROGRAMS, *APPLICATIONS, *HOSTS}
 
 
 def test_only_the_selected_commands_are_generated() -> None:
     assert storm_commands(1, 2, HOSTS, ()) == []
-    assert {each.verb for each in storm_commands(1, 2, HOSTS, [Verb.DRAIN])} == {Verb.DRAIN}
+    assert {each.verb for each in storm_commands(1, 2, HOSTS, [RpcAction.DRAIN])} == {
+        RpcAction.DRAIN
+    }
 
 
 def test_the_workload_has_every_failure_strategy_and_every_kind_of_program() -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.commands import PlannedCommand, Verb
+from tests.chaos.commands import PlannedCommand, RpcAction
 from tests.chaos.host import send
 from tests.chaos.processes import ProcessMonitor
 from tests.chaos.testbed import OPTIONS, Layout, Testbed
@@ -58,7 +58,7 @@ def wait_for_run(testbed: Testbed, program: str, count: int, *, is_over: bool = 
     return run
 
 
-def issue(testbed: Testbed, verb: Verb, target: str) -> None:
+def issue(testbed: Testbed, verb: RpcAction, target: str) -> None:
     testbed.operators.begin([PlannedCommand(verb, "alpha", target)])
     wait_for(lambda: not testbed.operators.is_busy, f"{verb} returns")
 
@@ -78,7 +78,7 @@ def test_the_checker_rejects_an_agent_start_of_a_stopped_program(testbed: Testbe
         return {(each.property, each.kind) for each in check(history, now()).violations}
 
     wait_for_run(testbed, LAST, 1)
-    issue(testbed, Verb.STOP_PROCESS, FIRST)
+    issue(testbed, RpcAction.STOP_PROCESS, FIRST)
     assert [command.result for command in testbed.history().commands] == [Result.SUCCEEDED]
     pause(DEADLINES.message_s)
     assert violations() == set()
@@ -96,11 +96,11 @@ def test_runs_have_their_true_origin_and_ending(testbed: Testbed) -> None:
         return run.origin, run.ending
 
     wait_for_run(testbed, LAST, 1)
-    issue(testbed, Verb.SUPERVISORCTL_START, SERVICE)
-    issue(testbed, Verb.STOP_PROCESS, SERVICE)
+    issue(testbed, RpcAction.SUPERVISORCTL_START, SERVICE)
+    issue(testbed, RpcAction.STOP_PROCESS, SERVICE)
     assert last(SERVICE, 1) == (Origin.SUPERVISORCTL, Ending.STOPPED_BY_AGENT)
-    issue(testbed, Verb.START_PROCESS, SERVICE)
-    issue(testbed, Verb.SUPERVISORCTL_STOP, SERVICE)
+    issue(testbed, RpcAction.START_PROCESS, SERVICE)
+    issue(testbed, RpcAction.SUPERVISORCTL_STOP, SERVICE)
     assert last(SERVICE, 2) == (Origin.AGENT, Ending.STOPPED_BY_SUPERVISORCTL)
     assert last("batch:report", 1) == (Origin.AGENT, Ending.COMPLETED)
 
@@ -128,14 +128,14 @@ def test_runs_have_their_true_origin_and_ending(testbed: Testbed) -> None:
 def test_runs_continue_while_supervisord_is_dead(testbed: Testbed) -> None:
     host = testbed.hosts["alpha"]
     wait_for_run(testbed, "billing:ledger", 1)
-    issue(testbed, Verb.SUPERVISORCTL_START, JOB)
+    issue(testbed, RpcAction.SUPERVISORCTL_START, JOB)
     wait_for(lambda: any(each.program == JOB for each in testbed.monitor.processes()), JOB)
     host.kill_supervisord(3.0)
 
     assert wait_for_run(testbed, JOB, 1, is_over=True).ending is Ending.COMPLETED
     assert wait_for_run(testbed, "billing:mailer", 1).ending is None
     assert FaultKind.ORPHANED in {fault.kind for fault in testbed.history().faults}
-    issue(testbed, Verb.SUPERVISORCTL_STOP, "billing:mailer")
+    issue(testbed, RpcAction.SUPERVISORCTL_STOP, "billing:mailer")
     adopted = wait_for_run(testbed, "billing:mailer", 1, is_over=True)
     assert adopted.ending is Ending.STOPPED_BY_SUPERVISORCTL
 
@@ -146,7 +146,7 @@ def test_a_clock_step_reaches_supervisord_and_the_agent(testbed: Testbed) -> Non
         host.clock.set(ahead_s)
         before_s = now()
         earliest_s = time.time() + ahead_s
-        issue(testbed, Verb.RELOAD_RULES, "")
+        issue(testbed, RpcAction.RELOAD_RULES, "")
         assert int(earliest_s) <= host.site.info(JOB)["now"] <= time.time() + ahead_s
         entries = host.site.rpc().supvisors.get_history(3600)
         dates_s = [entry["date_ms"] / 1000 for entry in entries]

@@ -12,7 +12,7 @@ from typing import Final
 
 import pytest
 
-from tests.chaos.commands import PlannedCommand, Verb
+from tests.chaos.commands import PlannedCommand, RpcAction
 from tests.chaos.faults import Kind, PlannedFault
 from tests.chaos.storm import Runner, Storm, running_cluster
 from tests.chaos.testbed import Layout, Testbed
@@ -29,7 +29,7 @@ STORM: Final = Storm(
         PlannedFault(2.0, 1.0, Kind.AGENT_STOPPED, "delta"),
     ],
     commands=[],
-    calm_commands=[PlannedCommand(Verb.ROLLING_RESTART, "beta", "web:*", at_a_time=2)],
+    calm_commands=[PlannedCommand(RpcAction.ROLLING_RESTART, "beta", "web:*", at_a_time=2)],
 )
 
 
@@ -56,7 +56,7 @@ def test_a_failover_and_a_storm_with_a_hostile_member_violate_no_property(runner
     # With only `web` running, the power cut has the same effect wherever programs were placed.
     runner.issue(
         [
-            PlannedCommand(Verb.STOP_APPLICATION, "alpha", application, operator=operator)
+            PlannedCommand(RpcAction.STOP_APPLICATION, "alpha", application, operator=operator)
             for operator, application in enumerate(("shop", "billing", "batch"))
         ]
     )

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf.key_target import site_of
+from supvisors.cli.conf.key_target import key_target_of
 from supvisors.rules import parse_rules
 from tests.cli.harness import SERVER, check_one_line, run, write
 from tests.disks import mounted_disk
@@ -47,7 +47,7 @@ def test_writes_a_separate_file_and_leaves_existing_programs_unmanaged(tmp_path:
     assert "[supvisors]" in (tmp_path / "conf.d/supvisors.conf").read_text()
     for fact in ("my--app", "supvisors-rules.xml", "supvisors-example.conf", "cluster invite"):
         assert fact in done.stdout.rpartition("\n\n")[2]
-    target = site_of(str(conf))
+    target = key_target_of(str(conf))
     assert (target.settings.local.name, target.store.has_own()) == ("first", True)
     rules = (tmp_path / "supvisors-rules.xml").read_bytes()
     assert list(parse_rules(rules, "", None)[0].applications) == ["example"]
@@ -159,7 +159,7 @@ def test_keeps_owner_mode_and_link_and_gives_the_keys_to_supervisords_user(
     assert link.is_symlink()
     assert "[supvisors]" in real.read_text()
     assert (real.stat().st_uid, real.stat().st_mode & 0o777) == (nobody.pw_uid, 0o640)
-    assert os.stat(site_of(str(link)).store.own_path).st_uid == nobody.pw_uid
+    assert os.stat(key_target_of(str(link)).store.own_path).st_uid == nobody.pw_uid
 
 
 @pytest.mark.needs("root")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf.key_target import KeyTarget, site_of
+from supvisors.cli.conf.key_target import KeyTarget, key_target_of
 from supvisors.cli.conf.owner import Owner, acting_as, make_for
 from supvisors.cli.errors import CommandError
 from tests.cli.harness import BASE, write
@@ -32,7 +32,7 @@ def common() -> Iterator[Path]:
 @pytest.fixture
 def site(common: Path) -> KeyTarget:
     section = "[supvisors]\nstate_dir = %(here)s/state\nuser = nobody\n"
-    return site_of(str(write(common, f"{BASE}{section}")))
+    return key_target_of(str(write(common, f"{BASE}{section}")))
 
 
 @pytest.fixture

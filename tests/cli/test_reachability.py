@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import zmq
 
-from supvisors.cli.remote.reachability import why_unheard
+from supvisors.cli.remote.reachability import why_unreachable
 from supvisors.client import Curve
 from tests.live.harness import free_port
 
@@ -58,40 +58,42 @@ def host() -> Iterator[Host]:
 
 
 def test_who_would_be_let_in_has_nothing_to_mend(host: Host) -> None:
-    assert why_unheard(HOST, host.publish(), None) == ""
-    assert why_unheard(HOST, host.publish(SERVER_SECRET), CLIENT) == ""
+    assert why_unreachable(HOST, host.publish(), None) == ""
+    assert why_unreachable(HOST, host.publish(SERVER_SECRET), CLIENT) == ""
 
 
 def test_a_wrong_name() -> None:
-    said = why_unheard("nowhere.invalid", 1, None)
+    said = why_unreachable("nowhere.invalid", 1, None)
     assert said.startswith("cannot resolve the host name 'nowhere.invalid' (")
     assert said.endswith("correct --host")
-    assert "cannot resolve the host name" in why_unheard("a..b", 1, None)
+    assert "cannot resolve the host name" in why_unreachable("a..b", 1, None)
 
 
 def test_a_closed_port() -> None:
     port = free_port()
-    assert f"nothing is listening on {HOST}:{port}. Hint: check that the agent" in why_unheard(
+    assert f"nothing is listening on {HOST}:{port}. Hint: check that the agent" in why_unreachable(
         HOST, port, None
     )
-    assert "check --port" in why_unheard("127.0.0.9", port, None)
+    assert "check --port" in why_unreachable("127.0.0.9", port, None)
 
 
 def test_a_host_that_cannot_be_reached() -> None:
     """Nobody may connect to a broadcast address."""
-    assert why_unheard("255.255.255.255", 1, None).startswith("255.255.255.255:1 cannot be reached")
+    assert why_unreachable("255.255.255.255", 1, None).startswith(
+        "255.255.255.255:1 cannot be reached"
+    )
 
 
 def test_another_key_of_the_host(host: Host) -> None:
     port = host.publish(pair()[1])
-    assert why_unheard(HOST, port, CLIENT).startswith(
+    assert why_unreachable(HOST, port, CLIENT).startswith(
         f"{HOST}:{port} does not match --server-key. Hint: pass the key from 'supvisors keys show'"
     )
 
 
 def test_keys_on_one_side_only(host: Host) -> None:
-    assert "does not use encryption" in why_unheard(HOST, host.publish(), CLIENT)
-    said = why_unheard(HOST, host.publish(SERVER_SECRET), None)
+    assert "does not use encryption" in why_unreachable(HOST, host.publish(), CLIENT)
+    said = why_unreachable(HOST, host.publish(SERVER_SECRET), None)
     assert "pass --server-key and --key" in said
 
 
@@ -100,7 +102,7 @@ def test_a_key_that_is_not_known_there(host: Host, status: bytes) -> None:
     """Whichever status of ZAP (RFC 27) refuses it: one is told to the client, and one is not."""
     with refusing(host, status):
         port = host.publish(SERVER_SECRET)
-        said = why_unheard(HOST, port, CLIENT)
+        said = why_unreachable(HOST, port, CLIENT)
     assert said.startswith(f"{HOST}:{port} has not authorized the key of this client. On that host")
     public = zmq.curve_public(CLIENT.secret_key.encode()).decode()
     assert said.endswith(f"supvisors keys client add NAME '{public}'")
@@ -134,4 +136,6 @@ def refusing(host: Host, status: bytes) -> Iterator[None]:
 def test_another_server() -> None:
     """It waits for words of its own language, as supervisord does."""
     with socket.create_server((HOST, 0)) as server:
-        assert "is not a Supvisors event port" in why_unheard(HOST, server.getsockname()[1], None)
+        assert "is not a Supvisors event port" in why_unreachable(
+            HOST, server.getsockname()[1], None
+        )

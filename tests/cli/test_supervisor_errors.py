@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.conf.supervisor_conf import read
-from supvisors.cli.conf.supervisor_errors import CURES, as_mistakes
+from supvisors.cli.conf.supervisor_errors import CURES, as_problems
 from tests.cli.harness import write
 
 D = "[supervisord]\n"
@@ -137,7 +137,7 @@ def lines(conf: Path) -> list[str]:
     return [
         str(mistake)
         for complaint in reading.complaints
-        for mistake in as_mistakes(complaint, reading)
+        for mistake in as_problems(complaint, reading)
     ]
 
 
@@ -188,7 +188,7 @@ def test_a_plugin_that_fails_is_told_and_not_fatal(tmp_path: Path) -> None:
 
 
 def test_only_the_first_cure_that_fits_is_used_and_each_is_a_pattern() -> None:
-    for cure in CURES:
-        re.compile(cure.words)
-        assert not cure.text.endswith(".")
+    for hint in CURES:
+        re.compile(hint.words)
+        assert not hint.text.endswith(".")
     assert CURES[-1].words == ""

@@ -11,8 +11,8 @@ from supvisors.config import (
     AddressEntry,
     ConciliationStrategy,
     ConfigError,
+    ConfigProblem,
     HostFacts,
-    Mistake,
     Settings,
     StartingStrategy,
     parse_settings,
@@ -58,7 +58,7 @@ def parse(
     problems: dict[str, str] | None = None,
     identifier: str = "supervisor",
     host: HostFacts = HOST,
-) -> tuple[Settings, tuple[Mistake, ...]]:
+) -> tuple[Settings, tuple[ConfigProblem, ...]]:
     return parse_settings(
         options,
         problems or {},
@@ -341,7 +341,7 @@ def test_any_texts_give_settings_or_mistakes_with_all_that_they_must_name(
 ) -> None:
     try:
         settings, _ = parse(options, problems, identifier)
-        found: tuple[Mistake, ...] = ()
+        found: tuple[ConfigProblem, ...] = ()
     except ConfigError as error:
         settings, found = DEFAULTS, error.mistakes
     refused = {mistake.option for mistake in found}
@@ -355,7 +355,7 @@ def test_any_texts_give_settings_or_mistakes_with_all_that_they_must_name(
         assert printable(" ".join(mistake.option.split())) in line
         assert mistake.value == options.get(mistake.option, "")
         assert mistake.problem
-        assert line.endswith(printable(f"{' '.join(mistake.cure.split())}."))
+        assert line.endswith(printable(f"{' '.join(mistake.hint.split())}."))
 
 
 def test_other_hosts_add_arguments_unless_everybody_gives_orders() -> None:

@@ -136,7 +136,7 @@ def test_every_option_says_what_it_is_for(option: Option) -> None:
 
 @pytest.mark.parametrize("option", OPTIONS, ids=lambda option: option.name)
 def test_every_cure_shows_a_value_that_is_accepted(option: Option) -> None:
-    assert option.cure == (
+    assert option.hint == (
         f"Use {option.kind.allowed}, for example: {option.name} = {option.kind.example}"
     )
     option.kind.read(option.kind.example.replace("%(here)s", "/etc"))

@@ -16,7 +16,7 @@ from typing import Any, Protocol, TypeVar
 
 import zmq
 
-from supvisors.bus import Answered, Bus, HubFact, Interest, LocalAgent
+from supvisors.bus import Answered, Bus, Interest, LocalAgent, NatsFact
 from supvisors.bus.codec import (
     Answer,
     Codec,
@@ -29,7 +29,7 @@ from supvisors.bus.codec import (
     StreamRequest,
 )
 from supvisors.bus.endpoint import Endpoint
-from supvisors.bus.nats.connection import HubOptions
+from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.subjects import Subjects
 from supvisors.bus.nats.transport import HELLO, NatsTransport
 from supvisors.bus.zmq.peer_link import LocalEnd
@@ -82,7 +82,7 @@ class Agent:
         self.run = run
         #: who has made which request, and the way to answer it
         self.requests: list[tuple[str, bytes, Answered]] = []
-        self.hub_facts: list[HubFact] = []
+        self.hub_facts: list[NatsFact] = []
         self._beats = 0
 
     def local(self, boot: str, interest: Interest) -> LocalAgent:
@@ -137,8 +137,8 @@ class Agent:
 
     def tick(self, **fields: Any) -> None:
         self._beats += 1
-        beat = Heartbeat(self._beats, SupvisorsState.OPERATION, **fields)
-        self.run(lambda: self.bus.tick(beat))
+        heartbeat = Heartbeat(self._beats, SupvisorsState.OPERATION, **fields)
+        self.run(lambda: self.bus.tick(heartbeat))
 
     def record(self, *numbers: int) -> None:
         self.say(*(changed(self.name, number) for number in numbers))
@@ -588,7 +588,7 @@ class HubDriver(LoopDriver):
 
     def __init__(self, url: str) -> None:
         super().__init__()
-        self.options = HubOptions([url], secrets.token_hex(4), inactivity_s=TIMEOUT_S)
+        self.options = NatsOptions([url], secrets.token_hex(4), inactivity_s=TIMEOUT_S)
         self.subjects = Subjects(self.options.site)
 
     def agent(

@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from supvisors.bus import Interest
-from supvisors.bus.nats.connection import HubOptions
+from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.engine import NatsEngine
 from supvisors.bus.nats.subjects import Subjects
-from supvisors.core.inputs import HubLink, LeaseResult
+from supvisors.core.inputs import LeaseResult, NatsLink
 from supvisors.core.messages import LeaseValue
 from supvisors.core.outputs import ReadLease, WriteLease
 from tests.contract.drivers import Agent, HubPuppet, LoopDriver
@@ -28,8 +28,8 @@ class HubHost(Agent):
     log: Heard
 
     @property
-    def links(self) -> list[HubLink]:
-        return [fact for fact in self.hub_facts if isinstance(fact, HubLink)]
+    def links(self) -> list[NatsLink]:
+        return [fact for fact in self.hub_facts if isinstance(fact, NatsLink)]
 
     def shown(self, words: str) -> list[str]:
         """Return the lines of `status` that have these words."""
@@ -65,7 +65,7 @@ class HubHosts(LoopDriver):
         host.log = Heard()
         interest = Interest.DIRECTOR if name in self.directors else Interest.MEMBER
         peers = [director for director in self.directors if director != name]
-        chosen = HubOptions(urls, self.subjects.site, **{"inactivity_s": 60, **options})
+        chosen = NatsOptions(urls, self.subjects.site, **{"inactivity_s": 60, **options})
 
         def make() -> None:
             local = host.local(boot, interest)
@@ -86,14 +86,14 @@ class HubHosts(LoopDriver):
         self._puppets.append(puppet := HubPuppet(name, url, self.subjects))
         return puppet
 
-    def told(self, host: HubHost, cause: str, cure: str = "") -> None:
+    def told(self, host: HubHost, cause: str, hint: str = "") -> None:
         """Wait for a line of `status` with cause and cure; check that the log has it once."""
         try:
             self.until(lambda: host.shown(cause))
         except AssertionError:
             raise AssertionError(host.log.lines) from None
         (shown,) = host.shown(cause)
-        assert cure in shown
+        assert hint in shown
         assert shown.isprintable()
         assert len(host.logged(cause)) == 1, host.log.lines
 

@@ -104,7 +104,7 @@ class Member:
         self._chance = random.Random(seed)
         self.site = Managed(RULES, plain=("tool:plain",))
         self.site.obey()
-        self.site.peers[NAME].beats = False
+        self.site.peers[NAME].heartbeats = False
         self._codec = Codec()
         noticed = self._notice
         self._session = BusSession(
@@ -118,7 +118,7 @@ class Member:
         self._asked: list[int] = []
         self.dropped: dict[str, int] = {}
         self.sent: list[Any] = []
-        self._facts(HeartbeatEnvelope(BOOT, 0, self._now_ms, self.site.peers[NAME].beat))
+        self._facts(HeartbeatEnvelope(BOOT, 0, self._now_ms, self.site.peers[NAME].heartbeat))
         self._perform([FetchStream(NAME, BOOT, whole=True)])
 
     def send(self) -> None:
@@ -178,7 +178,7 @@ class Member:
             case HeartbeatEnvelope():
                 self._beat += 1
                 return HeartbeatEnvelope(
-                    BOOT, self._seq, self._now_ms, self._nearly_sane(envelope.beat)
+                    BOOT, self._seq, self._now_ms, self._nearly_sane(envelope.heartbeat)
                 )
             case RecordEnvelope():
                 self._seq += 1
@@ -190,20 +190,22 @@ class Member:
             case SnapshotReply() | RecordsReply():
                 return self._answer(envelope)
             case CallEnvelope():
-                return CallEnvelope(replace(envelope.call, agent_boot=BOOT, beat=self._alphas_beat))
+                return CallEnvelope(
+                    replace(envelope.call, agent_boot=BOOT, heartbeat=self._alphas_beat)
+                )
         return envelope
 
-    def beat(self, **fields: Any) -> None:
+    def heartbeat(self, **fields: Any) -> None:
         """Say the beat that a good member would say, but for some values."""
         self._beat += 1
-        beat = replace(self.site.peers[NAME].beat, number=self._beat, **fields)
-        self.say(HeartbeatEnvelope(BOOT, self._seq, self._now_ms, beat))
+        heartbeat = replace(self.site.peers[NAME].heartbeat, number=self._beat, **fields)
+        self.say(HeartbeatEnvelope(BOOT, self._seq, self._now_ms, heartbeat))
 
-    def _nearly_sane(self, beat: Heartbeat) -> Heartbeat:
-        sane = replace(self.site.peers[NAME].beat, number=self._beat)
+    def _nearly_sane(self, heartbeat: Heartbeat) -> Heartbeat:
+        sane = replace(self.site.peers[NAME].heartbeat, number=self._beat)
         names = [field.name for field in fields(Heartbeat) if field.name != "number"]
         odd = self._chance.sample(names, self._chance.choice((0, 1, 1, 2, 4)))
-        return replace(sane, **{name: getattr(beat, name) for name in odd})
+        return replace(sane, **{name: getattr(heartbeat, name) for name in odd})
 
     def _answer(self, envelope: SnapshotReply | RecordsReply) -> SnapshotReply | RecordsReply:
         number = self._asked.pop() if self._asked else envelope.number
@@ -256,8 +258,8 @@ class Member:
             elif isinstance(output, FetchPast):
                 self._any.numbers.append(output.wanted.number)
             elif isinstance(output, SendHeartbeat):
-                self._alphas_beat = output.beat.number
-                self._codec.decode(self._session.tick(output.beat, self._now_ms))
+                self._alphas_beat = output.heartbeat.number
+                self._codec.decode(self._session.tick(output.heartbeat, self._now_ms))
             elif isinstance(output, Ask_):
                 self._codec.decode(self._codec.encode(CallEnvelope(output.call)))
             elif isinstance(output, SendCallResult):

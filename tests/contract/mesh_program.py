@@ -39,7 +39,7 @@ async def main(names: list[str], ports: list[int]) -> None:
     heard: dict[str, str] = {}
 
     def take(fact: BusFact) -> None:
-        if isinstance(fact, HeartbeatReceived) and fact.beat.leaving:
+        if isinstance(fact, HeartbeatReceived) and fact.heartbeat.leaving:
             print("bye", fact.address, flush=True)
         match fact:
             case HeartbeatReceived(address=address, incarnation=boot) if heard.get(address) != boot:

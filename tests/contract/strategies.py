@@ -52,9 +52,9 @@ from supvisors.core.messages import (
     PastEvent,
     PastWanted,
     Request,
-    RequestVerb,
+    RequestAction,
     RosterEntry,
-    Verb,
+    RpcAction,
     Vote,
 )
 from supvisors.core.records import Cause, CauseKind, DesiredState, Machine, RulesRecord
@@ -91,7 +91,7 @@ _states: Final = st.sampled_from(ProcessState)
 _modes: Final[st.SearchStrategy[Literal["shutdown", "reload"]]] = st.sampled_from(
     ["shutdown", "reload"]
 )
-_verbs: Final[st.SearchStrategy[Verb]] = st.sampled_from(get_args(Verb))
+_verbs: Final[st.SearchStrategy[RpcAction]] = st.sampled_from(get_args(RpcAction))
 _leavings: Final[st.SearchStrategy[Literal["agent", "supervisord"] | None]] = st.sampled_from(
     ["agent", "supervisord", None]
 )
@@ -199,7 +199,7 @@ _desired = st.builds(
 _locations = st.builds(Location, _words, _words, _counts)
 
 
-def _request(verb: RequestVerb) -> st.SearchStrategy[Request]:
+def _request(verb: RequestAction) -> st.SearchStrategy[Request]:
     """Return requests of a verb: of one, of some or of no names."""
     if verb == "add_address":
         return st.just(Request(verb, ("beta",), entry=RosterEntry("beta", 1, "beta", 65001)))
@@ -229,11 +229,11 @@ def _request(verb: RequestVerb) -> st.SearchStrategy[Request]:
     )
 
 
-_request_verbs: Final[st.SearchStrategy[RequestVerb]] = st.sampled_from(get_args(RequestVerb))
+_request_verbs: Final[st.SearchStrategy[RequestAction]] = st.sampled_from(get_args(RequestAction))
 _requests = _request_verbs.flatmap(_request)
 
 
-def _call(verb: Verb) -> st.SearchStrategy[Call]:
+def _call(verb: RpcAction) -> st.SearchStrategy[Call]:
     """Return calls of a verb: with a request where it is one, with a master where it needs one."""
     is_led = verb in ("restart", "shutdown", "confirm", "renew")
     has_run = verb in ("start", "stop")

@@ -40,5 +40,7 @@ def test_who_floods_is_heard_to_live_and_of_the_rest_so_much_only(
 
     change = ProcessChanged("beta", "tap", 1, 0, "g", "n", ProcessState.RUNNING)
     assert session.open("beta", codec.encode(RecordEnvelope("1", 1, change)), NOW_MS) is None
-    beat = codec.encode(HeartbeatEnvelope("1", 1, NOW_MS, Heartbeat(1, SupvisorsState.OPERATION)))
-    assert session.open("beta", beat, NOW_MS) is not None
+    heartbeat = codec.encode(
+        HeartbeatEnvelope("1", 1, NOW_MS, Heartbeat(1, SupvisorsState.OPERATION))
+    )
+    assert session.open("beta", heartbeat, NOW_MS) is not None

@@ -284,7 +284,9 @@ def test_reads_a_newer_version_that_declares_itself_compatible() -> None:
 
 def test_an_omitted_field_has_its_default() -> None:
     data = bent(TICK, "body.beat.grace_s", ...)
-    assert CODEC.decode(data) == msgspec.structs.replace(TICK, beat=replace(TICK.beat, grace_s=0))
+    assert CODEC.decode(data) == msgspec.structs.replace(
+        TICK, heartbeat=replace(TICK.heartbeat, grace_s=0)
+    )
 
 
 @pytest.mark.parametrize("head", [b'"v":2,"since":1', b'"v":99,"since":98'])

@@ -117,8 +117,8 @@ def test_a_tick_tells_who_beats_and_when(driver: Driver, alpha: Agent, beta: Pup
     beta.tick(number=7, sent_ms=1234)
     driver.until(lambda: alpha.of(HeartbeatReceived))
     (tick,) = alpha.of(HeartbeatReceived)
-    beat = Heartbeat(7, SupvisorsState.OPERATION)
-    assert tick == HeartbeatReceived("beta", 1234, tick.local_ms, "b1", beat)
+    heartbeat = Heartbeat(7, SupvisorsState.OPERATION)
+    assert tick == HeartbeatReceived("beta", 1234, tick.local_ms, "b1", heartbeat)
     assert tick.local_ms > 0
 
 
@@ -128,7 +128,7 @@ def test_a_tick_tells_each_beat_once_and_in_order(
     for number in (1, 2, 2, 1, 4, 3, 5):
         beta.tick(number=number)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 4)
-    assert [tick.beat.number for tick in alpha.of(HeartbeatReceived)] == [1, 2, 4, 5]
+    assert [tick.heartbeat.number for tick in alpha.of(HeartbeatReceived)] == [1, 2, 4, 5]
     assert dropped(alpha, "late heartbeat") == 3
 
 
@@ -318,7 +318,11 @@ def test_the_agent_that_lives_is_heard_again_after_the_last_beat_of_the_one_befo
     for _ in range(DOUBTS):
         beta.tick("new")
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 3)
-    assert [beat.incarnation for beat in alpha.of(HeartbeatReceived)] == ["new", "outlived", "new"]
+    assert [heartbeat.incarnation for heartbeat in alpha.of(HeartbeatReceived)] == [
+        "new",
+        "outlived",
+        "new",
+    ]
     assert dropped(alpha, "sent before the agent restarted") == 2 * DOUBTS - 1
 
 
@@ -366,7 +370,7 @@ def test_a_new_agent_whose_clock_was_set_back_is_heard_soon(
     for number in (1, 1, 2, 3):
         beta.tick("b2", number=number, sent_ms=1000 * number)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 2)
-    assert [(tick.incarnation, tick.beat.number) for tick in alpha.of(HeartbeatReceived)] == [
+    assert [(tick.incarnation, tick.heartbeat.number) for tick in alpha.of(HeartbeatReceived)] == [
         ("b1", 50),
         ("b2", 3),
     ]
@@ -525,8 +529,8 @@ def test_an_agent_that_was_started_again_takes_its_place(
 def test_close_lets_the_good_bye_leave(driver: Driver, alpha: Agent, other: Agent) -> None:
     other.tick(leaving="agent", grace_s=15)
     other.close()
-    driver.until(lambda: alpha.of(HeartbeatReceived)[-1].beat.leaving)
-    assert alpha.of(HeartbeatReceived)[-1].beat.grace_s == 15
+    driver.until(lambda: alpha.of(HeartbeatReceived)[-1].heartbeat.leaving)
+    assert alpha.of(HeartbeatReceived)[-1].heartbeat.grace_s == 15
     other.tick()  # nothing, and no error
     other.record(1)
     other.fetch("alpha", "b1")
@@ -544,7 +548,8 @@ def test_the_good_bye_has_left_when_the_close_was_awaited(driver: Driver, alpha:
 
     alpha.run(leave)
     driver.end(
-        alpha, lambda: any(isinstance(e, HeartbeatEnvelope) and e.beat.leaving for e in beta.heard)
+        alpha,
+        lambda: any(isinstance(e, HeartbeatEnvelope) and e.heartbeat.leaving for e in beta.heard),
     )
 
 
@@ -667,9 +672,9 @@ def test_a_member_hears_the_short_beats_of_directors_and_nothing_else(driver: Dr
     driver.until(lambda: alpha.of(HeartbeatReceived, "gamma"), gamma.tick)
     alpha.record(1, 2)
     alpha.tick(leads=True, heard=("beta", "gamma"), troubles=("a full disk",))
-    driver.until(lambda: member.of(HeartbeatReceived, "alpha")[-1].beat.leads)
-    beat = member.of(HeartbeatReceived, "alpha")[-1].beat
-    assert (beat.heard, beat.troubles) == ((), ())
+    driver.until(lambda: member.of(HeartbeatReceived, "alpha")[-1].heartbeat.leads)
+    heartbeat = member.of(HeartbeatReceived, "alpha")[-1].heartbeat
+    assert (heartbeat.heard, heartbeat.troubles) == ((), ())
     assert member.story("alpha") == ["list 0"]
     assert member.of(HeartbeatReceived, "gamma") == []
     assert not dropped(member, "late heartbeat", "alpha")
@@ -679,12 +684,12 @@ def test_a_director_hears_all_of_members_and_of_directors_once(driver: Driver) -
     alpha, gamma = (driver.agent(name, interest=Interest.DIRECTOR) for name in ("alpha", "gamma"))
     for peer in (driver.agent("beta", interest=Interest.MEMBER), gamma):
         peer.lists[peer.name] = a_list(0)
-        beats = partial(alpha.of, HeartbeatReceived, peer.name)
-        driver.until(beats, partial(peer.tick, heard=("alpha",)))
+        heartbeats = partial(alpha.of, HeartbeatReceived, peer.name)
+        driver.until(heartbeats, partial(peer.tick, heard=("alpha",)))
         load(driver, alpha, peer.name)
         peer.record(1)
         driver.until(partial(alpha.of, StreamRecordReceived, peer.name))
-        assert {tick.beat.heard for tick in beats()} == {("alpha",)}
+        assert {tick.heartbeat.heard for tick in heartbeats()} == {("alpha",)}
         assert not dropped(alpha, "late heartbeat", peer.name)
 
 

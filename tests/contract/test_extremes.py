@@ -110,8 +110,8 @@ def samples() -> list[Any]:
         HostLost("beta", BOOT, 1, 1, ()),
         DesiredState("shop:web", stop=Cause(1)),
     )
-    beat = replace(
-        peer.beat,
+    heartbeat = replace(
+        peer.heartbeat,
         number=peer.number + 1,
         vote=Vote(1, NAME, BOOT),
         fences=(Fence("beta", 1, True, NAME),),
@@ -130,7 +130,7 @@ def samples() -> list[Any]:
         SnapshotReply(1, NAME, BOOT, 0, snapshot),
         SnapshotReply(1, NAME, BOOT, 0, replace(snapshot, roster=(entry,))),
         SnapshotReply(1, NAME, BOOT, 0, replace(snapshot, locations=(location,))),
-        HeartbeatEnvelope(BOOT, 0, 1, beat),
+        HeartbeatEnvelope(BOOT, 0, 1, heartbeat),
         *(RecordEnvelope(BOOT, 1, record) for record in records),
         StreamRequest(1, "alpha", BOOT, 0),
         StreamRequest(1, "alpha", BOOT, None, HostSets(member=NAME, rules_timestamp=1)),

@@ -230,8 +230,8 @@ def test_silence_is_not_timed_while_a_backlog_delays_the_heartbeats_of_members(
     beta = hosts.up("beta", cluster.hub.urls, credentials=seed, inactivity_s=2)
     monkeypatch.setattr(beta, "facts", SlowList())
     for number in range(1, 301):
-        beat = HeartbeatEnvelope("b1", 0, number, Heartbeat(number, SupvisorsState.OPERATION))
-        cluster.flooder.publish(hosts.subjects.say("m", "beat"), CODEC.encode(beat))
+        heartbeat = HeartbeatEnvelope("b1", 0, number, Heartbeat(number, SupvisorsState.OPERATION))
+        cluster.flooder.publish(hosts.subjects.say("m", "beat"), CODEC.encode(heartbeat))
     hosts.until(lambda: len(beta.links) > 1)
     assert all(link.is_up for link in beta.links)
     assert len(beta.of(HeartbeatReceived, "m")) < 300

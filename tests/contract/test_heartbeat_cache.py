@@ -29,7 +29,7 @@ def test_a_heartbeat_with_only_new_numbers_is_not_decoded_again(cache: Heartbeat
     assert isinstance(first, HeartbeatEnvelope)
     assert isinstance(second, HeartbeatEnvelope)
     assert second == following
-    assert second.beat.vote is first.beat.vote
+    assert second.heartbeat.vote is first.heartbeat.vote
 
 
 @pytest.mark.parametrize(

@@ -17,11 +17,11 @@ import pytest
 
 from supvisors.bus.codec import ANSWER_BYTES_MAX, RelayReply
 from supvisors.bus.nats import jetstream
-from supvisors.bus.nats.server_errors import TROUBLES_MAX, HubTroubles
+from supvisors.bus.nats.server_errors import WARNINGS_MAX, NatsWarnings
 from supvisors.bus.nats.subjects import api, name_of, token_of
 from supvisors.bus.nats.transport import PART
 from supvisors.cli.demo.servers import NatsServers, ServerPlace
-from supvisors.core.inputs import HeartbeatReceived, HubLink
+from supvisors.core.inputs import HeartbeatReceived, NatsLink
 from supvisors.core.messages import LeaseValue
 from tests.contract.drivers import CODEC
 from tests.contract.hub_hosts import HubHost, HubHosts
@@ -42,9 +42,9 @@ def hub(tmp_path: Path) -> Iterator[NatsServers]:
 
 
 def hears(hosts: HubHosts, hearer: HubHost, speaker: HubHost) -> None:
-    beats = partial(hearer.of, HeartbeatReceived, speaker.name)
-    count = len(beats())
-    hosts.until(lambda: len(beats()) > count, speaker.tick)
+    heartbeats = partial(hearer.of, HeartbeatReceived, speaker.name)
+    count = len(heartbeats())
+    hosts.until(lambda: len(heartbeats()) > count, speaker.tick)
 
 
 # --- the link --------------------------------------------------------------------------------
@@ -65,8 +65,8 @@ def test_hosts_start_without_a_server_and_find_it_again_and_again(
         hub.kill()
         hosts.until(lambda: not alpha.engine.server and not member.engine.server)
         assert [link.is_up for link in alpha.links] == [True, False] * count
-    assert alpha.links[0] == HubLink(True, hub.urls[0])
-    assert not any(tick.beat.leads for tick in alpha.of(HeartbeatReceived, "m")), "old news"
+    assert alpha.links[0] == NatsLink(True, hub.urls[0])
+    assert not any(tick.heartbeat.leads for tick in alpha.of(HeartbeatReceived, "m")), "old news"
 
 
 def test_a_frozen_server_is_given_up_before_any_peer_could_be_judged(
@@ -80,7 +80,7 @@ def test_a_frozen_server_is_given_up_before_any_peer_could_be_judged(
     judged: list[bool] = []
     hosts.loop.call_later(5, judged.append, True)
     hosts.until(lambda: not alpha.engine.server)
-    assert (alpha.links[-1], judged) == (HubLink(False, "the server stopped responding"), [])
+    assert (alpha.links[-1], judged) == (NatsLink(False, "the server stopped responding"), [])
     hub.processes[0].send_signal(signal.SIGCONT)
     hosts.until(lambda: alpha.engine.server)
 
@@ -312,8 +312,8 @@ def test_a_server_that_is_gone_is_named_until_it_is_back(
 
 
 def test_a_trouble_too_many_is_shown_when_another_one_ends() -> None:
-    troubles = HubTroubles(Heard())
-    for number in range(TROUBLES_MAX + 1):
+    troubles = NatsWarnings(Heard())
+    for number in range(WARNINGS_MAX + 1):
         troubles.say(str(number), f"trouble {number}")
     assert "further NATS problems are not shown" in troubles.lines()[-1]
     troubles.end("0")

@@ -18,7 +18,7 @@ from supvisors.core.messages import (
     Past,
     PastEvent,
     Request,
-    Verb,
+    RpcAction,
     Vote,
 )
 from supvisors.core.plausibility import WAIT_MAX_S
@@ -58,13 +58,13 @@ def test_whatever_it_says_the_others_live_on_and_are_understood(seed: int) -> No
 )
 def test_a_number_after_which_nothing_would_count_is_refused(fields: dict[str, object]) -> None:
     member = Member(0)
-    member.beat(**fields)
+    member.heartbeat(**fields)
     assert member.dropped == {TOO_FAR: 1}
 
 
 def test_nobody_is_waited_for_as_long_as_it_pleases() -> None:
     member = Member(0)
-    member.beat(leaving="agent", grace_s=WAIT_MAX_S + 1)
+    member.heartbeat(leaving="agent", grace_s=WAIT_MAX_S + 1)
     call = Call("gamma-1", "stop", "shop:web", "", None, BOOT, 1, WAIT_MAX_S + 1)
     member.say(CallEnvelope(call))
     assert member.dropped == {TOO_FAR: 2}
@@ -72,7 +72,7 @@ def test_nobody_is_waited_for_as_long_as_it_pleases() -> None:
 
 def test_a_lease_longer_than_any_self_fence_is_rejected() -> None:
     member = Member(0)
-    member.beat(lease_s=SELF_FENCE_MAX_S + 1)
+    member.heartbeat(lease_s=SELF_FENCE_MAX_S + 1)
     assert sum(member.dropped.values()) == 1
 
 
@@ -97,14 +97,14 @@ def test_a_wish_of_the_far_future_does_not_deafen_to_later_ones() -> None:
     wish = DesiredState("shop:web", stop=Cause(NUMBER_MAX))
     member.say(RecordEnvelope(BOOT, 1, wish))
     call = Call("gamma-1", "desired", "", "", None, BOOT, 1, 5, desired=(wish,))
-    member.say(CallEnvelope(replace(call, beat=1)))
+    member.say(CallEnvelope(replace(call, heartbeat=1)))
     assert member.dropped == {TOO_FAR: 2}
     assert member.site.core.view().intents == () or all(
         intent.stamp < NUMBER_MAX for intent in member.site.core.view().intents
     )
 
 
-def call(verb: Verb, by: str, **fields: Any) -> CallEnvelope:
+def call(verb: RpcAction, by: str, **fields: Any) -> CallEnvelope:
     """Return a call that alpha gets in time, with the name of an operator of this address."""
     cause = f"operator {by}#1: {verb} shop:web"
     return CallEnvelope(replace(Call("1", verb, "shop:web", "", None, BOOT, 2, 5, cause), **fields))
@@ -129,7 +129,7 @@ def test_nothing_is_ordered_in_the_name_of_another(say: Callable[[str], Any]) ->
 
 def test_what_it_keeps_of_others_may_name_them() -> None:
     member = Member(0)
-    member.beat(fences=(Fence("delta", 0, fenced=True, by="beta"),))
+    member.heartbeat(fences=(Fence("delta", 0, fenced=True, by="beta"),))
     stop = DesiredState("shop:web", stop=Cause(10**9, CauseKind.STOP, "beta#1"))
     told = replace(member.site.peers[NAME].fetched().peer_list, desired=(stop,))
     member.say(SnapshotReply(1, NAME, BOOT, 0, told))

@@ -341,7 +341,9 @@ def test_who_is_sent_away_hears_nothing_more(driver: MeshDriver) -> None:
         stranger.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].port}")
         driver.until(lambda: beta.of(HeartbeatReceived, "alpha") and stranger.poll(0), alpha.tick)
         # no beat of before is on its way to beta any more
-        driver.until(lambda: beta.of(HeartbeatReceived, "alpha")[-1].beat.number == alpha._beats)
+        driver.until(
+            lambda: beta.of(HeartbeatReceived, "alpha")[-1].heartbeat.number == alpha._beats
+        )
         assert isinstance(alpha.bus, ZmqTransport)
         driver.run(alpha.bus.rebind_publisher)
         while stranger.poll(0):
@@ -350,10 +352,12 @@ def test_who_is_sent_away_hears_nothing_more(driver: MeshDriver) -> None:
         driver.until(lambda: len(beta.of(HeartbeatReceived, "alpha")) > count + 3, alpha.tick)
         last = [CODEC.decode(stranger.recv()) for _ in iter(partial(stranger.poll, 0), 0)]
         heard = {
-            envelope.beat.number for envelope in last if isinstance(envelope, HeartbeatEnvelope)
+            envelope.heartbeat.number
+            for envelope in last
+            if isinstance(envelope, HeartbeatEnvelope)
         }
         assert heard.isdisjoint(
-            tick.beat.number for tick in beta.of(HeartbeatReceived, "alpha")[count:]
+            tick.heartbeat.number for tick in beta.of(HeartbeatReceived, "alpha")[count:]
         )
 
 

@@ -23,9 +23,9 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 
 from supvisors.bus.nats import overrides
-from supvisors.bus.nats.client import HubClient, HubOptions
-from supvisors.bus.nats.overrides import HubMessage
-from supvisors.bus.nats.server_errors import HubTroubles
+from supvisors.bus.nats.client import NatsClient, NatsOptions
+from supvisors.bus.nats.overrides import NatsMessage
+from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.cli.demo.servers import NatsServers
 from tests.contract.raw_user import TIMEOUT_S, RawUser
 from tests.journal.harness import Heard
@@ -62,9 +62,9 @@ async def library_client(url: str, errors: list[Exception] | None = None) -> Cli
     return client
 
 
-async def our_client(url: str, received: list[HubMessage], log: Heard | None = None) -> HubClient:
-    client = HubClient(received.append, lambda: None, HubTroubles(log or Heard()))
-    await client.open(url, HubOptions([url], "test"), "test")
+async def our_client(url: str, received: list[NatsMessage], log: Heard | None = None) -> NatsClient:
+    client = NatsClient(received.append, lambda: None, NatsWarnings(log or Heard()))
+    await client.open(url, NatsOptions([url], "test"), "test")
     assert not client.ending
     return client
 
@@ -86,7 +86,7 @@ def private(client: Client, name: str) -> Any:
 def test_one_message_stops_the_library_from_reading(hub_url: str, poison: dict[str, Any]) -> None:
     async def run() -> None:
         prefix = secrets.token_hex()
-        received: list[HubMessage] = []
+        received: list[NatsMessage] = []
         theirs = await library_client(hub_url)
         ours = await our_client(hub_url, received)
         subscription = await theirs.subscribe(f"{prefix}.*")

@@ -44,7 +44,7 @@ class Reality:
             "alpha", ["beta"], LocalAgent("a", lambda *_: None, self.take)
         )
         self.restart()
-        self.beat()
+        self.heartbeat()
 
     def rule(self, _sender: str, _receiver: str) -> Sequence[float]:
         copies = self.rng.choices((0, 1, 2), (self.faults, 1, self.faults))[0]
@@ -66,12 +66,12 @@ class Reality:
         self.records += 1
         self.beta.record(changed("beta", self.records))
 
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         self.number += 1
         self.beta.tick(Heartbeat(self.number, SupvisorsState.OPERATION))
         if self.wants:
             self.fetch()
-        self.network._schedule(BEAT_S, self.beat)
+        self.network._schedule(BEAT_S, self.heartbeat)
 
     # --- alpha -----------------------------------------------------------------------------
 
@@ -102,15 +102,15 @@ class Reality:
 
     def check(self) -> None:
         """The facts of each boot: beats rise; a list, then records without a hole."""
-        boot, beat, shown = "", 0, None
+        boot, heartbeat, shown = "", 0, None
         for fact in self.facts:
             match fact:
-                case HeartbeatReceived(incarnation=ticked, beat=Heartbeat(number=number)):
+                case HeartbeatReceived(incarnation=ticked, heartbeat=Heartbeat(number=number)):
                     if ticked != boot:
                         assert int(ticked[1:]) > int(boot[1:] or "0"), "a dead agent came back"
-                        boot, beat, shown = ticked, 0, None
-                    assert number > beat
-                    beat = number
+                        boot, heartbeat, shown = ticked, 0, None
+                    assert number > heartbeat
+                    heartbeat = number
                 case SnapshotReceived(incarnation=fetched, peer_list=PeerSnapshot(tap_seq=seq)):
                     assert fetched == boot
                     assert shown is None or seq >= shown

@@ -15,16 +15,16 @@ def named(text: str, addresses: Sequence[str]) -> tuple[str, ...]:
     return tuple(addresses[int(index)] for index in text.split(",") if index)
 
 
-def long_form(beat: Heartbeat, sender: str, addresses: Sequence[str]) -> Heartbeat:
+def long_form(heartbeat: Heartbeat, sender: str, addresses: Sequence[str]) -> Heartbeat:
     """Return a beat with all its names, by the address list of its sender."""
-    sets = beat.peers
+    sets = heartbeat.peers
     if sets is None:
-        return beat
+        return heartbeat
     unheard, unlisted = named(sets.unheard, addresses), named(sets.unlisted, addresses)
     heard = tuple(name for name in addresses if name != sender and name not in unheard)
-    told = {away.address: away for away in beat.away}
+    told = {away.address: away for away in heartbeat.away}
     return replace(
-        beat,
+        heartbeat,
         heard=heard,
         running=tuple(name for name in heard if name not in unlisted),
         late=named(sets.late, addresses),

@@ -164,12 +164,12 @@ class LargeSite:
     def ticks(self, count: int) -> None:
         """Let seconds pass in which nothing happens."""
         for _ in range(count):
-            self._second(tick="tick", beat="unchanged beat")
+            self._second(tick="tick", heartbeat="unchanged beat")
 
     def changed_beats(self) -> None:
         """Let every peer say that the last host is late, then that it is not."""
         self._beat = replace(self._beat, peers=PeerSets(late=str(len(self.names) - 1)))
-        self._second(beat="changed beat")
+        self._second(heartbeat="changed beat")
         self._beat = replace(self._beat, peers=PeerSets())
         self._number += 1
         for name in self._beating:
@@ -278,14 +278,14 @@ class LargeSite:
 
     # --- parts -----------------------------------------------------------------------------
 
-    def _second(self, tick: str = "", beat: str = "") -> list[Output]:
+    def _second(self, tick: str = "", heartbeat: str = "") -> list[Output]:
         """Let a second pass; return what came of the tick."""
         self._now += 1.0
         self._number += 1
         ms = WALL_MS + round(self._now * 1000)
         outputs = self._step(tick, LocalTick(self.names[0], ms, ms))
         for name in self._beating:
-            self._step(beat, self._beat_of(name))
+            self._step(heartbeat, self._beat_of(name))
         self._handle(Wake())
         return outputs + self.commit()
 
@@ -307,7 +307,7 @@ class LargeSite:
         self._states += acknowledgements(outputs)
         self._orders += _orders(outputs)
         if outputs and isinstance(outputs[-1], SendHeartbeat):
-            self.said = outputs[-1].beat
+            self.said = outputs[-1].heartbeat
         return outputs
 
     def _decide(self, fact: Input) -> list[Output]:

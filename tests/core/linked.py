@@ -204,8 +204,8 @@ class Linked:
         node, peers = self.nodes[name], self._peers(name)
         node.outputs.append(output)
         match output:
-            case SendHeartbeat(beat):
-                heard = HeartbeatReceived(name, self._ms, self._ms, node.boot, beat)
+            case SendHeartbeat(heartbeat):
+                heard = HeartbeatReceived(name, self._ms, self._ms, node.boot, heartbeat)
                 self._queue += ((peer, heard) for peer in peers)
             case AppendRecord(record):
                 self._queue += ((p, StreamRecordReceived(name, node.boot, record)) for p in peers)

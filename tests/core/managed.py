@@ -15,7 +15,7 @@ from supvisors.core.inputs import (
     TapRecord,
     Wake,
 )
-from supvisors.core.messages import CallResult, Heartbeat, Request, RequestVerb, Vote
+from supvisors.core.messages import CallResult, Heartbeat, Request, RequestAction, Vote
 from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunLocal, SendCall
 from supvisors.core.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
@@ -106,8 +106,8 @@ class Managed(Stage):
             )
             for address in (LOCAL, *peers)
         }
-        beat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
-        actors = {name: Peer(name, beat, self.taps[name]) for name in peers}
+        heartbeat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
+        actors = {name: Peer(name, heartbeat, self.taps[name]) for name in peers}
         options = CoreOptions(PeerLimits(), quorum, directors, policy or Policy())
         core = Core(
             (LOCAL, *peers),
@@ -134,11 +134,11 @@ class Managed(Stage):
         """Let all peers be RUNNING, and alpha lead in epoch 1."""
         self.seconds(1)
         for peer in self.peers.values():
-            if peer.beats:
+            if peer.heartbeats:
                 self.turn(peer.fetched())
         vote = Vote(1, LOCAL, "1")
         for peer in self.peers.values():
-            peer.beat = replace(peer.beat, vote=vote, obeyed=1)
+            peer.heartbeat = replace(peer.heartbeat, vote=vote, obeyed=1)
         self.seconds(1)
         assert self.core.view().master == LOCAL
 
@@ -167,7 +167,7 @@ class Managed(Stage):
         """Instruct the local plugin. Of the peers' agents, only the hybrid clocks are modelled."""
         self.taps[LOCAL].runs.instruct(instructions)
         for peer in self.peers.values():
-            if peer.beats:
+            if peer.heartbeats:
                 peer.tap.runs.instruct(Instructions(instructions.timestamp))
 
     # --- what supervisords do --------------------------------------------------------------
@@ -297,20 +297,20 @@ class Managed(Stage):
 
     def reconnect(self, address: str) -> None:
         """Make a host reachable again, with whatever it runs."""
-        self.peers[address].beats = True
+        self.peers[address].heartbeats = True
         self.seconds(1)
         self.turn(self.peers[address].fetched())
 
     def lose(self, address: str) -> None:
         """Let a host be lost, and all that its silence brings about happen."""
-        self.peers[address].beats = False
+        self.peers[address].heartbeats = False
         self.seconds(6)
 
     # --- operators -------------------------------------------------------------------------
 
     def ask_master(
         self,
-        verb: RequestVerb,
+        verb: RequestAction,
         *names: str,
         strategy: str = "",
         wait: bool = True,
@@ -332,7 +332,7 @@ class Managed(Stage):
 
     def wish(self, wanted: Wanted, *names: str) -> None:
         """Let an operator stop, disable or enable processes, or drain or undrain a host."""
-        verbs: dict[Wanted, RequestVerb] = {
+        verbs: dict[Wanted, RequestAction] = {
             "auto": "undrain" if names[0] in self.taps else "enable",
             "stopped": "stop_process",
             "disabled": "disable",

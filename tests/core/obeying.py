@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from supvisors.core.inputs import LocalResult, MasterRequest
-from supvisors.core.messages import Request, RequestVerb
+from supvisors.core.messages import Request, RequestAction
 from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunLocal
 from supvisors.model import BY_COMMAND
 from supvisors.model import ProcessState as S
@@ -35,7 +35,7 @@ class Obeying(Linked):
             )
             self.turn(host, change)
 
-    def request(self, host: str, verb: RequestVerb, *names: str) -> None:
+    def request(self, host: str, verb: RequestAction, *names: str) -> None:
         """Let an operator issue a command and wait for its result."""
         self.turn(host, MasterRequest(1, Request(verb, names)))
 

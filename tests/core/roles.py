@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from supvisors.core import Core, CoreOptions, PeerLimits
-from supvisors.core.inputs import HubLink, Input, LeaseResult, Started
+from supvisors.core.inputs import Input, LeaseResult, NatsLink, Started
 from supvisors.core.messages import Heartbeat, LeaseValue
 from supvisors.core.outputs import LeaseOutput, Output, ReadLease, TableStreamOutput
 from supvisors.core.rulebook import NO_RULES, RuleBook
@@ -16,7 +16,7 @@ from tests.core.taps import Tap, tap
 from tests.sim.storage import Stream
 
 DIRECTORS: Final = (LOCAL, "beta", "gamma")
-UP, DOWN = HubLink(is_up=True), HubLink(is_up=False)
+UP, DOWN = NatsLink(is_up=True), NatsLink(is_up=False)
 
 
 @dataclass
@@ -65,16 +65,18 @@ class RoleStage(Stage):
     def hush(self, *names: str) -> None:
         """Let these peers beat no more."""
         for name in names:
-            self.peers[name].beats = False
+            self.peers[name].heartbeats = False
 
     def say(self, name: str, **fields: object) -> None:
         """Let a peer say something else from its next beat on."""
-        self.peers[name].beat = replace(self.peers[name].beat, **fields)  # type: ignore[arg-type]
+        self.peers[name].heartbeat = replace(self.peers[name].heartbeat, **fields)  # type: ignore[arg-type]
 
 
 def _stage(names: tuple[str, ...], options: CoreOptions, rules: RuleBook = NO_RULES) -> RoleStage:
-    beat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
-    peers = {name: Peer(name, beat, tap(name, web="STOPPED")) for name in names if name != LOCAL}
+    heartbeat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
+    peers = {
+        name: Peer(name, heartbeat, tap(name, web="STOPPED")) for name in names if name != LOCAL
+    }
     made = RoleStage(Core(names, LOCAL, options, rules=rules, incarnation="1"), peers)
     made.turn(Started())
     if options.topology is Topology.HUB:

@@ -46,26 +46,26 @@ S = SupvisorsState
 
 @dataclass
 class Peer:
-    """One peer: its next beat is `beat` with the next number.
+    """One peer: its next beat is `heartbeat` with the next number.
 
     Attributes:
-        beats: it beats at every second.
+        heartbeats: it beats at every second.
         saves: while it beats, it acknowledges the batches of the table at once.
     """
 
     name: str
-    beat: Heartbeat
+    heartbeat: Heartbeat
     tap: Tap
     boot: str = "1"
-    beats: bool = True
+    heartbeats: bool = True
     number: int = 0
     ahead_ms: int = 0
     saves: bool = True
 
     def ticked(self, ms: int, **fields: Any) -> HeartbeatReceived:
         self.number += 1
-        beat = replace(self.beat, number=self.number, **fields)
-        return HeartbeatReceived(self.name, ms + self.ahead_ms, ms + 1, self.boot, beat)
+        heartbeat = replace(self.heartbeat, number=self.number, **fields)
+        return HeartbeatReceived(self.name, ms + self.ahead_ms, ms + 1, self.boot, heartbeat)
 
     def fetched(self, **fields: Any) -> SnapshotReceived:
         known = tuple(self.tap.known.values())
@@ -96,7 +96,7 @@ class Stage:
         self.outputs += outputs
         for state in acknowledgements(outputs):
             for peer in self.peers.values():
-                if peer.beats and peer.saves:
+                if peer.heartbeats and peer.saves:
                     outputs = outputs + self._acknowledge(TableMessageReceived(peer.name, state))
         return outputs
 
@@ -111,7 +111,7 @@ class Stage:
             ms = round(self.now * 1000)
             outputs += self.turn(LocalTick(LOCAL, ms, ms))
             for peer in self.peers.values():
-                if peer.beats:
+                if peer.heartbeats:
                     outputs += self.turn(peer.ticked(ms))
         return outputs
 
@@ -119,13 +119,13 @@ class Stage:
         """Let all peers follow one of them from their next beats on."""
         vote = Vote(epoch, master, self.peers[master].boot)
         for name, peer in self.peers.items():
-            peer.beat = replace(peer.beat, vote=vote, leads=name == master, obeyed=epoch)
+            peer.heartbeat = replace(peer.heartbeat, vote=vote, leads=name == master, obeyed=epoch)
 
     def follow(self) -> None:
         """Let all peers follow alpha, which leads, from their next beats on."""
         vote = Vote(self.core.view().epoch, LOCAL, "1")
         for peer in self.peers.values():
-            peer.beat = replace(peer.beat, vote=vote, leads=False, obeyed=vote.epoch)
+            peer.heartbeat = replace(peer.heartbeat, vote=vote, leads=False, obeyed=vote.epoch)
 
     def forget(self) -> None:
         self.outputs.clear()
@@ -206,7 +206,7 @@ def stage(
             made.turn(peer.fetched())
         vote = Vote(1, LOCAL, "1")
         for peer in peers.values():
-            peer.beat = replace(peer.beat, vote=vote, obeyed=1)
+            peer.heartbeat = replace(peer.heartbeat, vote=vote, obeyed=1)
         made.seconds(1)
         assert made.core.view().master == LOCAL
         made.forget()

@@ -119,7 +119,7 @@ class Tap:
         self.seq += 1
         return self.seq
 
-    def beat(self, ms: int = 1_000) -> LocalTick:
+    def heartbeat(self, ms: int = 1_000) -> LocalTick:
         return LocalTick(self.address, remote_ms=ms, local_ms=ms + 1)
 
     def loaded(self, lost: tuple[int, int] | None = None) -> ProcessListLoaded:
@@ -234,8 +234,8 @@ def heard(local: str, input_: Input) -> Input:
     if address == local:
         return input_
     if isinstance(input_, LocalTick):
-        beat = Heartbeat(next(_numbers), SupvisorsState.OPERATION, ready=True, heard=(local,))
-        return HeartbeatReceived(address, input_.remote_ms, input_.local_ms, AGENT_BOOT, beat)
+        heartbeat = Heartbeat(next(_numbers), SupvisorsState.OPERATION, ready=True, heard=(local,))
+        return HeartbeatReceived(address, input_.remote_ms, input_.local_ms, AGENT_BOOT, heartbeat)
     if isinstance(input_, ProcessListLoaded):
         listed = PeerSnapshot(input_.boot, input_.seq, input_.processes)
         listed = replace(listed, tap_number=input_.number)
@@ -255,7 +255,7 @@ def started(
     core = Core(listed, listed[0], CoreOptions(PATIENT), rules=FixedRules(rules))
     core.handle(0.0, Started())
     for each in taps:
-        core.handle(0.0, heard(listed[0], each.beat()))
+        core.handle(0.0, heard(listed[0], each.heartbeat()))
         core.handle(0.0, heard(listed[0], each.loaded()))
     core.handle(0.0, Wake())
     return core

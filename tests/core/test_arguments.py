@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.inputs import CallReceived, DirectCommand
-from supvisors.core.messages import Call, RequestVerb
+from supvisors.core.messages import Call, RequestAction
 from supvisors.core.outputs import RunLocal, SendCallResult
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.model import BY_COMMAND, ExtraArgs, RunningFailureStrategy
@@ -58,7 +58,7 @@ def test_a_repair_after_a_crash_starts_it_with_them(it: Managed) -> None:
     ],
 )
 def test_who_restarts_or_moves_it_starts_it_with_them(
-    it: Managed, verb: RequestVerb, name: str
+    it: Managed, verb: RequestAction, name: str
 ) -> None:
     it.ask_master(verb, name)
     it.obey()
@@ -176,10 +176,10 @@ def shut(allowed: ExtraArgs, by_rule: bool = True) -> Managed:
 
 def ask_of(it: Managed, argument: str, by: str = "gamma") -> CallReceived:
     """Return what a member asks of alpha: to start web with arguments."""
-    beat = it.core._coordinator.heartbeats.next_number - 1
+    heartbeat = it.core._coordinator.heartbeats.next_number - 1
     cause = f"operator {by}#1: start {WEB}"
     return CallReceived(
-        by, Call(f"{by}-{argument}", "start", WEB, argument, None, "1", beat, 5, cause)
+        by, Call(f"{by}-{argument}", "start", WEB, argument, None, "1", heartbeat, 5, cause)
     )
 
 

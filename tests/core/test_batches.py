@@ -17,7 +17,7 @@ def elected() -> Stage:
     it.seconds(1)
     for peer in it.peers.values():
         it.turn(peer.fetched())
-        peer.beat = replace(peer.beat, vote=Vote(1, LOCAL, "1"))
+        peer.heartbeat = replace(peer.heartbeat, vote=Vote(1, LOCAL, "1"))
     it.seconds(1)
     assert it.core.view().master is None
     return it

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import Policy
-from supvisors.core.messages import RequestVerb
+from supvisors.core.messages import RequestAction
 from supvisors.model import (
     ConciliationStrategy,
     ProcessRule,
@@ -45,7 +45,9 @@ START_DB, START_WEB = f"start {DB} at alpha", f"start {WEB} at alpha"
         ("drain", LOCAL, [STOP_WEB, STOP_DB, f"start {DB} at beta", f"start {WEB} at beta"]),
     ],
 )
-def test_what_is_asked_for_concerns_it_too(verb: RequestVerb, name: str, orders: list[str]) -> None:
+def test_what_is_asked_for_concerns_it_too(
+    verb: RequestAction, name: str, orders: list[str]
+) -> None:
     it = crashed()
     request = it.ask_master(verb, name)
     assert it.live(2) == orders
@@ -57,7 +59,7 @@ def test_what_is_asked_for_concerns_it_too(verb: RequestVerb, name: str, orders:
 
 
 @pytest.mark.parametrize("verb", ["restart", "shutdown"])
-def test_the_end_of_everything_stops_it_in_its_turn(verb: RequestVerb) -> None:
+def test_the_end_of_everything_stops_it_in_its_turn(verb: RequestAction) -> None:
     it = crashed()
     it.ask_master(verb)
     it.seconds(1)

@@ -54,7 +54,7 @@ def test_a_beat_then_the_list_lead_to_operation() -> None:
     core = Core(["alpha"], "alpha")
     core.handle(0.0, Started())
 
-    assert bodies(core.handle(0.1, source.beat(1_000))) == [
+    assert bodies(core.handle(0.1, source.heartbeat(1_000))) == [
         AddressStatus("alpha", AddressState.CHECKING, 1_000, 1_001)
     ]
     assert bodies(core.handle(0.2, source.loaded())) == [
@@ -73,7 +73,7 @@ def test_the_list_then_a_beat_lead_to_operation() -> None:
     core.handle(0.0, Started())
 
     assert bodies(core.handle(0.1, source.loaded())) == []
-    assert bodies(core.handle(0.2, source.beat(1_000))) == [
+    assert bodies(core.handle(0.2, source.heartbeat(1_000))) == [
         AddressStatus("alpha", AddressState.CHECKING, 1_000, 1_001),
         AddressStatus("alpha", AddressState.RUNNING, 1_000, 1_001),
         SupvisorsStatus(SupvisorsState.DEPLOYMENT),
@@ -93,7 +93,7 @@ def test_every_move_is_explained() -> None:
     core = Core(["alpha"], "alpha")
     core.handle(0.0, Started())
     core.handle(0.0, source.loaded())
-    assert notes(core.handle(0.0, source.beat())) == [
+    assert notes(core.handle(0.0, source.heartbeat())) == [
         LogEntry(
             "host state changed",
             (
@@ -338,8 +338,8 @@ def test_an_address_is_refreshed_every_five_seconds_with_its_newest_dates() -> N
     source = tap()
     core = started(source)
     assert core.deadline() == 5.0
-    assert bodies(core.handle(3.0, source.beat(4_000))) == []
-    assert bodies(core.handle(4.0, source.beat(5_000))) == []
+    assert bodies(core.handle(3.0, source.heartbeat(4_000))) == []
+    assert bodies(core.handle(4.0, source.heartbeat(5_000))) == []
     assert bodies(core.handle(4.9, Wake())) == []
     assert core.deadline() == 5.0
 
@@ -423,12 +423,12 @@ def test_inputs_of_an_unlisted_address_are_dropped_and_counted() -> None:
         )
     ]
     assert core.handle(1.0, heard("alpha", stranger.loaded())) == []
-    assert core.handle(1.0, heard("alpha", Tap("delta").beat())) != []
+    assert core.handle(1.0, heard("alpha", Tap("delta").heartbeat())) != []
     assert core.view().dropped == (("delta", 1), ("omega", 2))
     assert core.view().processes == ()
 
 
-@pytest.mark.parametrize("input_", [Wake(), tap().beat(), tap().loaded(), AgentLeaving()])
+@pytest.mark.parametrize("input_", [Wake(), tap().heartbeat(), tap().loaded(), AgentLeaving()])
 def test_nothing_comes_before_the_start(input_: Input) -> None:
     with pytest.raises(AssertionError, match="came out of its turn"):
         Core(["alpha"], "alpha").handle(0.0, input_)

@@ -12,7 +12,7 @@ import pytest
 from supvisors.core import Core, Policy
 from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.inputs import Input
-from supvisors.core.messages import Request, RequestVerb
+from supvisors.core.messages import Request, RequestAction
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.outputs import Output
 from supvisors.dump import read_dump
@@ -36,7 +36,7 @@ def words(outcome: DryRunOutcome) -> list[str]:
     return [f"{each.verb} {each.namespec} at {each.address}" for each in outcome.orders]
 
 
-def request(site: Managed, verb: RequestVerb, *names: str) -> None:
+def request(site: Managed, verb: RequestAction, *names: str) -> None:
     """Check that a request has the predicted effect."""
     rejection = ""
     try:
@@ -147,7 +147,7 @@ def test_no_state_of_a_stormy_site_breaks_a_dry_run(seed: int) -> None:
             if outputs and chance.random() < 0.02 and (view := self.view()).infos:
                 one = chance.choice(view.infos)
                 outcomes.append(try_loss(view, self.snapshot, one.address))
-                verbs: list[RequestVerb] = [
+                verbs: list[RequestAction] = [
                     "start_application",
                     "stop_application",
                     "restart_application",

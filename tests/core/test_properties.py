@@ -134,7 +134,7 @@ def other_moves(draw: st.DrawFn) -> Move:
         return lambda taps: Wake()
     if kind == "stranger":
         return lambda taps: LocalTick("omega", ms, ms)
-    return lambda taps: taps[index % len(taps)].beat(ms)
+    return lambda taps: taps[index % len(taps)].heartbeat(ms)
 
 
 moves = st.lists(changes() | changes() | group_moves() | list_moves() | other_moves(), max_size=25)
@@ -173,7 +173,7 @@ class History:
     def inputs(self) -> Iterator[Input]:
         yield Started()
         for tap in self.taps:
-            first = (tap.beat(0), tap.loaded())
+            first = (tap.heartbeat(0), tap.loaded())
             yield from first if self.beat_first or tap.address != "alpha" else reversed(first)
         for move in self.moves:
             yield move(self.taps)

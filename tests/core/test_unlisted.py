@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.messages import HostLost, RequestVerb, Vote
+from supvisors.core.messages import HostLost, RequestAction, Vote
 from supvisors.core.outputs import FetchStream
 from supvisors.core.records import Assignment, RunRecord
 from supvisors.model import ProcessInfo
@@ -29,10 +29,10 @@ def told_to_joiners(it: Stage) -> list[str]:
 def test_a_joiner_is_told_of_an_agent_that_is_not_silent_yet(says_good_bye: bool) -> None:
     it = stage("beta", "gamma")
     gamma = it.peers["gamma"]
-    gamma.beat = replace(gamma.beat, witness="secret")
+    gamma.heartbeat = replace(gamma.heartbeat, witness="secret")
     it.seconds(1)
     assert told_to_joiners(it) == []
-    gamma.beats = False
+    gamma.heartbeats = False
     if says_good_bye:
         it.turn(gamma.ticked(0, leaving="agent", grace_s=15))
     else:
@@ -46,12 +46,14 @@ def joined(*, heard_once: bool = False) -> Managed:
     run = RunRecord("gamma", "b1", 1, generation=1, phase=Phase.RUNNING, has_started=True)
     it.core.table.apply([Assignment("shop:web", "", run)])
     beta, gamma = it.peers["beta"], it.peers["gamma"]
-    beta.beat = replace(beta.beat, heard=(LOCAL, "gamma"), running=(LOCAL, "beta", "gamma"))
-    gamma.beats = heard_once
+    beta.heartbeat = replace(
+        beta.heartbeat, heard=(LOCAL, "gamma"), running=(LOCAL, "beta", "gamma")
+    )
+    gamma.heartbeats = heard_once
     it.seconds(1)
-    gamma.beats = False
+    gamma.heartbeats = False
     it.turn(beta.fetched())
-    beta.beat = replace(beta.beat, vote=Vote(1, LOCAL, "1"))
+    beta.heartbeat = replace(beta.heartbeat, vote=Vote(1, LOCAL, "1"))
     return it
 
 
@@ -60,7 +62,7 @@ def test_a_joiner_asks_again_when_its_peer_misses_the_beats_too(heard_once: bool
     it = joined(heard_once=heard_once)
     beta = it.peers["beta"]
     assert of(FetchStream, it.seconds(1)) == []
-    beta.beat = replace(beta.beat, late=("gamma",))
+    beta.heartbeat = replace(beta.heartbeat, late=("gamma",))
     assert of(FetchStream, it.seconds(1)) == [FetchStream("beta", "1", whole=True)]
     it.turn(beta.fetched(silent=(LAST_HEARD,)))
     assert it.where("shop:web") == ("gamma",)
@@ -69,7 +71,7 @@ def test_a_joiner_asks_again_when_its_peer_misses_the_beats_too(heard_once: bool
 def test_an_automatic_start_waits_for_a_host_that_only_others_hear() -> None:
     it = joined()
     assert (it.live(30), it.supvisors) == ([], "OPERATION")
-    it.peers["gamma"].beats = True
+    it.peers["gamma"].heartbeats = True
     it.taps["gamma"].reboot("b2")
     it.meet()
     assert it.live(2) == ["start shop:web at gamma"]
@@ -78,7 +80,7 @@ def test_an_automatic_start_waits_for_a_host_that_only_others_hear() -> None:
 @pytest.mark.parametrize(
     ("verb", "name"), [("start_process", "shop:web"), ("restart_application", "shop")]
 )
-def test_no_command_starts_what_may_run_there(verb: RequestVerb, name: str) -> None:
+def test_no_command_starts_what_may_run_there(verb: RequestAction, name: str) -> None:
     it = joined()
     it.live(30)
     it.ask_master(verb, name)

@@ -13,7 +13,7 @@ from typing import Final
 
 from tests.fuzz.calls import XmlRpc
 from tests.fuzz.clients import Clients
-from tests.fuzz.door import Door
+from tests.fuzz.door import HttpServer
 from tests.fuzz.envelopes import Envelopes
 from tests.fuzz.hub import Hub
 from tests.fuzz.journals import Journals
@@ -25,7 +25,7 @@ from tests.fuzz.statefiles import StateFiles
 from tests.fuzz.taps import Taps
 
 #: By name, with the number of things that come in `make check`.
-DOORS: Final[dict[str, tuple[type[Door], int]]] = {
+DOORS: Final[dict[str, tuple[type[HttpServer], int]]] = {
     "envelopes": (Envelopes, 3000),
     "members": (Members, 200),
     "hub": (Hub, 1000),

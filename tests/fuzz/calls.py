@@ -36,7 +36,7 @@ from tests.agent.handlers.contexts import STRATEGIES
 from tests.contract.member import RULES
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import Managed
-from tests.fuzz.door import Door
+from tests.fuzz.door import HttpServer
 
 #: What fits, by the names of the commands' parameters.
 FITTING: Final[dict[str, tuple[object, ...]]] = {
@@ -130,7 +130,7 @@ class Supervisord:
         return True
 
 
-class XmlRpc(Door):
+class XmlRpc(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:

@@ -17,7 +17,7 @@ from supvisors.publisher import HOST
 from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX
 from supvisors.wire import encode
 from supvisors.wire.requests import BEAT, TOPICS, ReplayRequest, SnapshotRequest
-from tests.fuzz.door import Door, bend
+from tests.fuzz.door import HttpServer, bend
 from tests.publisher.harness import BODIES, Stage
 from tests.soak.peers import zmtp30
 
@@ -31,7 +31,7 @@ TOPICS_ASKED: Final = (
 LAST: Final = b"last"
 
 
-class Clients(Door):
+class Clients(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:
@@ -48,7 +48,7 @@ class Clients(Door):
         assert heard == [encode(body) for body in BODIES]
         self._stage.until(lambda: len(self._stage.port._connections) == 1)
         if self.chance.random() < 0.01:
-            self._stage.publisher.beat()
+            self._stage.publisher.heartbeat()
         return word
 
     def _topics(self) -> str:

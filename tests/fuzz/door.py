@@ -15,7 +15,7 @@ WORDS: Final = (
 ).split(b"|")
 
 
-class Door:
+class HttpServer:
     """One of them.
 
     Args:

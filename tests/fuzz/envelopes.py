@@ -12,13 +12,13 @@ from typing import Final, get_args
 
 from supvisors.bus.codec import Codec, Envelope, PeerMessageError
 from tests.contract.anything import Anything
-from tests.fuzz.door import Door, bend
+from tests.fuzz.door import HttpServer, bend
 
 CODEC: Final = Codec()
 SEEDS: Final = 300
 
 
-class Envelopes(Door):
+class Envelopes(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:

@@ -17,9 +17,9 @@ from typing import Any, Final, get_args
 
 from supvisors import wire
 from supvisors.agent.relay.messages import Batch, FeedItem, RelayCall, RelayedPage, decode
-from supvisors.bus import Answered, HubFact, Interest, LocalAgent
+from supvisors.bus import Answered, Interest, LocalAgent, NatsFact
 from supvisors.bus.codec import Envelope
-from supvisors.bus.nats.connection import HubOptions
+from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.engine import NatsEngine
 from supvisors.bus.nats.subjects import Subjects
 from supvisors.core.inputs import LeaseResult
@@ -29,7 +29,7 @@ from supvisors.journal.outbox import read_past
 from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.wire.dialect2 import encode_record
 from tests.contract.anything import Anything
-from tests.fuzz.door import WORDS, Door, bend
+from tests.fuzz.door import WORDS, HttpServer, bend
 from tests.fuzz.envelopes import CODEC
 from tests.journal.harness import Heard
 
@@ -61,7 +61,7 @@ def _record(number: int) -> bytes:
     return encode_record(number, 1000, ("m", "b1", number), ProcessFacts.of(None, 0, ""), body)
 
 
-class Hub(Door):
+class Hub(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:
@@ -103,7 +103,7 @@ class Hub(Door):
         return word
 
     async def _begin(self) -> None:
-        self._facts: asyncio.Queue[HubFact] = asyncio.Queue()
+        self._facts: asyncio.Queue[NatsFact] = asyncio.Queue()
         self._pongs: asyncio.Queue[None] = asyncio.Queue()
         self._sids = {}
         self._log, interest = Heard(), Interest.DIRECTOR
@@ -112,11 +112,11 @@ class Hub(Door):
             lambda *_: None,
             lambda _: None,
             serve=self._serve,
-            take_hub=self._facts.put_nowait,
+            handle_nats=self._facts.put_nowait,
             interest=interest,
         )
         url = f"nats://127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
-        options = HubOptions([url], SUBJECTS.site, inactivity_s=10 * TIMEOUT_S)
+        options = NatsOptions([url], SUBJECTS.site, inactivity_s=10 * TIMEOUT_S)
         self._engine = NatsEngine(options, "alpha", ["beta"], ["alpha", "beta"], agent, self._log)
         await self._facts.get()
 

@@ -14,20 +14,20 @@ from typing import Final
 from supvisors.core.messages import Past, PastWanted
 from supvisors.journal.recall import recall
 from tests.contract.anything import EXTREMES, Anything
-from tests.fuzz.door import Door, bend
-from tests.journal.harness import Desk, sources
+from tests.fuzz.door import HttpServer, bend
+from tests.journal.harness import ControlSocket, sources
 
 PAGE: Final = 4096
 
 
-class Journals(Door):
+class Journals(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:
         super().__init__(chance, directory)
         self._whole, self._damaged = directory / "whole", directory / "damaged"
         self._whole.mkdir()
-        desk = Desk(self._whole)
+        desk = ControlSocket(self._whole)
         for number in range(1, 40):
             desk.take(number)
         desk.settle()
@@ -50,7 +50,7 @@ class Journals(Door):
             bent = bent[: len(page)].ljust(len(page), b"\0")
         self.given = (source.name, path.name, start, bent)
         path.write_bytes(data[:start] + bent + data[start + PAGE :])
-        desk = Desk(self._damaged)
+        desk = ControlSocket(self._damaged)
         try:
             assert desk.take(99), "a new event is taken"
             desk.settle()
@@ -61,7 +61,7 @@ class Journals(Door):
             desk.close()
         return "set aside" if any("damaged" in line for line in desk.log.lines) else "taken"
 
-    def _ask(self, desk: Desk) -> None:
+    def _ask(self, desk: ControlSocket) -> None:
         wanted = Anything(self.chance, ("alpha", "b1"), EXTREMES, lambda part: part).of(PastWanted)
         self.given = (self.given, wanted)
         answers: list[Past] = []

@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import Final
 
 from tests.contract.member import Member
-from tests.fuzz.door import Door
+from tests.fuzz.door import HttpServer
 
 #: Envelopes of one life of the site.
 LIFE: Final = 100
 
 
-class Members(Door):
+class Members(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:

@@ -16,7 +16,7 @@ from supervisor.options import UnhosedConfigParser
 from supvisors.config import OPTIONS, ConfigError, HostFacts, parse_settings
 from supvisors.config.locate import locate
 from supvisors.plugin.config_hook import SECTION, collect
-from tests.fuzz.door import Door, bend
+from tests.fuzz.door import HttpServer, bend
 
 VALUES: Final = (
     *("alpha", "<alpha>127.0.0.1:65001, <beta>[::1]:65011", "alpha, beta, gamma", "true", "off"),
@@ -27,7 +27,7 @@ VALUES: Final = (
 HOST: Final = HostFacts(("alpha", "localhost"), ("127.0.0.1",))
 
 
-class Options(Door):
+class Options(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:

@@ -15,7 +15,7 @@ from urllib.parse import quote, urlencode
 
 from supvisors.api.table import ROUTED
 from supvisors.web.routes.table import OTHER_ROUTES
-from tests.fuzz.door import WORDS, Door, bend
+from tests.fuzz.door import WORDS, HttpServer, bend
 from tests.live.harness import alive
 from tests.web.harness import hosted
 
@@ -50,7 +50,7 @@ UPGRADE: Final = (
 PATIENCE_S: Final = 0.05
 
 
-class Requests(Door):
+class Requests(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:

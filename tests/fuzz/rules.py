@@ -9,7 +9,7 @@ import random
 from pathlib import Path
 from typing import Final
 
-from tests.fuzz.door import Door, bend
+from tests.fuzz.door import HttpServer, bend
 from tests.rules.harness import check
 
 EXAMPLE: Final = Path(__file__).parents[2] / "examples" / "rules.xml"
@@ -21,7 +21,7 @@ WORDS: Final = (
 ).split(b"|")
 
 
-class Rules(Door):
+class Rules(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:

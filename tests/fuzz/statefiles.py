@@ -17,19 +17,19 @@ import zmq
 from supvisors.core.messages import Absence, Fence
 from supvisors.core.records import DesiredState
 from supvisors.keys import KeysError, KeyStore
-from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, INTENTS, RegisterKind
-from supvisors.storage.saved_records import Registers
+from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, INTENTS, RecordKind
+from supvisors.storage.saved_records import SavedRecords
 from tests.contract.anything import Anything
 from tests.contract.member import RULES
 from tests.core.managed import Managed
-from tests.fuzz.door import Door, bend
+from tests.fuzz.door import HttpServer, bend
 from tests.journal.harness import Heard
 
-KINDS: Final[tuple[RegisterKind[Any], ...]] = (FENCES, DESIRED, INTENTS, ABSENCES)
+KINDS: Final[tuple[RecordKind[Any], ...]] = (FENCES, DESIRED, INTENTS, ABSENCES)
 NAMES: Final = ("alpha", "beta", "gamma", "delta", *RULES, "shop:each at gamma", "line\nend")
 
 
-class StateFiles(Door):
+class StateFiles(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:
@@ -52,7 +52,7 @@ class StateFiles(Door):
             (self.directory / name).write_bytes(data)
         return f"{self._begin()}, {_read(store)}"
 
-    def _registers(self, kind: RegisterKind[Any]) -> bytes:
+    def _registers(self, kind: RecordKind[Any]) -> bytes:
         made = [self._any.of(kind.record) for _ in range(self.chance.randint(0, 4))]
         data = msgspec.json.encode({"v": 1, kind.name: made})
         return self._maybe_bent(data, [data])
@@ -62,7 +62,7 @@ class StateFiles(Door):
 
     def _begin(self) -> str:
         """Let an agent begin with it, and live for a while."""
-        started = Registers(str(self.directory), Heard()).load({})
+        started = SavedRecords(str(self.directory), Heard()).load({})
         registers: tuple[Fence | DesiredState | Absence, ...]
         registers = (*started.fences, *started.desired, *started.absences)
         site = Managed(RULES, waits=True, started=started)

@@ -19,7 +19,7 @@ from supervisor.xmlrpc import RPCError, xmlrpc_marshal
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.tap.ring import TAP_VERSION
 from supvisors.plugin.tap.server import CommandConnection
-from tests.fuzz.door import Door, bend
+from tests.fuzz.door import HttpServer, bend
 from tests.plugin.tapserver import BOOT, Tap, shape
 
 OPENINGS: Final[tuple[dict[str, Any], ...]] = (
@@ -38,7 +38,7 @@ LINES: Final[tuple[dict[str, Any], ...]] = (
 )
 
 
-class Taps(Door):
+class Taps(HttpServer):
     """See the card."""
 
     def __init__(self, chance: random.Random, directory: Path) -> None:

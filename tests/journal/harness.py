@@ -31,7 +31,7 @@ class Heard(Log):
         self.lines.append(f"{level} {line(reason, facts)}")
 
 
-class Desk:
+class ControlSocket:
     """A journal, and a queue in the place of a loop.
 
     Args:

@@ -9,7 +9,7 @@ import pytest
 from supvisors.core.outputs import Fact, LogEntry
 from supvisors.journal import HISTORY_ENTRIES_MAX
 from supvisors.journal.system_history import SystemHistory
-from tests.journal.harness import Desk
+from tests.journal.harness import ControlSocket
 
 
 def note(reason: str, **facts: Fact) -> LogEntry:
@@ -74,7 +74,7 @@ def test_a_declared_loss_has_its_own_kind() -> None:
 
 
 def test_failures_are_marked_and_stay_marked_after_a_restart(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     history = SystemHistory(desk.journal)
     for before, after in (("RUNNING", "SILENT"), ("SILENT", "CHECKING")):
         change = {"address": "b", "from": before, "to": after, "because": ""}
@@ -82,7 +82,7 @@ def test_failures_are_marked_and_stay_marked_after_a_restart(tmp_path: Path) -> 
     history.take(note("conflict detected", process="shop:db"))
     history.take(note("conflict resolved", process="shop:db"))
     desk.close()
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     found = [(each.kind, each.is_failure) for each in SystemHistory(desk.journal).since(0)]
     assert found == [("address", True), ("address", False), ("conflict", True), ("conflict", False)]
     desk.close()
@@ -96,12 +96,12 @@ def test_acquiring_the_lease_is_not_reported_as_a_missing_master() -> None:
 
 
 def test_it_outlives_the_agent(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     history = SystemHistory(desk.journal)
     for name in ("a", "b"):
         history.take(note("master changed", master=name))
     desk.close()
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     history = SystemHistory(desk.journal)
     history.take(note("master changed", master="c"))
     assert told(history) == [
@@ -113,13 +113,13 @@ def test_it_outlives_the_agent(tmp_path: Path) -> None:
 
 
 def test_it_is_bounded(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     history = SystemHistory(desk.journal)
     for number in range(HISTORY_ENTRIES_MAX + 10):
         history.take(note("master changed", master=str(number)))
     assert len(told(history)) == HISTORY_ENTRIES_MAX
     desk.close()
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     found = told(SystemHistory(desk.journal))
     assert (len(found), found[-1][0]) == (HISTORY_ENTRIES_MAX, str(HISTORY_ENTRIES_MAX + 9))
     desk.close()

@@ -13,7 +13,7 @@ import pytest
 
 from supvisors.journal import PageRead
 from supvisors.system.mapped_position import MappedPosition
-from tests.journal.harness import TIMEOUT_S, Desk, sources
+from tests.journal.harness import TIMEOUT_S, ControlSocket, sources
 
 FOREVER = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i"
 
@@ -43,7 +43,7 @@ DAMAGES = {
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
     """The directory of a journal with three events and a happening."""
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     for number in (1, 2, 3):
         desk.take(number)
     desk.settle()
@@ -57,7 +57,7 @@ def directory(tmp_path: Path) -> Path:
 def test_a_file_that_is_no_journal_is_set_aside(directory: Path, damage: str) -> None:
     with closing(sqlite3.connect(directory / "events.db")) as file, file:
         file.executescript(DAMAGES[damage])
-    desk = Desk(directory.parent)
+    desk = ControlSocket(directory.parent)
     try:
         desk.journal.read(lambda _: None, 9)
         desk.until(lambda: list(directory.glob("events.db.damaged-*")))
@@ -86,7 +86,7 @@ def test_a_client_that_reads_while_the_file_is_set_aside_spoils_nothing(
             may_go_on.wait(TIMEOUT_S)
 
     monkeypatch.setattr(os, "replace", pause_after)
-    desk = Desk(directory.parent)
+    desk = ControlSocket(directory.parent)
     try:
         assert is_reached.wait(TIMEOUT_S)
         pages: list[PageRead] = []
@@ -109,7 +109,7 @@ def test_what_is_no_file_makes_room(directory: Path, name: str, make: object) ->
     (directory / name).unlink(missing_ok=True)
     assert callable(make)
     make(directory / name)
-    desk = Desk(directory.parent)
+    desk = ControlSocket(directory.parent)
     try:
         assert desk.take(4)
         desk.settle()
@@ -133,7 +133,7 @@ def test_what_is_no_file_makes_room(directory: Path, name: str, make: object) ->
 )
 def test_what_nobody_of_us_spooled_is_passed_over(directory: Path, line: bytes) -> None:
     (directory / "spool.0").write_bytes(line + b"\n")
-    desk = Desk(directory.parent)
+    desk = ControlSocket(directory.parent)
     try:
         assert desk.take(4)
         desk.settle()
@@ -148,7 +148,7 @@ def test_a_mark_that_no_number_reaches_is_passed_over(directory: Path) -> None:
     assert found is not None
     mark.write(found[0], 2**64 - 1)
     mark.close()
-    desk = Desk(directory.parent)
+    desk = ControlSocket(directory.parent)
     try:
         assert desk.take(4)
         desk.settle()

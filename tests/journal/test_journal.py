@@ -11,9 +11,9 @@ import pytest
 
 from supvisors.journal import JournalLimits, spool, write_buffer
 from supvisors.journal import journal as module
-from tests.journal.harness import LARGE, Desk, now_ms, numbers, sources
+from tests.journal.harness import LARGE, ControlSocket, now_ms, numbers, sources
 
-Open = Callable[..., Desk]
+Open = Callable[..., ControlSocket]
 MB = 1024**2
 #: The body of an event whose cause is long.
 LONG = b'{"reason":"%b"}' % (b"x" * 60_000)
@@ -22,12 +22,12 @@ LONG = b'{"reason":"%b"}' % (b"x" * 60_000)
 @pytest.fixture
 def desk(tmp_path: Path) -> Iterator[Open]:
     """Return a function that opens the journal anew, as another agent would."""
-    desks: list[Desk] = []
+    desks: list[ControlSocket] = []
 
-    def opened(limits: JournalLimits = LARGE) -> Desk:
+    def opened(limits: JournalLimits = LARGE) -> ControlSocket:
         if desks:
             desks.pop().close()
-        desks.append(Desk(tmp_path, limits))
+        desks.append(ControlSocket(tmp_path, limits))
         return desks[0]
 
     yield opened
@@ -175,7 +175,7 @@ def test_a_damaged_file_is_set_aside_and_a_new_one_begun(desk: Open, tmp_path: P
     it.close()
     file = tmp_path / "journal" / "events.db"
     file.write_bytes(b"rubbish" * 1000)
-    again = Desk(tmp_path)
+    again = ControlSocket(tmp_path)
     try:
         assert any("the event journal is damaged; starting a new one" in s for s in again.log.lines)
         assert again.journal.safe[0] != identity
@@ -201,7 +201,7 @@ def test_a_file_that_is_damaged_within_is_found_while_events_go_on(
     with open(file, "r+b") as stream:
         stream.seek(3 * 4096)
         stream.write(b"\xff" * 8192)
-    again = Desk(tmp_path)
+    again = ControlSocket(tmp_path)
     try:
         assert again.take(6000)
         again.until(lambda: again.journal.safe[0] != identity)
@@ -214,7 +214,7 @@ def test_a_file_that_is_damaged_within_is_found_while_events_go_on(
     assert not last.take(6000), "what was had is known over the damage"
 
 
-def full(it: Desk) -> Callable[[], None]:
+def full(it: ControlSocket) -> Callable[[], None]:
     """Fill the disk: SQLite says so when the file may not grow; return what ends that."""
     db = it.journal._database._db
     db.execute("PRAGMA max_page_count = 1")
@@ -295,7 +295,7 @@ def test_numbers_that_were_lost_are_not_used_again(
 
 
 @contextmanager
-def locked(it: Desk, wait_ms: int) -> Iterator[None]:
+def locked(it: ControlSocket, wait_ms: int) -> Iterator[None]:
     """Let another process hold the file; a write waits for it so long, and then fails."""
     it.journal._database._db.execute(f"PRAGMA busy_timeout = {wait_ms}")
     with closing(sqlite3.connect(it.journal._database.path, isolation_level=None)) as other:
@@ -334,4 +334,4 @@ def test_who_asks_does_not_wait_for_a_disk_that_hangs(desk: Open) -> None:
 def test_a_directory_that_cannot_be_made_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "journal").write_text("a file")
     with pytest.raises((OSError, sqlite3.OperationalError)):
-        Desk(tmp_path)
+        ControlSocket(tmp_path)

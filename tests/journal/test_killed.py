@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.journal.harness import Desk, sources
+from tests.journal.harness import ControlSocket, sources
 
 #: The long form is of `make events-long`.
 KILLS = 100 if os.environ.get("SUPVISORS_EVENTS_LONG") else 5
@@ -46,7 +46,7 @@ def test_how_far_others_were_heard_survives_a_kill(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-c", PASSER, str(tmp_path)], check=False)
     expected = {"alpha": [("b2", 3), ("b1", 1)], "beta": [("b1", 7)]}
     for _ in range(2):  # the second time it is in the file
-        desk = Desk(tmp_path)
+        desk = ControlSocket(tmp_path)
         assert desk.journal.lives() == expected
         desk.close()
 
@@ -70,7 +70,7 @@ def test_what_was_taken_survives_kills(tmp_path: Path) -> None:
         taker.stdout.close()
         whole = [int(line) for line in rest if line]
         number = max([number, *whole])
-        desk = Desk(tmp_path)
+        desk = ControlSocket(tmp_path)
         number += 1
         desk.take(number)  # the kill may have come between this event and the word of it
         desk.settle()

@@ -13,7 +13,7 @@ import pytest
 
 from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.nats import jetstream
-from supvisors.bus.nats.connection import HubOptions
+from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.engine import NatsEngine
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.messages import PastEvent, PastWanted
@@ -64,7 +64,7 @@ async def until(condition: Callable[[], object]) -> None:
 @asynccontextmanager
 async def host_on(hub: NatsServers) -> AsyncIterator[Host]:
     agent = LocalAgent("1", lambda *_: None, lambda _: None, interest=Interest.DIRECTOR)
-    engine = NatsEngine(HubOptions(hub.urls, "t"), "d.1", [], ["d.1"], agent, Log())
+    engine = NatsEngine(NatsOptions(hub.urls, "t"), "d.1", [], ["d.1"], agent, Log())
     host = Host(engine, hub.directory / "mark")
     try:
         yield host

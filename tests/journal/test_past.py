@@ -13,7 +13,7 @@ from supvisors.journal import recall
 from supvisors.model import ExitFacts, ProcessEvent, ProcessFacts, ProcessState
 from supvisors.wire import encode
 from supvisors.wire.dialect2 import encode_record
-from tests.journal.harness import Desk, now_ms
+from tests.journal.harness import ControlSocket, now_ms
 
 ENDED = ExitFacts(3, None, 1500, "")
 
@@ -25,7 +25,7 @@ def body(address: str = "alpha", name: str = "n") -> ProcessEvent:
 class Memory:
     """What can be asked: a journal, or the ring of an agent that keeps none."""
 
-    def __init__(self, desk: Desk | None) -> None:
+    def __init__(self, desk: ControlSocket | None) -> None:
         self.desk = desk
         self._ring = recall.EventRing()
 
@@ -58,7 +58,7 @@ class Memory:
 
 @pytest.fixture(params=["journal", "ring"])
 def memory(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Memory]:
-    desk = Desk(tmp_path) if request.param == "journal" else None
+    desk = ControlSocket(tmp_path) if request.param == "journal" else None
     yield Memory(desk)
     if desk is not None:
         desk.close()
@@ -106,7 +106,7 @@ def test_pages_are_bounded_and_join(memory: Memory) -> None:
 
 
 def test_who_was_away_for_long_is_told_of_every_life(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     for life in range(9):
         Memory(desk).take(life + 1, boot=f"b{life}")
     desk.settle()
@@ -115,13 +115,13 @@ def test_who_was_away_for_long_is_told_of_every_life(tmp_path: Path) -> None:
 
 
 def test_what_was_passed_over_counts_as_taken_over_a_restart(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     desk.take(10)
     desk.journal.pass_over(("alpha", "b1", 20))
     desk.journal.pass_over(("beta", "b1", 7))
     desk.take(21, boot="b2")
     desk.close()
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     assert desk.journal.lives() == {"alpha": [("b2", 21), ("b1", 20)], "beta": [("b1", 7)]}
     assert not desk.take(15)
     assert numbers(Memory(desk).ask(0)) == [10]
@@ -129,7 +129,7 @@ def test_what_was_passed_over_counts_as_taken_over_a_restart(tmp_path: Path) -> 
 
 
 def test_an_answer_ends_early_where_causes_are_long(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     memory = Memory(desk)
     for number in range(1, 21):
         memory.take(number, reason="x" * 500_000)
@@ -141,12 +141,12 @@ def test_an_answer_ends_early_where_causes_are_long(tmp_path: Path) -> None:
 def test_a_file_without_marks_is_searched_from_its_beginning(
     tmp_path: Path, forget_marks: Callable[[Path], None]
 ) -> None:
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     for number in range(1, 5):
         Memory(desk).take(number)
     desk.close()
     forget_marks(tmp_path)
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     Memory(desk).take(5)
     desk.settle()
     assert numbers(Memory(desk).ask(1)) == [2, 3, 4, 5]

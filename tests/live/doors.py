@@ -53,7 +53,7 @@ PROGRAMS: Final = (
 )
 
 
-class Door(StrEnum):
+class HttpServer(StrEnum):
     """A way to the commands."""
 
     XML_RPC = "xml-rpc"
@@ -85,9 +85,9 @@ class Outcome:
     text: str
 
 
-def through(door: Door, site: Site, call: Call) -> Outcome:
+def through(door: HttpServer, site: Site, call: Call) -> Outcome:
     """Say a command to the agent of a host."""
-    if door is Door.XML_RPC:
+    if door is HttpServer.XML_RPC:
         try:
             result = getattr(site.rpc().supvisors, call.method)(*call.params)
         except Fault as fault:

@@ -29,8 +29,8 @@ def envelopes(address: str) -> Iterator[bytes]:
     encode = Codec().encode
     for number in itertools.count(1):
         yield os.urandom(200)
-        beat = Heartbeat(number, SupvisorsState.OPERATION, ready=True, heard=("alpha", "beta"))
-        yield encode(HeartbeatEnvelope("flood", number, time.time_ns() // 1_000_000, beat))
+        heartbeat = Heartbeat(number, SupvisorsState.OPERATION, ready=True, heard=("alpha", "beta"))
+        yield encode(HeartbeatEnvelope("flood", number, time.time_ns() // 1_000_000, heartbeat))
         change = ProcessChanged(
             address, "boot", number, time.time_ns(), "group", f"p{number}", ProcessState.RUNNING
         )

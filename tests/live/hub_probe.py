@@ -73,7 +73,7 @@ class HubProbe:
             codec, call_id = Codec(), secrets.token_hex(8)
             answers = await client.subscribe(SUBJECTS.ask(leader.address, address))
             last = await _next_beat(client, address)
-            call = Call(call_id, "start", namespec, "", leader, last.boot, last.beat.number, 5)
+            call = Call(call_id, "start", namespec, "", leader, last.boot, last.heartbeat.number, 5)
             data = codec.encode(CallEnvelope(call))
             await client.publish(SUBJECTS.ask(address, leader.address), data)
             while True:
@@ -85,7 +85,7 @@ class HubProbe:
 
     def vote_of(self, address: str) -> Vote:
         """Return the mastership that the next beat of a host names."""
-        vote = self._run(lambda client: _next_beat(client, address)).beat.vote
+        vote = self._run(lambda client: _next_beat(client, address)).heartbeat.vote
         assert vote is not None
         return vote
 

@@ -132,7 +132,7 @@ class Member:
             self._core.peer_list,
             self._turn,
             self._recall,
-            take_hub=self._turn,
+            handle_nats=self._turn,
             interest=interest_of(settings),
         )
         self._bus = self._join_hub(agent, log) if keys is None else self._join(agent, keys, log)
@@ -225,8 +225,8 @@ class Member:
 
     def _perform(self, output: Output) -> None:
         match output:
-            case SendHeartbeat(beat):
-                self._bus.tick(beat)
+            case SendHeartbeat(heartbeat):
+                self._bus.tick(heartbeat)
             case AppendRecord(record):
                 self._bus.record(record)
             case FetchStream(address, incarnation, whole, via, had):

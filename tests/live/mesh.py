@@ -131,8 +131,8 @@ class Peer:
     def _turn(self, input_: Input) -> None:
         for output in self._core.handle(self._loop.time(), input_):
             match output:
-                case SendHeartbeat(beat):
-                    self._bus.tick(beat)
+                case SendHeartbeat(heartbeat):
+                    self._bus.tick(heartbeat)
                 case FetchStream(address, incarnation, whole, None, had):
                     self._bus.fetch(address, incarnation, whole, None, had)
                 case SendTableMessage(address, message):

@@ -27,7 +27,7 @@ from supvisors.runs import Instructions
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 
-BEAT_PERIOD_S = 1.0
+HEARTBEAT_PERIOD_S = 1.0
 LAST_RECORDS_TIMEOUT_S = 1.0
 STOPPING = 40
 
@@ -75,8 +75,8 @@ class Probe:
         self._trace.write(self._loop.time(), happening)
 
     def _beat(self) -> None:
-        self._link.beat()
-        self._loop.call_later(BEAT_PERIOD_S, self._beat)
+        self._link.heartbeat()
+        self._loop.call_later(HEARTBEAT_PERIOD_S, self._beat)
 
     def _from_tap(self, happening: Any) -> None:
         self._record(happening)

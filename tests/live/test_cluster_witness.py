@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import pytest
 
-from supvisors.config import WITNESS_PORT_OFFSET
+from supvisors.config import PROBE_PORT_OFFSET
 from tests.live.cluster import LONG, QUICK_LIMIT_S, Cluster, now, pause
 from tests.live.harness import Site, descriptors, wait_for
 from tests.live.managed import (
@@ -167,7 +167,7 @@ def wait_attended(hosts: Cluster, name: str) -> set[str]:
     Further ones do so only for a moment, while they know of no master.
     """
     port, pid = (
-        hosts.port(name) + WITNESS_PORT_OFFSET,
+        hosts.port(name) + PROBE_PORT_OFFSET,
         hosts.sites[hosts.others(name)[0]].agent_pid(),
     )
     return wait_for(lambda: _connections(pid, port), f"somebody attends {name}")

@@ -12,7 +12,7 @@ from xmlrpc.client import Fault
 import pytest
 
 from tests.live.cluster import EVERY_S, Cluster, now
-from tests.live.doors import Call, Door, through
+from tests.live.doors import Call, HttpServer, through
 from tests.live.harness import Site, alive, wait_for
 from tests.live.managed import (
     PLAIN,
@@ -49,7 +49,7 @@ def test_everything_is_restarted_then_shut_down(tmp_path: Path) -> None:
         hosts.start()
         begin = now()
         agents = {name: hosts.sites[name].agent_pid() for name in hosts.names}
-        outcome = through(Door.COMMAND_LINE, hosts.sites["beta"], RESTART)
+        outcome = through(HttpServer.COMMAND_LINE, hosts.sites["beta"], RESTART)
         assert outcome.is_done, outcome.text
         ended(hosts, begin, "RESTARTING")
         wait_for(lambda: restarted(hosts, agents), hosts.logs, every_s=EVERY_S)
@@ -58,7 +58,7 @@ def test_everything_is_restarted_then_shut_down(tmp_path: Path) -> None:
 
         begin = now()
         pids = {name: hosts.sites[name].pid for name in hosts.names}
-        assert through(Door.XML_RPC, hosts.sites["gamma"], SHUTDOWN).is_done
+        assert through(HttpServer.XML_RPC, hosts.sites["gamma"], SHUTDOWN).is_done
         with pytest.raises(Fault, match="SHUTDOWN_STATE"):
             hosts.sites["alpha"].rpc().supvisors.start_process("CONFIG", "ingest:replay", "", True)
         ended(hosts, begin, "SHUTTING_DOWN")

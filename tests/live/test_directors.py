@@ -75,7 +75,7 @@ async def claim_and_end(hosts: Cluster) -> None:
 
     def take(fact: BusFact) -> None:
         if isinstance(fact, HeartbeatReceived):
-            heard[fact.address] = fact.beat
+            heard[fact.address] = fact.heartbeat
 
     context, number = zmq.Context[zmq.Socket[bytes]](), 0
     tap = PeerSnapshot("tap", 0, (), tap_number=0)
@@ -84,12 +84,12 @@ async def claim_and_end(hosts: Cluster) -> None:
     async def say(**fields: object) -> None:
         nonlocal number
         number += 1
-        beat = Heartbeat(number, SupvisorsState.OPERATION, ready=True, heard=("alpha", "beta"))
-        mesh.tick(replace(beat, **fields))  # type: ignore[arg-type]
+        heartbeat = Heartbeat(number, SupvisorsState.OPERATION, ready=True, heard=("alpha", "beta"))
+        mesh.tick(replace(heartbeat, **fields))  # type: ignore[arg-type]
         await asyncio.sleep(0.2)
 
     def is_met() -> bool:
-        return len(heard) == 2 and all("gamma" in beat.running for beat in heard.values())
+        return len(heard) == 2 and all("gamma" in heartbeat.running for heartbeat in heard.values())
 
     async with asyncio.timeout(60):
         while not is_met():

@@ -9,7 +9,7 @@ from typing import Any, Final
 import pytest
 
 from tests.live.cluster import EVERY_S, Cluster, now
-from tests.live.doors import Call, Door, commanded, through, tried
+from tests.live.doors import Call, HttpServer, commanded, through, tried
 from tests.live.harness import wait_for
 from tests.live.managed import copies, pid_of, wait_copies
 
@@ -68,9 +68,9 @@ INFORMS: Final = [
 ]
 
 
-@pytest.mark.parametrize("door", Door)
+@pytest.mark.parametrize("door", HttpServer)
 @pytest.mark.parametrize(("call", "text"), INFORMS, ids=[call.method for call, _ in INFORMS])
-def test_what_informs(hosts: Cluster, door: Door, call: Call, text: str) -> None:
+def test_what_informs(hosts: Cluster, door: HttpServer, call: Call, text: str) -> None:
     outcome = through(door, hosts.sites["beta"], call)
     assert outcome.is_done, outcome.text
     assert text in outcome.text
@@ -258,9 +258,9 @@ CONTROLS: Final = [
 ]
 
 
-@pytest.mark.parametrize("door", Door)
+@pytest.mark.parametrize("door", HttpServer)
 @pytest.mark.parametrize("case", CONTROLS, ids=[case.call.method for case in CONTROLS])
-def test_what_controls(hosts: Cluster, door: Door, case: Case) -> None:
+def test_what_controls(hosts: Cluster, door: HttpServer, case: Case) -> None:
     case.given(hosts)
     before = pid_of(hosts, IDLE, "alpha")
     outcome = through(door, hosts.sites["beta"], case.call)

@@ -9,7 +9,7 @@ from typing import Final
 import pytest
 
 from tests.live.cluster import Cluster, now
-from tests.live.doors import Call, Door, commanded, through, tried, wait_alone
+from tests.live.doors import Call, HttpServer, commanded, through, tried, wait_alone
 from tests.live.managed import changes, wait_copies
 
 pytestmark = pytest.mark.slow
@@ -76,9 +76,9 @@ REFUSED: Final = [
 ]
 
 
-@pytest.mark.parametrize("door", Door)
+@pytest.mark.parametrize("door", HttpServer)
 @pytest.mark.parametrize(("call", "why"), REFUSED, ids=[str(call) for call, _ in REFUSED])
-def test_what_cannot_be_done(hosts: Cluster, door: Door, call: Call, why: str) -> None:
+def test_what_cannot_be_done(hosts: Cluster, door: HttpServer, call: Call, why: str) -> None:
     begin = now()
     outcome = through(door, hosts.sites["beta"], call)
     assert not outcome.is_done
@@ -102,10 +102,10 @@ NOTHING_TO_DO: Final = [
 @pytest.mark.parametrize(("call", "why"), NOTHING_TO_DO, ids=[str(c) for c, _ in NOTHING_TO_DO])
 def test_a_start_or_stop_with_nothing_to_do(hosts: Cluster, call: Call, why: str) -> None:
     begin = now()
-    fault = through(Door.XML_RPC, hosts.sites["beta"], call)
+    fault = through(HttpServer.XML_RPC, hosts.sites["beta"], call)
     assert not fault.is_done
     assert why in fault.text
-    outcome = through(Door.COMMAND_LINE, hosts.sites["beta"], call)
+    outcome = through(HttpServer.COMMAND_LINE, hosts.sites["beta"], call)
     assert outcome.is_done
     assert "is already" in outcome.text
     assert not changes(hosts, "beta", begin)
@@ -141,7 +141,7 @@ def test_what_nobody_can_do(tmp_path: Path, options: str, missing: str) -> None:
         hosts.heard["alpha"].wait("process", process_name="idle", statename="RUNNING")
         begin = now()
         for call in ASKS:
-            for door in Door:
+            for door in HttpServer:
                 outcome = through(door, site, call)
                 assert (call.method, outcome.is_done) == (call.method, False)
                 assert missing in outcome.text

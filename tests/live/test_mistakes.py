@@ -46,10 +46,10 @@ def check_refused(site: Site, *words: str) -> None:
 
 
 @pytest.mark.parametrize(("written", "option", "value", "cure"), MISTAKES.values(), ids=MISTAKES)
-def test_at_start(site: Site, written: str, option: str, value: str, cure: str) -> None:
+def test_at_start(site: Site, written: str, option: str, value: str, hint: str) -> None:
     site.write(CAMERA, supvisors=written)
     site.start(ready=False)
-    check_refused(site, option, value, cure)
+    check_refused(site, option, value, hint)
 
 
 def test_on_reload_and_the_cure(site: Site, heard: Heard) -> None:

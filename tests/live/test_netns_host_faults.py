@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.commands import PlannedCommand, Verb
+from tests.chaos.commands import PlannedCommand, RpcAction
 from tests.chaos.faults import Kind, PlannedFault
 from tests.chaos.storm import Storm, running_cluster
 from tests.chaos.testbed import Layout
@@ -27,8 +27,8 @@ def test_the_cluster_recovers_from_a_host_fault_without_an_operator(kind: Kind) 
         seed=1,
         number=0,
         faults=[PlannedFault(0.0, 8.0, kind, "beta")],
-        commands=[PlannedCommand(Verb.STOP_PROCESS, asked, "web:front1", at_s=4.0)],
-        calm_commands=[PlannedCommand(Verb.ROLLING_RESTART, "beta", "web:*", at_a_time=2)],
+        commands=[PlannedCommand(RpcAction.STOP_PROCESS, asked, "web:front1", at_s=4.0)],
+        calm_commands=[PlannedCommand(RpcAction.ROLLING_RESTART, "beta", "web:*", at_a_time=2)],
     )
     with (
         tempfile.TemporaryDirectory(prefix="sv-") as directory,

@@ -17,7 +17,7 @@ from lxml import etree
 
 from supvisors.cli.conf.starter_rules import starter_rules, with_example
 from supvisors.cli.demo import shop
-from supvisors.rules import SiteRules, parse_rules
+from supvisors.rules import ClusterRules, parse_rules
 from tests.cli.harness import run
 from tests.live.cluster import EVERY_S, LONG, QUICK, Cluster, cluster
 from tests.live.harness import wait_for
@@ -101,7 +101,7 @@ class Example:
 
     def __init__(self, text: str) -> None:
         self.text = text
-        self.rules: SiteRules = parse_rules(text.encode(), "rules.xml", HOSTS)[0]
+        self.rules: ClusterRules = parse_rules(text.encode(), "rules.xml", HOSTS)[0]
         self.marked: set[str] = set()
         self.groups: dict[str, list[str]] = {}
         for program in etree.fromstring(text.encode()).iter("program"):

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.liveness_file import WitnessFile
+from supvisors.plugin.liveness_file import ProbeFile
 from tests.plugin.tapserver import Loop
 
 PLACE = "5e" * 32, "*", 65005
@@ -20,10 +20,10 @@ class Beside:
     def __init__(self, directory: Path) -> None:
         self.path, self.log = directory / "liveness", Loop().logger
 
-    def supervisord(self) -> WitnessFile:
+    def supervisord(self) -> ProbeFile:
         guard = Guard()
         guard.log_to(self.log)
-        return WitnessFile(guard, lambda: str(self.path))
+        return ProbeFile(guard, lambda: str(self.path))
 
 
 def test_the_next_supervisord_reads_it_and_no_other_user(tmp_path: Path) -> None:

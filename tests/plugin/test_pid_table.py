@@ -14,18 +14,18 @@ from supvisors.plugin.guard import Guard
 from supvisors.plugin.pid_table import PidTable
 from supvisors.shared import pid_table_files
 from supvisors.shared.instance import Instance, pid_namespace
-from supvisors.shared.pid_table import RollEntry, boot_id, start_time, survivors
+from supvisors.shared.pid_table import PidEntry, boot_id, start_time, survivors
 from tests.intruder import NOBODY
 
 PID = os.getpid()
 #: This process stands for the supervisord, and for the program that outlives it.
-PROGRAM = RollEntry("shop", "web", PID, start_time(PID) or 0)
+PROGRAM = PidEntry("shop", "web", PID, start_time(PID) or 0)
 RUNNING = Instance(
     ["/a.conf"], ["/a.pid"], ["/a.sock"], PID, PROGRAM.started, boot_id(), pid_namespace()
 )
 OTHER = replace(RUNNING, conf=["/b.conf"], servers=["/b.sock"])
 
-Open = Callable[[Instance], tuple[PidTable, tuple[RollEntry, ...]]]
+Open = Callable[[Instance], tuple[PidTable, tuple[PidEntry, ...]]]
 
 
 @pytest.fixture
@@ -41,7 +41,7 @@ def parents(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
 def start(parents: list[Path]) -> Iterator[Open]:
     tables: list[PidTable] = []
 
-    def open_table(instance: Instance) -> tuple[PidTable, tuple[RollEntry, ...]]:
+    def open_table(instance: Instance) -> tuple[PidTable, tuple[PidEntry, ...]]:
         tables.append(PidTable(Guard()))
         return tables[-1], tables[-1].open(instance)
 
@@ -50,7 +50,7 @@ def start(parents: list[Path]) -> Iterator[Open]:
         table.close(is_last=False)
 
 
-def left_by_a_kill(start: Open, program: RollEntry = PROGRAM) -> Path:
+def left_by_a_kill(start: Open, program: PidEntry = PROGRAM) -> Path:
     """Return the directory of a supervisord that was killed while it ran a program."""
     table, _ = start(RUNNING)
     table.change(lambda roll: roll.add(program))

@@ -12,7 +12,7 @@ import pytest
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.run_files import RunFiles
 from supvisors.runs import Instruction, Instructions
-from supvisors.storage.saved_records import Registers
+from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log
 from tests.intruder import NOBODY
 from tests.live.harness import wait_for
@@ -55,7 +55,7 @@ def test_intents_are_imported_until_the_agent_saves_instructions(
         Instruction("g:here", stopped_at=5),
     )
     saved = Instructions(9, False, (Instruction("g:*", assigned_to="beta", is_managed=True),))
-    registers = Registers(str(tmp_path), Log())
+    registers = SavedRecords(str(tmp_path), Log())
     registers.save_instructions(saved)
     wait_for((tmp_path / "instructions.json").exists)
     assert files_in(tmp_path, logger).instructions() == saved

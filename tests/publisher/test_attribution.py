@@ -92,7 +92,7 @@ def joined(it: Stage, chance: random.Random, names: range) -> list[Peer]:
 def publish_all(it: Stage, peers: list[Peer]) -> None:
     for body in BODIES:
         it.publish(body)
-    it.publisher.beat()
+    it.publisher.heartbeat()
     for peer in peers:
         for header in HEADERS:
             peer.expect(header)

@@ -8,7 +8,7 @@ from pathlib import Path
 from supvisors.model import ApplicationState, ApplicationStatus, ProcessState
 from supvisors.wire import HEADERS
 from supvisors.wire.dialect2 import (
-    BeatMessage,
+    HeartbeatMessage,
     Live,
     Message,
     Page,
@@ -17,7 +17,7 @@ from supvisors.wire.dialect2 import (
 )
 from supvisors.wire.dialect2_decode import decode
 from supvisors.wire.requests import BEAT, REMOVED, TOPICS, ReplayRequest, SnapshotRequest
-from tests.journal.harness import Desk
+from tests.journal.harness import ControlSocket
 from tests.publisher.harness import BODIES, Socket, Stage, event, process, stage
 
 
@@ -111,11 +111,11 @@ def test_beats_tell_how_far_we_are() -> None:
         client = it.client(BEAT)
         it.until_wanted(BEAT)
         it.publish(event(1))
-        it.publisher.beat()
-        (beat,) = heard(it, client, 1)
-        assert isinstance(beat, BeatMessage)
-        assert beat.positions.seqs["event"] == 1
-        assert beat.positions.journal is None
+        it.publisher.heartbeat()
+        (heartbeat,) = heard(it, client, 1)
+        assert isinstance(heartbeat, HeartbeatMessage)
+        assert heartbeat.positions.seqs["event"] == 1
+        assert heartbeat.positions.journal is None
 
 
 def test_nothing_of_dialect_2_is_encoded_for_stock_clients() -> None:
@@ -134,7 +134,7 @@ def test_without_a_journal_a_replay_says_so() -> None:
 
 
 def test_pages_join_the_live_events(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
+    desk = ControlSocket(tmp_path)
     with contextlib.closing(desk), stage(desk.journal) as it:
         for number in range(1, 1501):
             it.publish(event(number))

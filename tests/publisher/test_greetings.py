@@ -66,16 +66,16 @@ class Stranger:
 
 def publish_until_closed(it: Stage, *strangers: Stranger) -> int:
     """Publish events, with a beat a second, until all are cut; return how many."""
-    began_s, beats, count = time.monotonic(), 0, 0
+    began_s, heartbeats, count = time.monotonic(), 0, 0
     left = list(strangers)
 
     def publish() -> None:
-        nonlocal beats, count
+        nonlocal heartbeats, count
         count += 1
         it.publish(event(count))
-        if time.monotonic() >= began_s + beats:
-            beats += 1
-            it.publisher.beat()
+        if time.monotonic() >= began_s + heartbeats:
+            heartbeats += 1
+            it.publisher.heartbeat()
 
     it.meanwhile = publish
     it.until(lambda: left.remove(left[0]) if left and left[0].is_closed() else not left)
@@ -91,7 +91,7 @@ def test_a_stranger_is_cut_and_told_nothing(data: bytes) -> None:
         assert b"{" not in stranger.heard
         it.until(lambda: len(it.port._connections) == 0)
         # what may have been asked by an old client is forgotten with the beats
-        it.publisher.beat()
+        it.publisher.heartbeat()
         assert not any(it.port.wants(header.encode()) for header in HEADERS)
 
 

@@ -183,7 +183,7 @@ def test_a_message_that_is_no_subscription_gives_nobody_more(it: Stage, good: So
     hostile = it.client(kind=zmq.XSUB)
     hostile.send(b"hello")
     it.until(lambda: it.port.cut_counts[CUT_ALIEN])
-    it.publisher.beat()
+    it.publisher.heartbeat()
     check(it, good)
     check(it, good)
     event = encode(BODIES[4])[1].decode()

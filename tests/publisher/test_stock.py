@@ -61,7 +61,7 @@ def test_stock_clients_hear_exactly_dialect_1(steps: list[tuple[int, bool, bytes
             clients[number].settle(it)
             for body in BODIES:
                 it.publish(body)
-            it.publisher.beat()
+            it.publisher.heartbeat()
             for client in clients:
                 expected = [encode(body) for body in BODIES if client.wants(encode(body)[0])]
                 assert received(client.socket, len(expected)) == expected

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from supvisors.config import ConfigError
-from supvisors.rules import SiteRules, parse_rules
+from supvisors.rules import ClusterRules, parse_rules
 
 ADDRESSES = ("alpha", "beta", "gamma")
 FILE = "/etc/rules.xml"
 
 
-def book(text: str, addresses: tuple[str, ...] = ADDRESSES) -> SiteRules:
+def book(text: str, addresses: tuple[str, ...] = ADDRESSES) -> ClusterRules:
     """Return the rules of a text that has no mistake."""
     return parse_rules(text.encode(), FILE, addresses)[0]
 
@@ -28,7 +28,7 @@ def mistakes(text: str | bytes) -> list[str]:
     for mistake in caught.value.mistakes:
         assert mistake.file == FILE
         assert mistake.problem
-        assert mistake.cure
+        assert mistake.hint
     return [str(mistake).removeprefix(f"{FILE}:") for mistake in caught.value.mistakes]
 
 
@@ -40,9 +40,9 @@ def in_program(elements: str, name: str = 'name="web"') -> str:
     return in_application(f"<program {name}>\n{elements}\n</program>")
 
 
-def check(data: bytes) -> SiteRules | None:
+def check(data: bytes) -> ClusterRules | None:
     """Return the rules that any bytes are, None where there are mistakes."""
-    rules: SiteRules | None
+    rules: ClusterRules | None
     try:
         rules, warnings = parse_rules(data, FILE, ADDRESSES)
     except ConfigError as error:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.rulebook import RuleBook as Contract
 from supvisors.model import AddressMarker, ProcessRule, own_index
-from supvisors.rules import SiteRules
+from supvisors.rules import ClusterRules
 from tests.rules.harness import book, in_application, in_program
 
 names = st.text("ab_1", min_size=1, max_size=5)
@@ -19,7 +19,7 @@ names = st.text("ab_1", min_size=1, max_size=5)
 programs = st.lists(st.tuples(st.booleans(), names), unique=True, max_size=6)
 
 
-def rules_of(written: list[tuple[bool, str]]) -> SiteRules:
+def rules_of(written: list[tuple[bool, str]]) -> ClusterRules:
     """Return rules of the application `shop`; each program is known by its loading."""
     elements = [
         f'<program {"pattern" if is_pattern else "name"}="{text}">'
@@ -121,7 +121,7 @@ SHOP = in_program(
 
 
 def test_its_form() -> None:
-    assert SiteRules().digest == ""
+    assert ClusterRules().digest == ""
     assert re.fullmatch(r"[0-9a-f]{12}", book("<root/>").digest)
 
 

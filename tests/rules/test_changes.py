@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from supvisors.rules import SiteRules, parse_rules
+from supvisors.rules import ClusterRules, parse_rules
 from supvisors.rules.changes import changes
 
 
-def parsed(body: str) -> SiteRules:
+def parsed(body: str) -> ClusterRules:
     return parse_rules(f"<root>{body}</root>".encode(), "rules.xml", None)[0]
 
 

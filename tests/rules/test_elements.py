@@ -118,7 +118,7 @@ def test_the_tests_know_every_element(row: Any) -> None:
 
 @pytest.mark.parametrize("row", [*OF_PROGRAM, *OF_APPLICATION, ADDRESS_LIST], ids=lambda r: r.name)
 def test_what_a_cure_shows_is_accepted(row: Any) -> None:
-    match = re.search(rf"<{row.name}>(.*)</{row.name}>$", row.cure)
+    match = re.search(rf"<{row.name}>(.*)</{row.name}>$", row.hint)
     assert match is not None
     assert row.kind.read(match[1]) is not None
 

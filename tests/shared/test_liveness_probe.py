@@ -26,7 +26,7 @@ from supvisors.shared.liveness_probe import (
     PEERS_MAX,
     STRANGERS_MAX,
     WHY_CHARACTERS_MAX,
-    WitnessPort,
+    ProbePort,
     proof,
     request_proof,
 )
@@ -44,7 +44,7 @@ class Place:
         self.guard = Guard()
         self.guard.log_to(self.loop.logger)
         self.fate = ("runs", "")
-        self.witness = WitnessPort(self.guard, BOOT, lambda: self.fate)
+        self.witness = ProbePort(self.guard, BOOT, lambda: self.fate)
         self.witness.begin(self.loop.socket_map)
         self.port = free_port()
         self._callers: list[socket.socket] = []

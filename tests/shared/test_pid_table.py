@@ -15,9 +15,9 @@ import pytest
 
 from supvisors.shared import pid_table
 from supvisors.shared.pid_table import (
+    PidEntry,
+    PidTableFile,
     PidTableReplacedError,
-    Roll,
-    RollEntry,
     boot_ns,
     start_time,
     survivors,
@@ -41,17 +41,17 @@ def begin() -> Iterator[Begin]:
         process.wait()
 
 
-def entry(pid: int, name: str = "one") -> RollEntry:
+def entry(pid: int, name: str = "one") -> PidEntry:
     started = start_time(pid)
     assert started is not None
-    return RollEntry("group", name, pid, started, int(signal.SIGINT), 3, True, True)
+    return PidEntry("group", name, pid, started, int(signal.SIGINT), 3, True, True)
 
 
-def written_by_the_dead(path: Path, *entries: RollEntry, more: str = "") -> None:
+def written_by_the_dead(path: Path, *entries: PidEntry, more: str = "") -> None:
     """Have a process that ends at once write the roll, as a supervisord that was killed did."""
     code = f"""
     from pathlib import Path
-    from supvisors.shared.pid_table import Roll, RollEntry
+    from supvisors.shared.pid_table import Roll, PidEntry
     roll = Roll({str(path)!r})
     roll.rewrite()
     for entry in [{", ".join(map(repr, entries))}]:
@@ -72,7 +72,7 @@ def test_what_lives_survives_its_writer(tmp_path: Path, begin: Begin) -> None:
 
 
 def test_nothing_survives_a_writer_that_lives(tmp_path: Path, begin: Begin) -> None:
-    ours = Roll(str(tmp_path / "roll"))
+    ours = PidTableFile(str(tmp_path / "roll"))
     ours.add(entry(begin()))
     assert survivors(ours.path) == ()
     ours.close()
@@ -82,7 +82,7 @@ def test_nothing_survives_a_writer_that_lives(tmp_path: Path, begin: Begin) -> N
 
 def test_a_pid_that_is_used_again_is_no_survivor(tmp_path: Path, begin: Begin) -> None:
     stranger = entry(begin())
-    gone = RollEntry("group", "gone", stranger.pid, stranger.started - 1)
+    gone = PidEntry("group", "gone", stranger.pid, stranger.started - 1)
     written_by_the_dead(tmp_path / "roll", gone)
     assert survivors(str(tmp_path / "roll")) == ()
 
@@ -97,7 +97,7 @@ def test_nothing_survives_a_reboot(tmp_path: Path, begin: Begin) -> None:
 
 def test_one_that_is_known_to_be_dead_is_not_looked_for(tmp_path: Path, begin: Begin) -> None:
     """Its agent may be faster than the kernel; and another supervisord may be faster than it."""
-    ours = Roll(str(tmp_path / "roll"))
+    ours = PidTableFile(str(tmp_path / "roll"))
     with pytest.raises(FileNotFoundError):
         survivors(ours.path, os.getpid())
     one = entry(begin())
@@ -151,7 +151,7 @@ def test_what_another_user_may_have_written_is_not_believed(tmp_path: Path, begi
 
 
 def test_the_file_does_not_grow_for_ever(tmp_path: Path, begin: Begin) -> None:
-    ours = Roll(str(tmp_path / "roll"))
+    ours = PidTableFile(str(tmp_path / "roll"))
     ours.rewrite()
     stays, comes = entry(begin()), entry(begin(), "comes")
     ours.add(stays)

@@ -14,7 +14,7 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.core.inputs import CallReceived, HubLink, Input
+from supvisors.core.inputs import CallReceived, Input, NatsLink
 from supvisors.core.messages import PastWanted
 from supvisors.core.outputs import (
     LeaseOutput,
@@ -127,9 +127,9 @@ class Clone:
             match output:
                 case RunLocal() if isinstance(input_, CallReceived):
                     self._fail(f"executes {output}")
-                case SendHeartbeat(beat) if beat.leads:
+                case SendHeartbeat(heartbeat) if heartbeat.leads:
                     self._fail("leads")
-                case SendHeartbeat(beat) if beat.vote is not None and self._has_table:
+                case SendHeartbeat(heartbeat) if heartbeat.vote is not None and self._has_table:
                     self._fail("votes")
                 case SendTableMessage() if self._has_table:
                     self._fail("takes part in a commit")
@@ -141,7 +141,7 @@ class Clone:
     # --- NATS, which it reaches through the connection of its original -----------------------
 
     def connect(self, agent: Agent) -> None:
-        agent.later(0.1, partial(agent.turn, HubLink(True, "n1")))
+        agent.later(0.1, partial(agent.turn, NatsLink(True, "n1")))
 
     def lease(self, agent: Agent, operation: LeaseOutput) -> None:
         assert self._servers is not None

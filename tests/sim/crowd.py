@@ -114,8 +114,8 @@ class CrowdAgent:
 
     def _perform(self, output: Output) -> None:
         match output:
-            case SendHeartbeat(beat):
-                self.bus.tick(beat)
+            case SendHeartbeat(heartbeat):
+                self.bus.tick(heartbeat)
             case AppendRecord(record):
                 if isinstance(record, HostLost):
                     self._crowd.counts.lost.add(record.address)

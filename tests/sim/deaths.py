@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from supvisors.core.cluster.liveness_probes import ASK_TICKS
-from supvisors.core.inputs import HeartbeatReceived, Input, SetFence, Started, WitnessReport
+from supvisors.core.inputs import HeartbeatReceived, Input, ProbeReport, SetFence, Started
 from supvisors.core.messages import Absence, Fence, Heartbeat
 from supvisors.model import AddressState
 from tests.core.beats import long_form
@@ -32,17 +32,17 @@ class Said:
     """What one agent heard of one address, and when.
 
     Attributes:
-        heard_s: when its last beat came, the start of the listening agent before the first.
+        received_s: when its last beat came, the start of the listening agent before the first.
         was_s: since when the listener publishes its state.
-        beat: its last beat.
+        heartbeat: its last beat.
         grace_s: until when a good-bye of its agent protects it.
         left: its supervisord said good-bye since its last other beat.
         is_dead: its witness was gone since then.
     """
 
-    heard_s: float
+    received_s: float
     was_s: float
-    beat: Heartbeat | None = None
+    heartbeat: Heartbeat | None = None
     boot: str = ""
     grace_s: float = 0.0
     left: bool = False
@@ -86,26 +86,30 @@ class Deaths:
             case SetFence(address, fenced):
                 if fenced:
                     self._of(agent).fenced.add(address)
-            case WitnessReport(address, "gone"):
+            case ProbeReport(address, "gone"):
                 self._said(agent, address).is_dead = True
-            case HeartbeatReceived(beat=Heartbeat() as said):
+            case HeartbeatReceived(heartbeat=Heartbeat() as said):
                 # A promoted host knows more hosts than its configuration lists.
                 is_director = bool(self._plan.directors) and not said.is_member
                 names = tuple(self._plan.lists) if is_director else self._plan.lists[input_.address]
-                beat = long_form(said, input_.address, names)
-                self._fences(agent, beat.fences)
-                self._absences(agent, beat.absences)
-                self._of(agent).away.update(away.address for away in beat.away)
+                heartbeat = long_form(said, input_.address, names)
+                self._fences(agent, heartbeat.fences)
+                self._absences(agent, heartbeat.absences)
+                self._of(agent).away.update(away.address for away in heartbeat.away)
                 if was not in SHUT_OUT:
-                    self._beat(agent, input_, beat)
+                    self._beat(agent, input_, heartbeat)
 
-    def _beat(self, agent: Agent, ticked: HeartbeatReceived, beat: Heartbeat) -> None:
+    def _beat(self, agent: Agent, ticked: HeartbeatReceived, heartbeat: Heartbeat) -> None:
         said = self._said(agent, ticked.address)
-        said.heard_s, said.boot, said.beat = self._scheduler.now_s, ticked.incarnation, beat
-        said.left = beat.leaving == "supervisord"
+        said.received_s, said.boot, said.heartbeat = (
+            self._scheduler.now_s,
+            ticked.incarnation,
+            heartbeat,
+        )
+        said.left = heartbeat.leaving == "supervisord"
         said.grace_s, said.is_dead = 0.0, False
-        if beat.leaving == "agent":
-            said.grace_s = self._scheduler.now_s + beat.grace_s / agent.host.setting.clock_rate
+        if heartbeat.leaving == "agent":
+            said.grace_s = self._scheduler.now_s + heartbeat.grace_s / agent.host.setting.clock_rate
 
     def _fences(self, agent: Agent, fences: tuple[Fence, ...]) -> None:
         told = self._of(agent)
@@ -136,7 +140,9 @@ class Deaths:
         if address == agent.host.address:
             life = agent.host.supervisord
             return "" if life is None or life.is_dead else "it is its own"
-        if now is S.SILENT and (said.left or (said.beat is not None and said.beat.orphaned)):
+        if now is S.SILENT and (
+            said.left or (said.heartbeat is not None and said.heartbeat.orphaned)
+        ):
             return ""
         if self._plan.gentle and not self._plan.hushed:
             return "nothing that happened in this gentle seed may kill"
@@ -153,7 +159,7 @@ class Deaths:
                     agent, said.was_s, self._limits.synchro_timeout_s, "it was waited for"
                 )
             case S.CHECKING:
-                since_s = min(said.heard_s, said.was_s)
+                since_s = min(said.received_s, said.was_s)
                 return self._since(agent, since_s, self._limits.inactivity_s, "it was checked")
             case S.RUNNING:
                 return self._why_not_running(agent, address, said)
@@ -164,7 +170,7 @@ class Deaths:
             return "its agent said that it will be back"
         limits = self._limits
         limit_s = ASK_TICKS * limits.tick_period_s if said.is_dead else limits.inactivity_s
-        too_early = self._since(agent, said.heard_s, limit_s, "its last beat came")
+        too_early = self._since(agent, said.received_s, limit_s, "its last beat came")
         return too_early or self._heard_by_others(agent, address, said.is_dead)
 
     def _since(self, agent: Agent, since_s: float, limit_s: float, what: str) -> str:
@@ -186,16 +192,16 @@ class Deaths:
             is_dead: its witness was gone, so that its last beats are asked for.
         """
         for name, witness in self._of(agent).of.items():
-            beat = witness.beat
-            fresh_s = self._scheduler.now_s - witness.heard_s
-            if name == address or beat is None or fresh_s > 1.5 * self._limits.tick_period_s:
+            heartbeat = witness.heartbeat
+            fresh_s = self._scheduler.now_s - witness.received_s
+            if name == address or heartbeat is None or fresh_s > 1.5 * self._limits.tick_period_s:
                 continue
             directors = agent.core.director_names
-            if directors and (name not in directors or beat.is_member):
+            if directors and (name not in directors or heartbeat.is_member):
                 continue  # the word of a member keeps no director alive
-            hears = address in beat.heard and agent.host.address in beat.heard
-            hears = hears and not (is_dead and address in beat.late)
-            runs = address in beat.running and agent.host.address in beat.running
+            hears = address in heartbeat.heard and agent.host.address in heartbeat.heard
+            hears = hears and not (is_dead and address in heartbeat.late)
+            runs = address in heartbeat.running and agent.host.address in heartbeat.running
             settled = self._scheduler.now_s - witness.was_s > self._limits.inactivity_s
             if hears and runs and settled:
                 return f"{name} still hears it"

@@ -99,9 +99,9 @@ class DirectorChanges:
         for output in outputs:
             if isinstance(output, DirectorsChanged) and output.record not in self.records:
                 self._take(name, output.record)
-        beats = [output.beat for output in outputs if isinstance(output, SendHeartbeat)]
+        heartbeats = [output.heartbeat for output in outputs if isinstance(output, SendHeartbeat)]
         names = agent.core.director_names
-        if beats and beats[-1].leads and names and name not in names:
+        if heartbeats and heartbeats[-1].leads and names and name not in names:
             raise InvariantError("only a director leads", f"{name} leads, but knows {names}")
 
     def _take(self, name: str, record: DirectorRecord) -> None:

@@ -41,8 +41,6 @@ from supvisors.core.messages import (
 )
 from supvisors.core.outputs import (
     AppendRecord,
-    AttendedWitness,
-    AttendWitnesses,
     CutLink,
     DirectorsChanged,
     EventGap,
@@ -51,6 +49,7 @@ from supvisors.core.outputs import (
     FetchStream,
     InstructPlugin,
     LeaseOutput,
+    MonitorProbes,
     Output,
     Persist,
     PersistAbsences,
@@ -59,6 +58,7 @@ from supvisors.core.outputs import (
     PersistReports,
     PersistRules,
     ProbeHolders,
+    ProbeTarget,
     Publish,
     ReadLease,
     ReadTableStream,
@@ -281,8 +281,8 @@ class Agent:
         self.pause = Pause(host.rng, host.scheduler)
         self.connected = False
         self.said: Heartbeat | None = None
-        self.attended: tuple[AttendedWitness, ...] = ()
-        self.probed_holders: tuple[AttendedWitness, ...] = ()
+        self.attended: tuple[ProbeTarget, ...] = ()
+        self.probed_holders: tuple[ProbeTarget, ...] = ()
         self._listener = listener
         self._woken_at: float | None = None
         self._wake_number = 0
@@ -341,14 +341,14 @@ class Agent:
 
     def _perform(self, output: Output) -> None:
         match output:
-            case SendHeartbeat(beat):
-                self.said = beat
-                self.bus.tick(beat)
+            case SendHeartbeat(heartbeat):
+                self.said = heartbeat
+                self.bus.tick(heartbeat)
             case AppendRecord(record):
                 self.bus.record(record)
             case RestoreLink(address):
                 self.bus.join(address)
-            case AttendWitnesses(held):
+            case MonitorProbes(held):
                 self.attended = held
             case (
                 PersistFences()

@@ -13,7 +13,7 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.core.inputs import HubLink, Input, LeaseResult, PastReceived
+from supvisors.core.inputs import Input, LeaseResult, NatsLink, PastReceived
 from supvisors.core.messages import LeaseValue, Past, PastWanted
 from supvisors.core.outputs import LeaseOutput, Publish, TableStreamOutput, WriteLease
 from supvisors.journal.recall import EventRing
@@ -169,7 +169,7 @@ class Hub:
             return
         connection.server = self._rng.choice([s for s in near if s != left] or near)
         connection.director_s = self._scheduler.now_s
-        agent.turn(HubLink(True, connection.server))
+        agent.turn(NatsLink(True, connection.server))
 
     def confirm(self, name: str) -> None:
         """Report to a director that it has reopened its connection for the members."""
@@ -177,12 +177,12 @@ class Hub:
         if connection is None or not connection.agent.alive or connection.agent.pause.frozen:
             return
         if self._server_of(name):
-            connection.agent.turn(HubLink(True, connection.server))
+            connection.agent.turn(NatsLink(True, connection.server))
 
     def _break(self, connection: _Connection, notice_s: float) -> None:
         def notice() -> None:
             left, connection.server, connection.is_broken = connection.server, "", False
-            connection.agent.turn(HubLink(False, f"{left} is gone"))
+            connection.agent.turn(NatsLink(False, f"{left} is gone"))
             connection.agent.later(
                 self._rng.uniform(0.0, 0.5), partial(self._try, connection, left)
             )

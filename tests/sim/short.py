@@ -51,7 +51,7 @@ def _input(value: object) -> str:
         case LocalTick():
             return "Tick"
         case HeartbeatReceived():
-            return f"Heartbeat {value.address}.{value.incarnation[-4:]} {short(value.beat)}"
+            return f"Heartbeat {value.address}.{value.incarnation[-4:]} {short(value.heartbeat)}"
         case StreamRecordReceived():
             return f"Received {value.address}.{value.incarnation[-4:]} {short(value.record)}"
         case SnapshotReceived():
@@ -82,8 +82,8 @@ def _output(value: object) -> str:
             return f"{value.level}: {value.reason} | {facts}"
         case PersistFences(fences):
             return f"Persist{_fences(fences)}"
-        case SendHeartbeat(beat):
-            return f"Send {short(beat)}"
+        case SendHeartbeat(heartbeat):
+            return f"Send {short(heartbeat)}"
         case AppendRecord(record):
             return f"Record {short(record)}"
     return ""
@@ -105,7 +105,9 @@ def _message(value: object) -> str:
             return f"{value.epoch}/{value.address}.{value.boot[-4:]}"
         case HostLost():
             who = f"{value.address}.{value.boot[-4:]}"
-            return f"lost {who} beat={value.beat} {_infos(value.processes)}{' left' * value.left}"
+            return (
+                f"lost {who} beat={value.heartbeat} {_infos(value.processes)}{' left' * value.left}"
+            )
         case PeerSnapshot():
             lost = ", ".join(map(short, value.lost))
             return f"#{value.tap_seq}.{value.tap_boot[-4:]} {_infos(value.processes)} [{lost}]"

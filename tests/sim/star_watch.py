@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from supvisors.core.inputs import CallReceived, HeartbeatReceived, HubLink, Input
+from supvisors.core.inputs import CallReceived, HeartbeatReceived, Input, NatsLink
 from supvisors.core.messages import HostLost, Vote
 from supvisors.core.outputs import (
     AppendRecord,
@@ -69,10 +69,10 @@ class StarWatch(Watch):
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
         seen = self._seen.get(agent.boot) or self._seen.setdefault(agent.boot, _Seen())
         if isinstance(input_, HeartbeatReceived) and (
-            input_.beat.leaving == "supervisord" or input_.beat.orphaned
+            input_.heartbeat.leaving == "supervisord" or input_.heartbeat.orphaned
         ):
             seen.left.add(input_.address)
-        if isinstance(input_, HubLink) and input_.is_up:
+        if isinstance(input_, NatsLink) and input_.is_up:
             seen.linked_s = agent.host.monotonic_s
         super().after(agent, input_, outputs)
         for output in outputs:
@@ -82,7 +82,7 @@ class StarWatch(Watch):
                 self._only_follows(agent, output)
             if self.hub is not None:
                 self._on_hub(self.hub, agent, seen, output)
-        if isinstance(input_, HubLink) and not input_.is_up:
+        if isinstance(input_, NatsLink) and not input_.is_up:
             seen.linked_s = None  # not sooner: this turn has also decided what came before it
 
     def _takes(self, agent: Agent, seen: _Seen, asked: CallReceived, order: RunLocal) -> None:
@@ -101,7 +101,7 @@ class StarWatch(Watch):
 
     def _only_follows(self, member: Agent, output: Output) -> None:
         match output:
-            case SendHeartbeat(beat) if beat.leads:
+            case SendHeartbeat(heartbeat) if heartbeat.leads:
                 raise InvariantError("a member only follows", f"{member.host.address} leads")
             case AppendRecord(HostLost() as lost):
                 raise InvariantError("a member only follows", f"{member.host.address} said {lost}")
@@ -110,7 +110,7 @@ class StarWatch(Watch):
 
     def _on_hub(self, hub: Hub, agent: Agent, seen: _Seen, output: Output) -> None:
         match output:
-            case SendHeartbeat(beat) if beat.leads:
+            case SendHeartbeat(heartbeat) if heartbeat.leads:
                 self._holds(hub, agent, "says that it leads")
             case SendCall(call=call) if call.leader is not None:
                 self._holds(hub, agent, f"orders {call.verb} {call.namespec}")

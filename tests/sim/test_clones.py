@@ -9,7 +9,7 @@ import pytest
 
 from supvisors.core import PeerLimits
 from supvisors.core.inputs import Input, MasterRequest
-from supvisors.core.messages import Request, RequestVerb
+from supvisors.core.messages import Request, RequestAction
 from supvisors.core.outputs import CompleteRequest, Output
 from supvisors.model import (
     AddressState,
@@ -80,7 +80,7 @@ class Cluster(StarWorld):
         """Run `cluster replace` for the original; return the error, or '' if it succeeded."""
         return self.command(at, "replace_address", self.original.address)
 
-    def command(self, at: str, verb: RequestVerb, name: str, wait_s: float = 1.0) -> str:
+    def command(self, at: str, verb: RequestAction, name: str, wait_s: float = 1.0) -> str:
         """Run a command about one host; return the error, or '' if it succeeded."""
         request = Request(verb, (name,))
         agent_of(self.hosts[at]).turn(MasterRequest(len(self._responses), request, wait=False))

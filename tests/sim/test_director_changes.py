@@ -9,7 +9,7 @@ import pytest
 
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.inputs import Input, MasterRequest, RecoverQuorum
-from supvisors.core.messages import Request, RequestVerb
+from supvisors.core.messages import Request, RequestAction
 from supvisors.core.outputs import CompleteRequest, Output
 from supvisors.core.records import DIRECTORS_KEY
 from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
@@ -64,7 +64,7 @@ class ChangingCluster(Cluster):
         self.responses.update((response.request, response) for response in responses)
         super().after(agent, input_, [output for output in outputs if output not in responses])
 
-    def begin(self, at: str, verb: RequestVerb, name: str) -> int:
+    def begin(self, at: str, verb: RequestAction, name: str) -> int:
         self._request += 1
         self.agent(at).turn(MasterRequest(self._request, Request(verb, (name,))))
         return self._request
@@ -74,7 +74,7 @@ class ChangingCluster(Cluster):
         self.wait(lambda: request in self.responses)
         return self.responses[request].text
 
-    def change(self, at: str, verb: RequestVerb, name: str) -> str:
+    def change(self, at: str, verb: RequestAction, name: str) -> str:
         self.pass_time(0.05)  # the time that a script needs for its next command
         return self.outcome(self.begin(at, verb, name))
 
@@ -142,7 +142,7 @@ def test_only_director_hands_over_to_a_member(topology: Topology) -> None:
 )
 @pytest.mark.parametrize("delay_s", [0.0, 0.5])
 def test_second_of_two_changes_at_once_is_rejected(
-    first: tuple[RequestVerb, str], second: tuple[RequestVerb, str], delay_s: float
+    first: tuple[RequestAction, str], second: tuple[RequestAction, str], delay_s: float
 ) -> None:
     cluster = ChangingCluster(Topology.STAR)
     requests = [cluster.begin("alpha", *first)]
@@ -175,7 +175,7 @@ def _is_stored_anywhere(cluster: ChangingCluster) -> bool:
     "moment", [_is_stored_anywhere, lambda cluster: cluster.director_changes.records != []]
 )
 def test_change_survives_the_loss_of_the_master(
-    topology: Topology, verb: RequestVerb, moment: Callable[[ChangingCluster], bool]
+    topology: Topology, verb: RequestAction, moment: Callable[[ChangingCluster], bool]
 ) -> None:
     cluster = ChangingCluster(topology)
     master = cluster.master.host.address

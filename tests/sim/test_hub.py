@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from supvisors.core import Core, PeerLimits
-from supvisors.core.inputs import HubLink, Input, SnapshotReceived, Wake
+from supvisors.core.inputs import Input, NatsLink, SnapshotReceived, Wake
 from supvisors.core.outputs import Output
 from supvisors.model import AddressState, ApplicationRule, ProcessRule, Topology
 from tests.checker.history import Action
@@ -90,7 +90,7 @@ class Unguarded(Core):
     """It judges whatever has become of the hub."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
-        is_down = isinstance(input_, HubLink) and not input_.is_up
+        is_down = isinstance(input_, NatsLink) and not input_.is_up
         return super().handle(now, Wake() if is_down else input_)
 
 

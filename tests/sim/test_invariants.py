@@ -114,24 +114,28 @@ def _is_of(output: Output, kind: type[object]) -> bool:
 
 def _with_vote(output: Output, vote: Vote) -> Output:
     return (
-        SendHeartbeat(replace(output.beat, vote=vote))
+        SendHeartbeat(replace(output.heartbeat, vote=vote))
         if isinstance(output, SendHeartbeat)
         else output
     )
 
 
 def _falling(output: Output) -> Output:
-    if not isinstance(output, SendHeartbeat) or output.beat.vote is None:
+    if not isinstance(output, SendHeartbeat) or output.heartbeat.vote is None:
         return output
-    vote = replace(output.beat.vote, epoch=10_000 - output.beat.number)
-    return SendHeartbeat(replace(output.beat, vote=vote))
+    vote = replace(output.heartbeat.vote, epoch=10_000 - output.heartbeat.number)
+    return SendHeartbeat(replace(output.heartbeat, vote=vote))
 
 
 def _belated(output: Output) -> Output:
-    if not isinstance(output, SendHeartbeat) or output.beat.vote is None or not output.beat.follows:
+    if (
+        not isinstance(output, SendHeartbeat)
+        or output.heartbeat.vote is None
+        or not output.heartbeat.follows
+    ):
         return output
-    vote = replace(output.beat.vote, epoch=output.beat.vote.epoch - 1)
-    return SendHeartbeat(replace(output.beat, vote=vote))
+    vote = replace(output.heartbeat.vote, epoch=output.heartbeat.vote.epoch - 1)
+    return SendHeartbeat(replace(output.heartbeat, vote=vote))
 
 
 @pytest.mark.slow

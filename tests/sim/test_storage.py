@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.bus.nats.connection import HubConnection, HubIdentity, HubOptions
+from supvisors.bus.nats.connection import NatsConnection, NatsIdentity, NatsOptions
 from supvisors.bus.nats.jetstream import ask
 from supvisors.bus.nats.member_connection import Subscriber
 from supvisors.bus.nats.subjects import Subjects, api
@@ -48,12 +48,12 @@ class RealStream(Stream):
         self.connection = self.loop.run_until_complete(self._connect(url))
         self.client = TableStream(self.connection, self._subjects)
 
-    async def _connect(self, url: str) -> HubConnection:
-        identity = HubIdentity("alpha", "1", self._subjects.claim("a"), self._subjects.inbox("a"))
-        options = HubOptions([url], "supvisors", inactivity_s=600.0)
+    async def _connect(self, url: str) -> NatsConnection:
+        identity = NatsIdentity("alpha", "1", self._subjects.claim("a"), self._subjects.inbox("a"))
+        options = NatsOptions([url], "supvisors", inactivity_s=600.0)
         is_up = asyncio.Event()
         nothing = Subscriber(list, print)
-        made = HubConnection(options, identity, nothing, None, lambda _: is_up.set(), print, Log())
+        made = NatsConnection(options, identity, nothing, None, lambda _: is_up.set(), print, Log())
         await asyncio.wait_for(is_up.wait(), 20.0)
         return made
 

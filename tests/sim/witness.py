@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 from random import Random
 from typing import Final
 
-from supvisors.core.inputs import HolderResponded, WitnessReport
-from supvisors.core.outputs import AttendedWitness
+from supvisors.core.inputs import HolderResponded, ProbeReport
+from supvisors.core.outputs import ProbeTarget
 from tests.sim.host import Agent, Host
 from tests.sim.scheduler import Scheduler
 
@@ -52,7 +52,7 @@ class Witnessing:
                 for holder in agent.probed_holders:
                     self._attend(agent, holder, is_holder=True)
 
-    def _attend(self, agent: Agent, attended: AttendedWitness, *, is_holder: bool = False) -> None:
+    def _attend(self, agent: Agent, attended: ProbeTarget, *, is_holder: bool = False) -> None:
         here, there = agent.host.address, attended.address
         if self._is_cut(here, there) or self._is_cut(there, here):
             return
@@ -67,13 +67,13 @@ class Witnessing:
         delay_s = self._rng.uniform(0.0, DELAY_S)
         self._scheduler.schedule(delay_s, lambda: agent.pause.arrival(lambda: agent.turn(result)))
 
-    def _answer(self, host: Host, attended: AttendedWitness) -> WitnessReport | None:
+    def _answer(self, host: Host, attended: ProbeTarget) -> ProbeReport | None:
         life = host.supervisord
         if host.is_frozen or not host.has_power:
             return None
         if life is None or life.is_dead:
-            return WitnessReport(host.address, "gone")
+            return ProbeReport(host.address, "gone")
         if not attended.ask or attended.secret != host.secret:
             return None
         agent = "runs" if host.agent is not None else "stopped"
-        return WitnessReport(host.address, "lives", life.tap.boot, agent)  # type: ignore[arg-type]
+        return ProbeReport(host.address, "lives", life.tap.boot, agent)  # type: ignore[arg-type]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.storage.credentials import hub_faults
+from supvisors.storage.credentials import nats_problems
 from tests.config.test_settings import parse
 
 SEED = "SU" + "A" * 56
@@ -16,7 +16,7 @@ SEED = "SU" + "A" * 56
 
 def faults(server: str = "nats://n1", **options: str) -> list[str]:
     settings, _ = parse({"cluster": server, "directors": "d1", **options})
-    return [str(fault) for fault in hub_faults(settings, lambda _option: ("my.conf", 7))]
+    return [str(fault) for fault in nats_problems(settings, lambda _option: ("my.conf", 7))]
 
 
 def test_servers_elsewhere_need_a_credential() -> None:
@@ -52,9 +52,9 @@ def test_a_missing_credential_is_temporary_and_an_invalid_one_is_not(tmp_path: P
     settings, _ = parse(
         {"cluster": "nats://n1", "directors": "d1", "cluster_credentials": str(path)}
     )
-    assert [fault.is_temporary for fault in hub_faults(settings, lambda _: ("", 1))] == [True]
+    assert [fault.is_temporary for fault in nats_problems(settings, lambda _: ("", 1))] == [True]
     path.write_text("no seed")
-    assert [fault.is_temporary for fault in hub_faults(settings, lambda _: ("", 1))] == [False]
+    assert [fault.is_temporary for fault in nats_problems(settings, lambda _: ("", 1))] == [False]
 
 
 def test_without_the_extra_the_cure_is_to_install_it() -> None:

@@ -132,7 +132,7 @@ def test_a_user_that_may_not_write_there_is_told(tmp_path: Path) -> None:
         f"there is no event journal. Run 'chown -R daemon {tmp_path}'."
     )
     (inside,) = look(NEAR, tmp_path / "state", "daemon").warnings
-    assert inside.cure == (f"Create {tmp_path}/state, and make daemon its owner")
+    assert inside.hint == (f"Create {tmp_path}/state, and make daemon its owner")
     for mode, owner in ((0o700, daemon.pw_uid), (0o770, 0)):
         os.chmod(tmp_path, mode)
         os.chown(tmp_path, owner, daemon.pw_gid)

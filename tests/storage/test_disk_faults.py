@@ -34,7 +34,7 @@ from supvisors.system.position_file import PositionFile
 from supvisors.web.hooks import store as store_module
 from supvisors.web.hooks.store import HookStore
 from tests.disks import Disk, mounted_disk
-from tests.journal.harness import LARGE, Desk, Heard, now_ms, sources
+from tests.journal.harness import LARGE, ControlSocket, Heard, now_ms, sources
 from tests.live.harness import TIMEOUT_S, wait_for
 from tests.ports import internal_port
 from tests.publisher.test_events import Source
@@ -111,7 +111,7 @@ def test_a_mapped_position_on_a_full_disk_does_not_cause_sigbus(disk: Disk) -> N
 
 
 def test_the_journal_takes_its_first_event_on_a_full_disk(disk: Disk) -> None:
-    with closing(Desk(disk.path)) as it:
+    with closing(ControlSocket(disk.path)) as it:
         disk.fill()
         it.take(1)
         it.until(it.journal.warnings)
@@ -120,7 +120,7 @@ def test_the_journal_takes_its_first_event_on_a_full_disk(disk: Disk) -> None:
 
 
 def test_the_journals_warning_ends_if_only_history_was_waiting(disk: Disk) -> None:
-    with closing(Desk(disk.path)) as it:
+    with closing(ControlSocket(disk.path)) as it:
         disk.fill()
         it.journal.keep(HistoryEntry(now_ms(), "master", "alpha", "leads", ""))
         it.until(it.journal.warnings)
@@ -134,7 +134,7 @@ def test_a_journal_that_fails_to_open_leaks_no_descriptor(
     # The database opens, and the second spool file does not.
     monkeypatch.setattr("supvisors.journal.spool.NAMES", ("spool.0", "missing/spool.1"))
     with pytest.raises(FileNotFoundError) as caught:
-        Desk(disk.path)
+        ControlSocket(disk.path)
     assert caught.traceback  # it keeps the objects alive
     links = [path.resolve() for path in Path("/proc/self/fd").iterdir()]
     assert [link for link in links if link.is_relative_to(disk.path)] == []
@@ -156,7 +156,7 @@ def test_a_late_journal_continues_the_old_one_and_has_a_gap_for_what_overflowed(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(write_buffer, "COUNT_MAX", 3)
-    with closing(Desk(disk.path)) as before:
+    with closing(ControlSocket(disk.path)) as before:
         before.take(1)
         identity = before.journal.safe[0]
     disk.fill()
@@ -174,7 +174,7 @@ def test_a_late_journal_continues_the_old_one_and_has_a_gap_for_what_overflowed(
             assert "2 events are missing" in warning
 
     asyncio.run(scenario())
-    with closing(Desk(disk.path)) as after:
+    with closing(ControlSocket(disk.path)) as after:
         assert sources(after.read()) == [(n, "alpha", "b1", n) for n in (1, 2, 3, 4, 7)]
 
 
@@ -190,7 +190,7 @@ def test_buffered_events_are_saved_at_exit_if_space_was_just_freed(
             bad_disk.repair()
 
     asyncio.run(scenario())
-    with closing(Desk(bad_disk.path)) as after:
+    with closing(ControlSocket(bad_disk.path)) as after:
         assert sources(after.read()) == [(1, "alpha", "b1", 1)]
 
 

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from supvisors.core.records import DesiredState
-from supvisors.storage.saved_records import Registers
+from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log
 
 INTENTS = [
@@ -26,7 +26,7 @@ def write_intents(directory: Path) -> None:
 
 
 def load(directory: Path) -> tuple[DesiredState, ...]:
-    return Registers(str(directory), Log()).load({}).desired
+    return SavedRecords(str(directory), Log()).load({}).desired
 
 
 def test_the_file_is_imported_once(tmp_path: Path) -> None:
@@ -58,7 +58,7 @@ def test_the_file_stays_until_its_content_is_saved(tmp_path: Path) -> None:
 
 def test_a_damaged_file_is_set_aside_with_a_warning(tmp_path: Path) -> None:
     (tmp_path / "intents.json").write_text('{"v": 1, "intents": [{')
-    registers = Registers(str(tmp_path), Log())
+    registers = SavedRecords(str(tmp_path), Log())
     assert registers.load({}).desired == ()
     (warning,) = registers.warnings()
     assert "renamed to intents.json.damaged" in warning

@@ -9,7 +9,7 @@ from supvisors.core.inputs import Started
 from supvisors.core.messages import Absence, Fence
 from supvisors.core.records import Cause, DesiredState
 from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, StateFile
-from supvisors.storage.saved_records import Registers
+from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log
 
 
@@ -21,5 +21,5 @@ def test_a_number_that_is_too_far_ahead_is_not_loaded(tmp_path: Path) -> None:
     StateFile(str(tmp_path), FENCES).save(fences)
     StateFile(str(tmp_path), DESIRED).save(drains)
     StateFile(str(tmp_path), ABSENCES).save(absences)
-    started = Registers(str(tmp_path), Log()).load({})
+    started = SavedRecords(str(tmp_path), Log()).load({})
     assert started == Started(fences[:1], drains[:1], {}, absences[:1])

@@ -107,7 +107,7 @@ class Teller:
 
     def do_tick(self, address: str) -> list[str]:
         """`tick alpha`"""
-        return self.hear(self.tap(address).beat(self.wall_ns // 1_000_000))
+        return self.hear(self.tap(address).heartbeat(self.wall_ns // 1_000_000))
 
     def do_load(self, address: str, *lost: str, **states: str) -> list[str]:
         """`load alpha shop:web=RUNNING`: the list as it was told, with these differences.

@@ -16,8 +16,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.control_socket import Desk, DeskServices
-from supvisors.api.control_socket import AgentMetrics, Board, BoardUpdate
+from supvisors.agent.control_socket import ControlSocket, ControlSocketServices
+from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
 from supvisors.core.outputs import EventGap, EventOutput, Publish
 from supvisors.journal import Journal, JournalLimits
 from supvisors.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
@@ -43,7 +43,7 @@ class SyntheticAgent:
         self.directory, self._journal_bytes = directory, journal_bytes
         self.event_port, self.caller = free_port(), Caller(free_port())
         self.number = self.door_pid = 0
-        self.board = Board("alpha", master="alpha")
+        self.board = ClusterSummary("alpha", master="alpha")
         self._processes: list[tuple[str, str, bool, int, int | None]] = []
         self._door = ExitStack()
         self._loop = asyncio.new_event_loop()
@@ -61,14 +61,14 @@ class SyntheticAgent:
         if self._journal_bytes:
             journal = Journal(str(self.directory), limits, log, self._loop.call_soon_threadsafe)
         self._events = EventService([Port(HOST, self.event_port)], journal, None, log)
-        services = DeskServices(
+        services = ControlSocketServices(
             lambda: "alpha",
             _answer,
-            lambda: BoardUpdate(self.board, self.event_port),
+            lambda: SummaryUpdate(self.board, self.event_port),
             lambda: AgentMetrics(self._processes, self._events.journal_counts()),
             lambda _note: None,
         )
-        desk = Desk(services)
+        desk = ControlSocket(services)
         await desk.open(str(self.directory / "desk"))
         await self._is_over.wait()
         desk.close()

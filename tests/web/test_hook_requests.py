@@ -15,14 +15,14 @@ from supvisors.config.hooks import FORM_TYPE, HookSettings, parse_hook
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import Subject
 from supvisors.web.hooks.delivery import deliver
-from supvisors.web.hooks.notification import Happening, render
+from supvisors.web.hooks.notification import Notification, render
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection
 from supvisors.web.routes.streaming import race
 from tests.web.harness import receiving
 
 TEXT = 'a&to=b+c 100% "<\N{EURO SIGN}>"'
-MESSAGE = Happening("1", 0, Subject("event"), TEXT)
+MESSAGE = Notification("1", 0, Subject("event"), TEXT)
 DATE = "Sun, 06 Nov 1994 08:49:00 GMT"
 
 
@@ -82,7 +82,7 @@ def test_a_retry_date_uses_our_clock_if_the_response_has_no_date() -> None:
 def test_retry_after_delays_the_retry_and_the_next_message() -> None:
     starts_s: list[float] = []
 
-    async def timed(message: Happening, dropped: int) -> DeliveryFailure | None:
+    async def timed(message: Notification, dropped: int) -> DeliveryFailure | None:
         starts_s.append(time.monotonic())
         return await deliver(queue.hook, b"", message, dropped)
 

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.api.control_socket import Board
+from supvisors.api.control_socket import ClusterSummary
 from supvisors.config.hooks import HookSettings, parse_hook
 from supvisors.model import AddressState, AddressStatus, ProcessState, ProcessStatus
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import Subject
-from supvisors.web.hooks.cluster_watch import SiteWatch
-from supvisors.web.hooks.notification import Happening, render
+from supvisors.web.hooks.cluster_watch import ClusterWatch
+from supvisors.web.hooks.notification import Notification, render
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.rejection import DeliveryFailure
 from supvisors.web.hooks.store import HookStore
@@ -27,8 +27,8 @@ class Watcher:
 
     def __init__(self, name: str) -> None:
         self.name, self.cluster = name, Cluster()
-        self.watch = SiteWatch(self.cluster, ["address", "process", "warnings"], {})
-        self.told: list[Happening] = []
+        self.watch = ClusterWatch(self.cluster, ["address", "process", "warnings"], {})
+        self.told: list[Notification] = []
         for each in "abcd":
             self.address(5, each, "RUNNING")
         self.board(5, "a")
@@ -40,8 +40,8 @@ class Watcher:
         self.told += self.watch.take_status(now * 1000, status)
 
     def board(self, now: int, master: str, *warnings: str, agent: bool = True) -> None:
-        board = Board(self.name, agent, master, warnings=warnings)
-        self.told += self.watch.take_board(now * 1000, board)
+        board = ClusterSummary(self.name, agent, master, warnings=warnings)
+        self.told += self.watch.handle_summary(now * 1000, board)
 
     @property
     def texts(self) -> list[str]:
@@ -108,7 +108,7 @@ def test_changes_within_one_second_have_their_own_ids() -> None:
 @pytest.mark.parametrize("was_speaker", [True, False])
 def test_a_door_that_was_down_as_the_speaker_tells_the_difference(was_speaker: bool) -> None:
     door = Watcher("a")
-    door.watch = SiteWatch(door.cluster, ["address"], door.watch.known, was_speaker=was_speaker)
+    door.watch = ClusterWatch(door.cluster, ["address"], door.watch.known, was_speaker=was_speaker)
     door.address(20, "d", "SILENT")
     door.board(60, "b")
     door.address(70, "c", "SILENT")
@@ -123,7 +123,7 @@ def tried(hook: HookSettings, count: int, fails: str = "") -> list[tuple[str, in
     """Return text, count and dropped of each try, until so many happenings are through."""
     tries: list[tuple[str, int, int]] = []
 
-    async def deliver(happening: Happening, dropped: int) -> DeliveryFailure | None:
+    async def deliver(happening: Notification, dropped: int) -> DeliveryFailure | None:
         tries.append((happening.text, happening.count, dropped))
         return DeliveryFailure("no") if happening.text == fails else None
 
@@ -133,7 +133,7 @@ def tried(hook: HookSettings, count: int, fails: str = "") -> list[tuple[str, in
 
     queue = HookQueue(hook, HookBacklog(), deliver, lambda: None, Log())
     for number in range(count):
-        queue.add(Happening(str(number), 0, Subject("event"), str(number)))
+        queue.add(Notification(str(number), 0, Subject("event"), str(number)))
     asyncio.run(race(queue.run(), until_empty()))
     return tries
 
@@ -148,7 +148,7 @@ def test_what_is_given_up_or_pushed_out_is_told_by_the_next_message() -> None:
 
 
 def test_a_name_does_not_break_out_of_a_template() -> None:
-    happening = Happening("1", 0, Subject("event"), '","to":"$id\\\nBcc: x')
+    happening = Notification("1", 0, Subject("event"), '","to":"$id\\\nBcc: x')
     body, _ = render(settings(template='{"text":"$text"}'), happening, 2)
     assert list(json.loads(body)) == ["text"]
     assert b"2 earlier notification(s) were dropped" in body

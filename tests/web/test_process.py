@@ -61,11 +61,11 @@ def test_without_the_extra_the_cure_is_named(fresh: Host) -> None:
     fresh.site.module_path("sitecustomize.py").write_text(hidden)
     fresh.write()
     fresh.site.start()
-    cure = f"{sys.executable} -m pip install 'h11"
-    assert cure in fresh.site.wait_state(DOOR, "FATAL")["spawnerr"]
+    hint = f"{sys.executable} -m pip install 'h11"
+    assert hint in fresh.site.wait_state(DOOR, "FATAL")["spawnerr"]
     path = fresh.site.environment["PYTHONPATH"]
-    assert cure in run_in_new_interpreter("check", fresh.site.conf, PYTHONPATH=path).stdout
-    assert cure in run("stats", "-c", fresh.site.conf).stderr
+    assert hint in run_in_new_interpreter("check", fresh.site.conf, PYTHONPATH=path).stdout
+    assert hint in run("stats", "-c", fresh.site.conf).stderr
 
 
 def test_a_killed_or_frozen_door_changes_nothing(host: Host) -> None:

@@ -25,7 +25,7 @@ from supvisors.wire.dialect2 import (
     Position,
     Positions,
     Sources,
-    encode_beat,
+    encode_heartbeat,
     encode_live,
     encode_page,
     encode_record,
@@ -142,8 +142,8 @@ class World:
         self._seqs["removed"] += 1
         self._send(encode_removed(self._meta("removed"), Gone(group, name)))
 
-    def beat(self) -> None:
-        self._send(encode_beat(self._stand()))
+    def heartbeat(self) -> None:
+        self._send(encode_heartbeat(self._stand()))
 
     def restart(self, again: int) -> None:
         """The agent restarts, and tells the last events again."""
@@ -272,7 +272,7 @@ class World:
         self.noise = Noise()
         for _ in range(400):
             self.deliver(100_000)
-            self.beat()
+            self.heartbeat()
             self.deliver(100_000)
             self.wait(0.5)
             if self.machine.deadline is None and not self._channel:

@@ -18,7 +18,7 @@ from supvisors import wire
 from supvisors.model import Body, ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.wire import Reason, WireError, body_as_dict, dialect2, header_of
 from supvisors.wire.dialect2 import (
-    BeatMessage,
+    HeartbeatMessage,
     Live,
     Message,
     Meta,
@@ -28,7 +28,7 @@ from supvisors.wire.dialect2 import (
     Positions,
     RemovedMessage,
     SnapshotMessage,
-    encode_beat,
+    encode_heartbeat,
     encode_live,
     encode_page,
     encode_record,
@@ -92,7 +92,7 @@ def as_decoded(message: Message) -> dict[str, Any]:
             return {"kind": "live", **told}
         case RemovedMessage(meta, gone):
             return {"kind": "removed", "meta": plain(meta), "removed": plain(gone)}
-        case BeatMessage(positions):
+        case HeartbeatMessage(positions):
             return {"kind": "beat", "stand": plain(positions)}
         case SnapshotMessage(topic, positions, statuses):
             lists: dict[str, list[Any]] = {header: [] for header in STATUS_HEADERS}
@@ -127,8 +127,8 @@ def encoded(message: Message) -> list[bytes]:
             return encode_live(header, meta, wire.encode(body)[1])
         case RemovedMessage(meta, gone):
             return encode_removed(meta, gone)
-        case BeatMessage(positions):
-            return encode_beat(positions)
+        case HeartbeatMessage(positions):
+            return encode_heartbeat(positions)
         case SnapshotMessage(topic, positions, statuses):
             asked = topic.decode().rpartition("|")[2].split(",")
             items: dict[str, list[bytes]] = {h: [] for h in STATUS_HEADERS if h in asked}

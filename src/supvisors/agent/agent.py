@@ -20,20 +20,20 @@ from supvisors import __version__
 from supvisors.agent import handlers
 from supvisors.agent.backup_file import BackupFile
 from supvisors.agent.command_runner import CommandRunner, Invocation
-from supvisors.agent.control_socket import Desk, DeskServices, order_facts
+from supvisors.agent.control_socket import ControlSocket, ControlSocketServices, order_facts
 from supvisors.agent.director_role import check_director, with_public_keys
 from supvisors.agent.engines import interest_of, make_engine
 from supvisors.agent.handlers.queries import board, metrics
 from supvisors.agent.input_limits import input_limit
 from supvisors.agent.input_trace import InputTrace
-from supvisors.agent.join import NewcomerDesk
-from supvisors.agent.liveness_monitor import WitnessMonitor
+from supvisors.agent.join import JoinService
+from supvisors.agent.liveness_monitor import LivenessMonitor
 from supvisors.agent.local_actions import LocalActions
-from supvisors.agent.maintenance import HostUpkeep
-from supvisors.agent.orphan_keeper import OrphanKeeper, OrphanWitness
+from supvisors.agent.maintenance import HostMaintenance
+from supvisors.agent.orphan_keeper import OrphanKeeper, OrphanProbeServer
 from supvisors.agent.own_machine import OwnMachine
 from supvisors.agent.peers import PeerBus
-from supvisors.agent.router import Outlet, OutletServices
+from supvisors.agent.router import Router, RouterServices
 from supvisors.agent.rules_source import RulesSource
 from supvisors.agent.startup import (
     StartupError,
@@ -53,10 +53,10 @@ from supvisors.agent.statistics import LocalStatistics
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapLink
 from supvisors.agent.tick_phase import until_next_tick_s
-from supvisors.api.control_socket import AgentMetrics, Board, BoardUpdate
+from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
 from supvisors.api.roles import CALLER_NAME
 from supvisors.api.table import ROUTED
-from supvisors.bus import Answered, HubFact, LocalAgent
+from supvisors.bus import Answered, LocalAgent, NatsFact
 from supvisors.config import Settings, digests, shared_options
 from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
 from supvisors.core.inputs import (
@@ -64,16 +64,16 @@ from supvisors.core.inputs import (
     BusFact,
     ExtraArgsChanged,
     HolderResponded,
-    HubLink,
     Input,
     LocalTick,
+    NatsLink,
     PeerSnapshot,
+    ProbeReport,
     ProcessChanged,
     ProcessListLoaded,
     TableSaved,
     TapRecord,
     Wake,
-    WitnessReport,
 )
 from supvisors.core.messages import Digests, HostSets
 from supvisors.core.outputs import (
@@ -92,9 +92,9 @@ from supvisors.core.outputs import (
 from supvisors.core.view import Why
 from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
-from supvisors.rules import SiteRules
+from supvisors.rules import ClusterRules
 from supvisors.storage.roster_file import with_directors, with_roster
-from supvisors.storage.saved_records import Registers
+from supvisors.storage.saved_records import SavedRecords
 from supvisors.storage.table_file import TableWriter
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log
@@ -105,7 +105,7 @@ from supvisors.system.receive_guard import ReceiveGuard
 #: the port hear INITIALIZATION.
 FIRST_PUBLICATION_DELAY_S = 0.3
 #: Supervisord hears from the agent this often, whatever `tick_period` is.
-BEAT_PERIOD_S = 1.0
+HEARTBEAT_PERIOD_S = 1.0
 #: How long an agent that is told to end waits for the last records, and to leave the voters.
 LAST_RECORDS_TIMEOUT_S = 1.0
 #: From a change of this host's role to the restart, so that responses and heartbeats still leave.
@@ -133,18 +133,18 @@ class Agent:
         self._due_s: float | None = None
         self._is_started = self._leaving = False
         #: what the engine has said of its hub before the core could hear it
-        self._early_link: HubLink | None = None
+        self._early_link: NatsLink | None = None
         self._keeper: OrphanKeeper | None = None
         self._table: TableWriter | None = None
         #: supervisord has sent its last record, and this agent exits as soon as the core allows
         self._is_last_to_stop = False
         self._restarts = False
-        self._stand_in: OrphanWitness | None = None
-        self._desk = Desk(
-            DeskServices(self._name, self._run, self._board, self._metrics, self._perform)
+        self._stand_in: OrphanProbeServer | None = None
+        self._desk = ControlSocket(
+            ControlSocketServices(self._name, self._run, self._board, self._metrics, self._perform)
         )
         self._commands = CommandRunner(
-            self._command_context, self._turn, self._desk.ask_door, lambda: self._registers
+            self._command_context, self._turn, self._desk.call_http_server, lambda: self._registers
         )
 
     async def serve(self, desk: str | None) -> None:
@@ -208,7 +208,7 @@ class Agent:
         settings = read_settings(hello, self._log)
         open_log(settings, hello, self._log)
         self._hello = hello
-        self._registers = Registers(settings.state_dir, self._log)
+        self._registers = SavedRecords(settings.state_dir, self._log)
         written, found = settings, security_of(settings, hello)  # before `state_dir` is believed
         self._state_lock = lock_state_dir(settings, hello)
         settings, self._saved_directors = read_directors(written, self._registers, self._log)
@@ -221,13 +221,13 @@ class Agent:
             self._link,
             self._turn,
             measure,
-            HostUpkeep(hello).perform,
+            HostMaintenance(hello).perform,
             lambda host_count: check_director(self._settings_in_use, host_count, self._log),
         )
         if settings is not written:  # other hosts need other keys
             found = security_of(settings, hello)
         keys = keys_in(found, self._log)
-        self._newcomers = NewcomerDesk(
+        self._newcomers = JoinService(
             lambda: self._settings_in_use,
             lambda: self._roster,
             self._commands.defer,
@@ -237,7 +237,7 @@ class Agent:
         )
         make_room(settings, hello, self._context, keys)
         incarnation = secrets.token_hex(8)
-        witnesses = WitnessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
+        witnesses = LivenessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
         self._core = Core(
             [entry.name for entry in self._roster],
             name,
@@ -264,7 +264,7 @@ class Agent:
             settings, hello, lambda: make_engine(settings, self._context, keys, agent, self._log)
         )
         self._peers = PeerBus(name, engine, store, agent, witnesses)
-        services = OutletServices(
+        services = RouterServices(
             self._core,
             events,
             self._commands.run,
@@ -274,13 +274,13 @@ class Agent:
             self._desk.changed,
             lambda: self._core.rules,
         )
-        self._outlet = Outlet(services)
+        self._outlet = Router(services)
         if settings.topology is not Topology.MESH:
-            from supvisors.agent.relay.router import RelayOutlet  # a mesh starts without it
+            from supvisors.agent.relay.router import RelayRouter  # a mesh starts without it
 
-            self._outlet = RelayOutlet(settings, services, self._peers, store, self._log)
+            self._outlet = RelayRouter(settings, services, self._peers, store, self._log)
 
-    def _open_rules(self, settings: Settings, hello: HelloFrame) -> SiteRules:
+    def _open_rules(self, settings: Settings, hello: HelloFrame) -> ClusterRules:
         """Load the stored rules, and return those of the local file."""
         stored = self._registers.load_rules()
         file_rules = read_rules(settings, hello, self._log, is_needed=not stored.timestamp)
@@ -452,8 +452,8 @@ class Agent:
         self._loop.call_later(delay_s, self._tick)
 
     def _beat(self) -> None:
-        self._link.beat()
-        self._loop.call_later(BEAT_PERIOD_S, self._beat)
+        self._link.heartbeat()
+        self._loop.call_later(HEARTBEAT_PERIOD_S, self._beat)
 
     def _from_tap(self, input_: ProcessListLoaded | TapRecord) -> None:
         self._turn(input_)
@@ -462,14 +462,14 @@ class Agent:
             if self._core.may_exit:
                 self._leave()
 
-    def _from_bus(self, fact: BusFact | WitnessReport | HolderResponded) -> None:
+    def _from_bus(self, fact: BusFact | ProbeReport | HolderResponded) -> None:
         if self._is_started:  # what comes before is told again at the next beat
             self._turn(fact)
 
-    def _from_hub(self, fact: HubFact) -> None:
+    def _from_hub(self, fact: NatsFact) -> None:
         if self._is_started:
             self._turn(fact)
-        elif isinstance(fact, HubLink):
+        elif isinstance(fact, NatsLink):
             self._early_link = fact
 
     def _serve_member(self, member: str, request: bytes, answer: Answered) -> None:
@@ -550,10 +550,10 @@ class Agent:
     def _name(self) -> str:
         return self._settings_in_use.local.name
 
-    def _board(self) -> BoardUpdate:
-        return BoardUpdate(self._outlet.board(), self._settings_in_use.event_port)
+    def _board(self) -> SummaryUpdate:
+        return SummaryUpdate(self._outlet.board(), self._settings_in_use.event_port)
 
-    def _own_board(self) -> Board:
+    def _own_board(self) -> ClusterSummary:
         return board(self._view(), self._events.stream)
 
     def _metrics(self) -> AgentMetrics:
@@ -591,7 +591,9 @@ class Agent:
         if snapshot is None:  # it never told us what it runs
             self._end.set_result(EXIT_GONE)
             return
-        self._stand_in = OrphanWitness(self._hello.boot, self._peers.witnesses.place(), self._log)
+        self._stand_in = OrphanProbeServer(
+            self._hello.boot, self._peers.witnesses.place(), self._log
+        )
         self._keeper = OrphanKeeper(
             local, snapshot, self._turn, self._leave, self._log, self._link.instructions
         )

@@ -14,7 +14,7 @@ from supvisors.api.control_socket import NOT_SAVED
 from supvisors.api.roles import Role, redact
 from supvisors.core.inputs import Input, RemoteQuery, RequestId
 from supvisors.core.outputs import CompleteRequest
-from supvisors.storage.saved_records import Registers
+from supvisors.storage.saved_records import SavedRecords
 
 #: How long a reply waits for a slow disk. This is well below the timeout of a call.
 SAVE_TIMEOUT_S: Final = 4.0
@@ -56,7 +56,7 @@ class CommandRunner:
     Args:
         context: returns what a command sees now.
         turn: takes an input of the core.
-        ask_door: passes a command on to the door, with its parameters.
+        call_http_server: passes a command on to the door, with its parameters.
         registers: returns the state that commands change and that has to be saved.
     """
 
@@ -64,11 +64,11 @@ class CommandRunner:
         self,
         context: Callable[[], handlers.CommandContext],
         turn: Callable[[Input], None],
-        ask_door: Callable[[str, Sequence[str], Reply], None],
-        registers: Callable[[], Registers],
+        call_http_server: Callable[[str, Sequence[str], Reply], None],
+        registers: Callable[[], SavedRecords],
     ) -> None:
         self._registers = registers
-        self._context, self._turn, self._ask_door = context, turn, ask_door
+        self._context, self._turn, self._ask_door = context, turn, call_http_server
         self._waiting: dict[RequestId, tuple[handlers.Deferred, Reply]] = {}
         self._worker = ForkedWorker()
         self._computing: set[asyncio.Task[None]] = set()
@@ -93,7 +93,7 @@ class CommandRunner:
                 task = asyncio.create_task(self._compute(result, call.reply, call.by))
                 self._computing.add(task)
                 task.add_done_callback(self._computing.discard)
-            case handlers.ForDoor():
+            case handlers.ForHttpServer():
                 self._ask_door(call.method, result.params, call.reply)
             case _:
                 call.reply(result=result)

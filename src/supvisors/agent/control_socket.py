@@ -1,6 +1,6 @@
 """The agent's end of the desk: the unix socket on which the door asks, and gets the board.
 
-Invariants: orders, questions and metrics each take at most a `Lane`'s share of the time, and
+Invariants: orders, questions and metrics each take at most a `Throttle`'s share of the time, and
 bounded memory. Only the agent's user and root are heard, and no line ends the agent.
 """
 
@@ -22,16 +22,21 @@ from typing import Final
 import msgspec
 
 from supvisors.agent.command_runner import Invocation, Reply
-from supvisors.agent.throttle import BURST_S, WAITING_MAX, Lane
+from supvisors.agent.throttle import BURST_S, WAITING_MAX, Throttle
 from supvisors.api import control_socket
-from supvisors.api.control_socket import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
+from supvisors.api.control_socket import (
+    ControlRequest,
+    ControlResponse,
+    HttpWarnings,
+    SummaryUpdate,
+)
 from supvisors.api.table import ROUTED
 from supvisors.core.outputs import LogEntry
 from supvisors.shared.run_directory import locate
 
 #: The share for the board, and the shortest time between two of them.
 BOARD_SHARE: Final = 0.01
-BOARD_PERIOD_S: Final = 0.2
+SUMMARY_PERIOD_S: Final = 0.2
 LINE_BYTES_MAX: Final = 4 * 1024 * 1024
 #: A door that leaves so much unread is cut; it connects again when it goes on.
 UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -39,7 +44,7 @@ UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
 #: How often the socket file is checked, and recreated if a cleaner has removed it.
 REPAIR_PERIOD_S: Final = 1.0
 
-NO_DOOR: Final = (
+NO_HTTP_SERVER: Final = (
     "the HTTP server of this host is not responding. Hint: check 'supervisorctl status "
     "supvisors_http'; if that program does not exist, set http_port in [supvisors] and run "
     "'supervisorctl update'"
@@ -48,7 +53,7 @@ _CREDENTIALS: Final = struct.Struct("3i")
 
 
 @dataclass(frozen=True, slots=True)
-class DeskServices:
+class ControlSocketServices:
     """The parts of the agent that the desk uses.
 
     Attributes:
@@ -58,25 +63,25 @@ class DeskServices:
 
     address: Callable[[], str]
     run: Callable[[Invocation], None]
-    board: Callable[[], BoardUpdate]
+    board: Callable[[], SummaryUpdate]
     metrics: Callable[[], control_socket.AgentMetrics]
     note: Callable[[LogEntry], None]
 
 
-class Desk:
+class ControlSocket:
     """Serves one door at a time; a new connection replaces the one before."""
 
-    def __init__(self, services: DeskServices) -> None:
+    def __init__(self, services: ControlSocketServices) -> None:
         self._services = services
         self._loop = asyncio.get_running_loop()
         self._server: asyncio.Server | None = None
         self._door: asyncio.StreamWriter | None = None
-        self._orders, self._questions, self._metrics = Lane(), Lane(), Lane()
+        self._orders, self._questions, self._metrics = Throttle(), Throttle(), Throttle()
         self._asked: dict[int, Reply] = {}
         self._ids = itertools.count(1)
         self._telling: asyncio.TimerHandle | None = None
         self._board_due_s = 0.0
-        self._told: BoardUpdate | None = None
+        self._told: SummaryUpdate | None = None
         self._door_warnings: tuple[str, ...] = ()
         self._socket_warnings: tuple[str, ...] = ()
         self._socket_file: os.stat_result | None = None
@@ -144,12 +149,12 @@ class Desk:
             due_s = max(self._board_due_s, self._loop.time() + BURST_S)
             self._telling = self._loop.call_at(due_s, self._tell_board)
 
-    def ask_door(self, method: str, params: Sequence[str], reply: Reply) -> None:
+    def call_http_server(self, method: str, params: Sequence[str], reply: Reply) -> None:
         """Pass a command on to the door."""
         if self._door is None or len(self._asked) >= WAITING_MAX:
-            reply(fault="FAILED", text=NO_DOOR)
+            reply(fault="FAILED", text=NO_HTTP_SERVER)
             return
-        call = DeskCall(next(self._ids), method, list(params))
+        call = ControlRequest(next(self._ids), method, list(params))
         self._asked[call.id] = reply
         _send(self._door, call)
 
@@ -184,32 +189,32 @@ class Desk:
         for lane in (self._orders, self._questions, self._metrics):
             lane.clear()
         while self._asked:
-            self._asked.popitem()[1](fault="FAILED", text=NO_DOOR)
+            self._asked.popitem()[1](fault="FAILED", text=NO_HTTP_SERVER)
 
-    def _take(self, door: asyncio.StreamWriter, line: control_socket.DeskLine) -> None:
+    def _take(self, door: asyncio.StreamWriter, line: control_socket.ControlMessage) -> None:
         match line:
-            case DeskCall():
+            case ControlRequest():
                 if not self._lane_of(line.method).add(partial(self._perform, door, line)):
                     text = (
                         f"the agent is busy ({WAITING_MAX} calls are already waiting). Hint: try "
                         "again later"
                     )
                     _reply(door, line.id, "", fault=control_socket.UNAVAILABLE, text=text)
-            case DeskAnswer() if line.id in self._asked:
+            case ControlResponse() if line.id in self._asked:
                 result = msgspec.json.decode(line.result)
                 self._asked.pop(line.id)(result=result, fault=line.fault, text=line.text)
-            case DoorWarnings():
+            case HttpWarnings():
                 self._door_warnings = line.warnings
                 self.changed()
 
     # --- calls and the board ---------------------------------------------------------------
 
-    def _lane_of(self, method: str) -> Lane:
+    def _lane_of(self, method: str) -> Throttle:
         if method not in ROUTED:
             return self._metrics
         return self._orders if ROUTED[method].acts else self._questions
 
-    def _perform(self, door: asyncio.StreamWriter, call: DeskCall) -> None:
+    def _perform(self, door: asyncio.StreamWriter, call: ControlRequest) -> None:
         request = secrets.token_hex(5)
         reply = partial(_reply, door, call.id, f"{self._services.address()}#{request}")
         if call.until_s is not None and time.monotonic() > call.until_s:
@@ -240,7 +245,7 @@ class Desk:
         if update != self._told:
             self._told = update
             _send(self._door, update)
-        pause_s = max(BOARD_PERIOD_S, (time.thread_time() - began_s) / BOARD_SHARE)
+        pause_s = max(SUMMARY_PERIOD_S, (time.thread_time() - began_s) / BOARD_SHARE)
         self._board_due_s = self._loop.time() + pause_s
 
 
@@ -270,11 +275,12 @@ def _reply(
     text: str = "",
 ) -> None:
     _send(
-        door, DeskAnswer(call_id, msgspec.Raw(control_socket.as_json(result)), fault, text, request)
+        door,
+        ControlResponse(call_id, msgspec.Raw(control_socket.as_json(result)), fault, text, request),
     )
 
 
-def _send(door: asyncio.StreamWriter, line: control_socket.DeskLine) -> None:
+def _send(door: asyncio.StreamWriter, line: control_socket.ControlMessage) -> None:
     if door.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
         door.transport.abort()
     if not door.is_closing():

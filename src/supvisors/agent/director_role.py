@@ -31,9 +31,9 @@ async def check_director(settings: Settings, host_count: int, log: Log) -> str:
         raise_limit(),
         lambda _option: ("", 0),
         has_keys=bool(key),
-        has_hub=bool(settings.servers),
+        uses_nats=bool(settings.servers),
     ):
-        raise StartupError(f"{fault.problem}. Hint: {fault.cure}")
+        raise StartupError(f"{fault.problem}. Hint: {fault.hint}")
     if settings.servers:
         from supvisors.bus.nats.director_check import why_not_permitted  # only NATS mode needs it
 

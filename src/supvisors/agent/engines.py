@@ -19,7 +19,7 @@ from supvisors.model import Topology
 from supvisors.system.log import Log
 
 if TYPE_CHECKING:
-    from supvisors.bus.nats.client import HubOptions
+    from supvisors.bus.nats.client import NatsOptions
 
 
 def interest_of(settings: Settings) -> Interest:
@@ -53,11 +53,11 @@ def make_engine(
     return engine, engine.events
 
 
-def hub_options(settings: Settings) -> HubOptions:
+def hub_options(settings: Settings) -> NatsOptions:
     """Return the options of a connection to the NATS servers."""
-    from supvisors.bus.nats.client import HubOptions
+    from supvisors.bus.nats.client import NatsOptions
 
-    return HubOptions(
+    return NatsOptions(
         settings.servers,
         settings.cluster_name,
         settings.cluster_credentials,

@@ -53,7 +53,7 @@ class AdmissionServices:
     Attributes:
         settings, roster: return those in force.
         order: gives the core an order, and the caller its outcome.
-        entry, keys: as `NewcomerDesk` has them.
+        entry, keys: as `JoinService` has them.
         clock_s: returns the POSIX time.
         stored_rules: returns the text of the stored rules, or None if there are none.
     """
@@ -205,10 +205,10 @@ class Admission:
                 "run 'supvisors cluster invite NAME' for the other name",
             )
         if asked.identifier != asked.name and self._listed(asked.identifier) is not None:
-            cure = "set a different identifier in [supervisord]"
+            hint = "set a different identifier in [supervisord]"
             raise CommandRejectedError(
                 "FAILED",
-                f"the identifier {asked.identifier} is already another host's name. Hint: {cure}",
+                f"the identifier {asked.identifier} is already another host's name. Hint: {hint}",
             )
         entry = self._services.entry(asked.name, asked.host, asked.port, asked.key)
         if not ticket.name:

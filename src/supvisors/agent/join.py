@@ -29,7 +29,7 @@ GIVE_KEYS = (
 )
 
 
-class NewcomerDesk:
+class JoinService:
     """What one agent does for new addresses.
 
     Args:
@@ -191,24 +191,24 @@ def _host(text: str) -> str:
 
 def _key(name: str, text: str, local: str, keys: Keys) -> str:
     held = {**keys.peers, local: keys.public}
-    cure = (
+    hint = (
         f"on {name}, create a key with 'supvisors keys init' and print it with 'supvisors keys "
         "show'"
     )
     if not text and name not in held:
         raise _wrong(
             f"this cluster authenticates hosts by key, and no key was given for {name}. "
-            f"Hint: {cure}"
+            f"Hint: {hint}"
         )
     try:
         key = read_key(text or held[name])
     except ValueError as error:
-        raise _wrong(f"{error}. Hint: {cure}") from None
+        raise _wrong(f"{error}. Hint: {hint}") from None
     owners = [other for other, its in (*held.items(), *keys.coming.items()) if its == key]
     others = [other for other in owners if other != name]
     others += [f"the client {client}" for client, its in keys.clients.items() if its == key]
     if others or key == keys.secret:
-        raise _wrong(f"this key already belongs to {others[0] if others else local}. Hint: {cure}")
+        raise _wrong(f"this key already belongs to {others[0] if others else local}. Hint: {hint}")
     if name == local and key != keys.public:
         raise _wrong(
             f"{name} is this host, and its key differs from the given one. Hint: to change the "

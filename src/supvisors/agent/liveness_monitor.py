@@ -21,11 +21,11 @@ import msgspec
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.bus.endpoint import Endpoint, Resolver
-from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry, Settings
-from supvisors.core.inputs import HolderResponded, WitnessReport
+from supvisors.config import PROBE_PORT_OFFSET, AddressEntry, Settings
+from supvisors.core.inputs import HolderResponded, ProbeReport
 from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import AttendedWitness, AttendWitnesses
-from supvisors.shared.liveness_probe import WitnessPlace, proof, request_proof
+from supvisors.core.outputs import MonitorProbes, ProbeTarget
+from supvisors.shared.liveness_probe import ProbeEndpoint, proof, request_proof
 from supvisors.system.log import Log
 
 CONNECT_TIMEOUT_S: Final = 3.0
@@ -61,7 +61,7 @@ _FATES: Final[dict[str, Fate]] = {
 }
 
 
-class WitnessAnswer(msgspec.Struct):
+class ProbeResponse(msgspec.Struct):
     """The answer of a witness."""
 
     boot: str
@@ -70,13 +70,13 @@ class WitnessAnswer(msgspec.Struct):
     reloads: bool = False
 
 
-class WitnessTap(Protocol):
+class ProbeTap(Protocol):
     """The way to our own supervisord."""
 
     async def do(self, verb: str, **arguments: object) -> DoneFrame: ...
 
 
-class WitnessConnection(asyncio.Protocol):
+class ProbeConnection(asyncio.Protocol):
     """A connection to a witness, on which one question is under way at a time.
 
     Args:
@@ -92,8 +92,8 @@ class WitnessConnection(asyncio.Protocol):
     def __init__(
         self,
         secret: str,
-        heard: Callable[[WitnessAnswer], None],
-        lost: Callable[[WitnessConnection], None],
+        heard: Callable[[ProbeResponse], None],
+        lost: Callable[[ProbeConnection], None],
     ) -> None:
         self._secret = secret
         self._heard = heard
@@ -136,7 +136,7 @@ class WitnessConnection(asyncio.Protocol):
                 self.ask()
                 continue
             try:
-                answer = msgspec.json.decode(words, type=WitnessAnswer)
+                answer = msgspec.json.decode(words, type=ProbeResponse)
             except msgspec.MsgspecError:  # of a version that says it in another way
                 self.abort()
                 return
@@ -150,7 +150,7 @@ class WitnessConnection(asyncio.Protocol):
         self._lost(self)
 
 
-class WitnessAttendant:
+class PeerProber:
     """Attends the witness of one peer.
 
     Args:
@@ -158,16 +158,16 @@ class WitnessAttendant:
     """
 
     def __init__(
-        self, entry: AddressEntry, resolver: Resolver, take: Callable[[WitnessReport], None]
+        self, entry: AddressEntry, resolver: Resolver, take: Callable[[ProbeReport], None]
     ) -> None:
         assert entry.port is not None, f"settings leave {entry} without a port"
         self._address = entry.name
-        self._host, self._port = entry.host, entry.port + WITNESS_PORT_OFFSET
+        self._host, self._port = entry.host, entry.port + PROBE_PORT_OFFSET
         self._resolver = resolver
         self._take = take
         self._loop = asyncio.get_running_loop()
-        self._attended = AttendedWitness(entry.name, "", False)
-        self._line: WitnessConnection | None = None
+        self._attended = ProbeTarget(entry.name, "", False)
+        self._line: ProbeConnection | None = None
         self._connecting: asyncio.Task[None] | None = None
         self._retry: asyncio.TimerHandle | None = None
         self._proven_ip = ""
@@ -182,17 +182,17 @@ class WitnessAttendant:
     @property
     def entry(self) -> AddressEntry:
         """Where the roster says that the peer is."""
-        return AddressEntry(self._address, self._host, self._port - WITNESS_PORT_OFFSET)
+        return AddressEntry(self._address, self._host, self._port - PROBE_PORT_OFFSET)
 
     def move(self, entry: AddressEntry) -> None:
         """Ask at another host or port from now on, if the entry says so."""
         assert entry.port is not None, f"the roster leaves {entry} without a port"
-        place = entry.host, entry.port + WITNESS_PORT_OFFSET
+        place = entry.host, entry.port + PROBE_PORT_OFFSET
         if place != (self._host, self._port):
             self.close()
             (self._host, self._port), self._proven_ip = place, ""
 
-    def attend(self, attended: AttendedWitness) -> None:
+    def attend(self, attended: ProbeTarget) -> None:
         """Hold a connection, and ask on it if the core wants to know."""
         if replace(attended, ask=self._attended.ask) != self._attended:  # restarted, or moved
             self._skips_reported_ip = False
@@ -296,7 +296,7 @@ class WitnessAttendant:
         Raises:
             ConnectionRefusedError: by a port that has answered before.
         """
-        line = WitnessConnection(
+        line = ProbeConnection(
             self._attended.secret, lambda answer: self._heard(answer, ip), self._lost
         )
         try:
@@ -316,7 +316,7 @@ class WitnessAttendant:
 
     @property
     def _probe_port(self) -> int:
-        return self._attended.port + WITNESS_PORT_OFFSET if self._attended.port else self._port
+        return self._attended.port + PROBE_PORT_OFFSET if self._attended.port else self._port
 
     def _refused(self) -> None:
         self._refusals += 1
@@ -328,7 +328,7 @@ class WitnessAttendant:
             self._silent()
         else:
             self._is_told_gone = True
-            self._take(WitnessReport(self._address, "gone"))
+            self._take(ProbeReport(self._address, "gone"))
 
     def _connect_again(self) -> None:
         if self._line is None and self._proven_ip:
@@ -336,9 +336,9 @@ class WitnessAttendant:
 
     def _silent(self) -> None:
         if self._attended.ask:
-            self._take(WitnessReport(self._address, "silent"))
+            self._take(ProbeReport(self._address, "silent"))
 
-    def _heard(self, answer: WitnessAnswer, ip: str) -> None:
+    def _heard(self, answer: ProbeResponse, ip: str) -> None:
         self._proven_ip, self._refusals, self._tries, self._pause_ticks = ip, 0, 0, 0
         self._skips_reported_ip = False
         self._unreached_since_s = math.inf
@@ -347,9 +347,9 @@ class WitnessAttendant:
         self._has_agent = agent == "runs"
         if self._attended.ask or self._is_told_gone:
             self._is_told_gone = False
-            self._take(WitnessReport(self._address, "lives", answer.boot, agent, why))
+            self._take(ProbeReport(self._address, "lives", answer.boot, agent, why))
 
-    def _lost(self, line: WitnessConnection) -> None:
+    def _lost(self, line: ProbeConnection) -> None:
         if line is not self._line:  # it was closed, or is not in use yet
             return
         self._line = None
@@ -361,7 +361,7 @@ class WitnessAttendant:
             self._silent()
 
 
-class WitnessMonitor:
+class LivenessMonitor:
     """All witnesses that one agent has to do with: those of its peers, and its own.
 
     Args:
@@ -378,8 +378,8 @@ class WitnessMonitor:
         self,
         settings: Settings,
         secret: str,
-        tap: WitnessTap,
-        take: Callable[[WitnessReport | HolderResponded], None],
+        tap: ProbeTap,
+        take: Callable[[ProbeReport | HolderResponded], None],
         log: Log,
     ) -> None:
         self.secret = secret or secrets.token_hex(SECRET_BYTES)
@@ -389,12 +389,12 @@ class WitnessMonitor:
         self._problem = ""
         self._resolver = Resolver()
         self._peers = {
-            entry.name: WitnessAttendant(entry, self._resolver, take)
+            entry.name: PeerProber(entry, self._resolver, take)
             for entry in settings.known
             if entry.name != settings.local.name
         }
-        self._attended: list[WitnessAttendant] = []
-        self._holders: dict[str, WitnessAttendant] = {}
+        self._attended: list[PeerProber] = []
+        self._holders: dict[str, PeerProber] = {}
         #: a host without peers needs no port: nobody asks
         self._is_asked = bool(self._peers or settings.servers)
         loop = asyncio.get_running_loop()
@@ -411,14 +411,14 @@ class WitnessMonitor:
                 if entry.name in self._peers:
                     self._peers[entry.name].move(where)
                 else:
-                    self._peers[entry.name] = WitnessAttendant(where, self._resolver, self._take)
+                    self._peers[entry.name] = PeerProber(where, self._resolver, self._take)
         if self._peers and not self._is_asked:
             self._is_asked = True
             if self._handing is not None:
                 self._handing.cancel()
             self._handing = asyncio.get_running_loop().create_task(self._hand_over())
 
-    def attend(self, output: AttendWitnesses) -> None:
+    def attend(self, output: MonitorProbes) -> None:
         """Attend these witnesses and no others."""
         named = {attended.address for attended in output.held}
         for name, attendant in self._peers.items():
@@ -428,7 +428,7 @@ class WitnessMonitor:
         for attendant, attended in zip(self._attended, output.held, strict=True):
             attendant.attend(attended)
 
-    def probe_holders(self, holders: Sequence[AttendedWitness]) -> None:
+    def probe_holders(self, holders: Sequence[ProbeTarget]) -> None:
         """Probe these holders of names and no others. One of them may hold our own name."""
         for name in self._holders.keys() - {holder.address for holder in holders}:
             self._holders.pop(name).close()
@@ -436,10 +436,10 @@ class WitnessMonitor:
             name = holder.address
             if name not in self._holders:
                 entry = self._peers[name].entry if name in self._peers else self._local
-                self._holders[name] = WitnessAttendant(entry, self._resolver, self._take_holder)
+                self._holders[name] = PeerProber(entry, self._resolver, self._take_holder)
             self._holders[name].attend(holder)
 
-    def _take_holder(self, report: WitnessReport) -> None:
+    def _take_holder(self, report: ProbeReport) -> None:
         if report.answer == "lives":
             self._take(HolderResponded(report.address))
 
@@ -465,11 +465,11 @@ class WitnessMonitor:
             for attendant in (*self._attended, *self._holders.values()):
                 attendant.look()
 
-    def place(self) -> WitnessPlace:
+    def place(self) -> ProbeEndpoint:
         """Return the secret of our own witness, '' where nobody asks; its IP address and port."""
         assert self._local.port is not None, f"settings leave {self._local} without a port"
         host = Endpoint(self._local.name, self._local.host, self._local.port).bind_host
-        return self.secret if self._is_asked else "", host, self._local.port + WITNESS_PORT_OFFSET
+        return self.secret if self._is_asked else "", host, self._local.port + PROBE_PORT_OFFSET
 
     async def _hand_over(self) -> None:
         while True:

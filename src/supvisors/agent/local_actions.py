@@ -17,7 +17,7 @@ from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.inputs import Input, LocalResult
-from supvisors.core.messages import UpkeepVerb
+from supvisors.core.messages import MaintenanceAction
 from supvisors.core.outputs import RunLocal
 
 NS_PER_S: Final = 1_000_000_000
@@ -38,7 +38,7 @@ class LocalActions:
         measure: returns statistics as JSON; raises `StartupError` where there are none.
         check_director: checks that this host could direct so many hosts, and returns its public
             key; raises `StartupError` if it could not.
-        upkeep: performs an `UpkeepVerb` with its argument, given a way to supervisord.
+        upkeep: performs an `MaintenanceAction` with its argument, given a way to supervisord.
     """
 
     def __init__(
@@ -74,7 +74,7 @@ class LocalActions:
         def do(verb: str, **more: object) -> Awaitable[DoneFrame]:
             return self._supervisord.do(verb, **arguments, **more)
 
-        is_upkeep = action.verb in get_args(UpkeepVerb)
+        is_upkeep = action.verb in get_args(MaintenanceAction)
         try:
             done = await (
                 self._upkeep(action.verb, action.argument, do) if is_upkeep else do(action.verb)

@@ -58,7 +58,7 @@ async def _run(tap: str, log: Log) -> int:
         if trace is not None and (last := trace.last_record()) is not None:
             position.write(*last)
         agent = Agent(tap, position, trace, log, end)
-        await agent.serve(os.environ.get(run_directory.DESK_VARIABLE))
+        await agent.serve(os.environ.get(run_directory.CONTROL_SOCKET_VARIABLE))
     except (OSError, TapError) as error:
         log.write(
             "critical", "cannot connect to the Supvisors plugin in supervisord", [("why", error)]

@@ -21,7 +21,7 @@ import msgspec
 from supvisors import __version__
 from supvisors.agent.tap_frames import DoneFrame, HelloFrame
 from supvisors.api.results import CheckBody, FindingBody, RereadBody, VersionsBody
-from supvisors.config import Mistake
+from supvisors.config import ConfigProblem
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
 
 #: Below the time that the caller waits.
@@ -33,7 +33,7 @@ _LAST_WORDS_MAX: Final = 300
 Do = Callable[..., Awaitable[DoneFrame]]
 
 
-class HostUpkeep:
+class HostMaintenance:
     """Answers the verbs `reread`, `update`, `progress`, `versions` and `check`.
 
     Args:
@@ -67,9 +67,9 @@ class HostUpkeep:
             for name in read["spared"]
         ]
         if not notes and (ours := [name for name in options if not name.startswith("http_")]):
-            cure = "run 'supervisorctl restart supvisors' on that host"
+            hint = "run 'supervisorctl restart supvisors' on that host"
             notes.append(
-                f"the agent still uses the previous value of {', '.join(ours)}. Hint: {cure}"
+                f"the agent still uses the previous value of {', '.join(ours)}. Hint: {hint}"
             )
         return RereadBody(
             added=read["added"],
@@ -113,23 +113,23 @@ def _file_of(package: str, name: str) -> str:
 
 
 async def _check(conf: str) -> DoneFrame:
-    cure = f"run 'supvisors check {conf}' on that host"
+    hint = f"run 'supvisors check {conf}' on that host"
     try:
         out, errors = await _run(sys.executable, "-Pm", "supvisors.cli", "check", "--json", conf)
     except TimeoutError:
-        return _failed(f"the configuration check timed out after {_CHECK_S} s. Hint: {cure}")
+        return _failed(f"the configuration check timed out after {_CHECK_S} s. Hint: {hint}")
     except OSError as error:
-        return _failed(f"the configuration check could not be started ({error}). Hint: {cure}")
+        return _failed(f"the configuration check could not be started ({error}). Hint: {hint}")
     try:
         said = json.loads(out)
         findings = [
-            FindingBody(severity=each["severity"], text=str(msgspec.convert(each, Mistake)))
+            FindingBody(severity=each["severity"], text=str(msgspec.convert(each, ConfigProblem)))
             for each in said["findings"]
         ]
         return _result(CheckBody(file=conf, ok=said["ok"], findings=findings))
     except (ValueError, LookupError, TypeError, msgspec.ValidationError):
         words = " ".join(errors.decode(errors="replace").split())[-_LAST_WORDS_MAX:]
-        return _failed(f"the configuration check failed ({words}). Hint: {cure}")
+        return _failed(f"the configuration check failed ({words}). Hint: {hint}")
 
 
 async def _run(*command: str) -> tuple[bytes, bytes]:

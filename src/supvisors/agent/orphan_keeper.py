@@ -27,8 +27,8 @@ from supvisors.model import (
     namespec,
 )
 from supvisors.runs import Instructions
-from supvisors.shared.liveness_probe import WitnessPlace, WitnessPort
-from supvisors.shared.pid_table import PidTableReplacedError, RollEntry, start_time, survivors
+from supvisors.shared.liveness_probe import ProbeEndpoint, ProbePort
+from supvisors.shared.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
 from supvisors.shared.process_group import ProcessGroup
 from supvisors.shared.run_tracker import RunTracker
 from supvisors.system.log import Log
@@ -44,7 +44,7 @@ _NO_MORE_TRIES: Final = ExitFacts(
 )
 
 
-class OrphanWitness:
+class OrphanProbeServer:
     """Answers on the port of a supervisord that is dead, so that its host does not count as lost.
 
     Args:
@@ -52,9 +52,9 @@ class OrphanWitness:
         place: the secret of its witness, '' where nobody asks; the IP address and the port.
     """
 
-    def __init__(self, boot: str, place: WitnessPlace, log: Log) -> None:
+    def __init__(self, boot: str, place: ProbeEndpoint, log: Log) -> None:
         self._log, self._sockets = log, _SocketMap()
-        self._port = WitnessPort(self, boot, lambda: ("orphaned", ""))
+        self._port = ProbePort(self, boot, lambda: ("orphaned", ""))
         self._port.inherit(*place)  # the next supervisord may have the port already
         self._port.begin(self._sockets)
         self._look_again()
@@ -142,7 +142,7 @@ class OrphanKeeper:
         self._ended = ended
         self._log = log
         self._loop = asyncio.get_running_loop()
-        self._orphans: dict[str, RollEntry] = {}
+        self._orphans: dict[str, PidEntry] = {}
         self._fds: dict[str, int] = {}
         self._is_over = False
 
@@ -190,7 +190,7 @@ class OrphanKeeper:
             self._tell(name, ProcessState.STOPPING, entry.pid, cause=BY_SELF_FENCE)
             self._kill_late(entry)
 
-    def _survivors(self, roll: str, supervisord_pid: int) -> Iterable[RollEntry]:
+    def _survivors(self, roll: str, supervisord_pid: int) -> Iterable[PidEntry]:
         try:
             return survivors(roll, supervisord_pid)
         except (OSError, ValueError) as error:
@@ -199,7 +199,7 @@ class OrphanKeeper:
         # what it told must do then; how its programs are to be stopped is not in that
         listed = (info for info in self._infos.values() if info.pid not in (0, os.getpid()))
         return [
-            RollEntry(
+            PidEntry(
                 info.group, info.name, info.pid, started, stopwaitsecs=info.timing.stopwaitsecs
             )
             for info in listed
@@ -253,7 +253,7 @@ class OrphanKeeper:
 
     # --- one process -----------------------------------------------------------------------
 
-    def _keep(self, name: str, entry: RollEntry) -> None:
+    def _keep(self, name: str, entry: PidEntry) -> None:
         info = self._infos.get(name)
         reported = self._runs.run(name)
         # The PID table is written first, so it may have a start or a stop that we have missed.
@@ -273,7 +273,7 @@ class OrphanKeeper:
             self._fds[name] = fd = os.pidfd_open(entry.pid)
             self._loop.add_reader(fd, self._look)
 
-    def _kill_late(self, entry: RollEntry) -> None:
+    def _kill_late(self, entry: PidEntry) -> None:
         """Do what supervisord does after `stopwaitsecs`."""
 
         def kill() -> None:
@@ -305,7 +305,7 @@ class OrphanKeeper:
             self.close()
             self._ended(True)
 
-    def _has_group_members(self, entry: RollEntry) -> bool:
+    def _has_group_members(self, entry: PidEntry) -> bool:
         """Return whether a stop must still wait for the process group of a leader that is gone."""
         name = entry.namespec
         is_stopping = self._infos[name].state is ProcessState.STOPPING

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from supvisors.agent.liveness_monitor import WitnessMonitor
+from supvisors.agent.liveness_monitor import LivenessMonitor
 from supvisors.bus import LocalAgent
 from supvisors.bus.codec import VERSION_MISMATCH
 from supvisors.bus.engine import Engine, EventStore
@@ -16,13 +16,13 @@ from supvisors.core.inputs import PastReceived
 from supvisors.core.messages import Past, PastWanted
 from supvisors.core.outputs import (
     AppendRecord,
-    AttendWitnesses,
     BusOutput,
     CutLink,
     DirectorsChanged,
     FetchPast,
     FetchStream,
     LeaseOutput,
+    MonitorProbes,
     ProbeHolders,
     ReadTableStream,
     RestoreLink,
@@ -73,7 +73,7 @@ class PeerBus:
         engine: Engine,
         store: EventStore | None,
         agent: LocalAgent,
-        witnesses: WitnessMonitor,
+        witnesses: LivenessMonitor,
     ) -> None:
         self._address, self._store, self._take = address, store, agent.take
         self.engine, self._bus, self.witnesses = engine, engine.bus, witnesses
@@ -86,14 +86,14 @@ class PeerBus:
         output: BusOutput
         | LeaseOutput
         | TableStreamOutput
-        | AttendWitnesses
+        | MonitorProbes
         | ProbeHolders
         | RosterChanged,
     ) -> None:
         """Do what the core asks of the bus and of the witnesses."""
         match output:
-            case SendHeartbeat(beat):
-                self._bus.tick(beat)
+            case SendHeartbeat(heartbeat):
+                self._bus.tick(heartbeat)
             case AppendRecord(record):
                 self._bus.record(record)
             case FetchStream(address, incarnation, whole, via, had):
@@ -117,7 +117,7 @@ class PeerBus:
         | RestoreLink
         | SendNameMessage
         | LeaseOutput
-        | AttendWitnesses
+        | MonitorProbes
         | ProbeHolders
         | RosterChanged,
     ) -> None:
@@ -130,7 +130,7 @@ class PeerBus:
                 self._bus.send_name_message(address, message)
             case ProbeHolders(holders):
                 self.witnesses.probe_holders(holders)
-            case AttendWitnesses():
+            case MonitorProbes():
                 self.witnesses.attend(output)
             case RosterChanged(changed=changed):
                 self.engine.change(changed)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.api.control_socket import Board, NatsMetrics
+from supvisors.api.control_socket import ClusterSummary, NatsMetrics
 from supvisors.bus import Answered
 from supvisors.core import ClusterView, Core
 from supvisors.core.outputs import EventOutput, LogEntry
@@ -18,7 +18,7 @@ from supvisors.publisher.service import EventService
 
 
 @dataclass(frozen=True, slots=True)
-class OutletServices:
+class RouterServices:
     """The parts of the agent that an outlet uses.
 
     Attributes:
@@ -33,17 +33,17 @@ class OutletServices:
     core: Core
     events: EventService
     run: Callable[[Invocation], None]
-    board: Callable[[], Board]
+    board: Callable[[], ClusterSummary]
     note: Callable[[LogEntry], None]
     has_door: Callable[[], bool]
     changed: Callable[[], None]
     rules: Callable[[], RuleBook]
 
 
-class Outlet:
+class Router:
     """All that clients and operators get from one agent."""
 
-    def __init__(self, services: OutletServices) -> None:
+    def __init__(self, services: RouterServices) -> None:
         self._services, self._events = services, services.events
 
     def publish(self, output: EventOutput) -> None:
@@ -57,7 +57,7 @@ class Outlet:
     def serve(self, peer: str, request: bytes, answer: Answered) -> None:
         """Answer the request of a member; a mesh has none."""
 
-    def board(self) -> Board:
+    def board(self) -> ClusterSummary:
         """Return the board for the door."""
         return self._services.board()
 

@@ -15,7 +15,7 @@ from supvisors.config import ConfigError, Settings
 from supvisors.core.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
-from supvisors.rules import SiteRules, parse_rules
+from supvisors.rules import ClusterRules, parse_rules
 from supvisors.rules.changes import changes
 from supvisors.rules.table import BYTES_MAX
 
@@ -32,8 +32,8 @@ def text_of(record: RulesRecord) -> bytes:
 class _LimitedRules:
     """Stored rules that accept arguments from other hosts only where the local file does too."""
 
-    stored: SiteRules
-    local: SiteRules
+    stored: ClusterRules
+    local: ClusterRules
 
     @property
     def applications(self) -> Iterable[str]:
@@ -63,13 +63,13 @@ class RulesSource:
     """
 
     def __init__(
-        self, settings: Callable[[], Settings], file_rules: SiteRules, stored: RulesRecord
+        self, settings: Callable[[], Settings], file_rules: ClusterRules, stored: RulesRecord
     ) -> None:
         self._settings = settings
         self._file_rules = file_rules
         self.stored = stored
         self._edited_after_ns = stored.applied_ns
-        self._parsed: tuple[RulesRecord, SiteRules | None] = (NO_STORED_RULES, None)
+        self._parsed: tuple[RulesRecord, ClusterRules | None] = (NO_STORED_RULES, None)
         #: The inode and change time of the local file, and its digest or None if it is invalid.
         self._file_digest: tuple[tuple[int, int] | None, str | None] = (None, None)
 
@@ -79,7 +79,7 @@ class RulesSource:
         # The local clock may be behind that of the host on which the rules were applied.
         self._edited_after_ns = min(stored.applied_ns, time.time_ns())
 
-    def parse(self, record: RulesRecord) -> SiteRules | None:
+    def parse(self, record: RulesRecord) -> ClusterRules | None:
         """Return the rules of a record, or None if they are invalid."""
         if record.data != self._parsed[0].data:
             self._parsed = record, _parse_or_none(text_of(record), record.file)
@@ -100,7 +100,7 @@ class RulesSource:
         """Return the text of the stored rules, or None if there are none."""
         return text_of(self.stored) if self.stored.timestamp else None
 
-    def _active(self) -> SiteRules:
+    def _active(self) -> ClusterRules:
         return (self.parse(self.stored) if self.stored.timestamp else None) or self._file_rules
 
     def _host_names(self) -> list[str]:
@@ -194,7 +194,7 @@ def _read(file: str) -> bytes:
         return stream.read(BYTES_MAX + 1)
 
 
-def _parse_or_none(text: bytes, file: str) -> SiteRules | None:
+def _parse_or_none(text: bytes, file: str) -> ClusterRules | None:
     try:
         return parse_rules(text, file, None)[0]
     except ConfigError:

@@ -14,7 +14,14 @@ import zmq
 
 from supvisors.agent.tap_frames import HelloFrame
 from supvisors.bus.zmq.sockets import BusPortInUseError, allow_peers
-from supvisors.config import ConfigError, Mistake, Settings, Where, locate_in_files, parse_settings
+from supvisors.config import (
+    ConfigError,
+    ConfigProblem,
+    Settings,
+    Where,
+    locate_in_files,
+    parse_settings,
+)
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import PersistRoster
 from supvisors.core.records import DirectorRecord
@@ -25,13 +32,13 @@ from supvisors.keys import Keys
 from supvisors.model import Topology
 from supvisors.publisher import HOST, ClientAuth, CurvePort, EventPort, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
-from supvisors.rules import SiteRules, load_rules
+from supvisors.rules import ClusterRules, load_rules
 from supvisors.shared.instance import from_json
-from supvisors.storage.credentials import hub_faults
+from supvisors.storage.credentials import nats_problems
 from supvisors.storage.directory_check import StateDir, examine, examine_logfile
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
 from supvisors.storage.roster_file import first_roster, overruled, with_directors, with_roster
-from supvisors.storage.saved_records import Registers
+from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.file_limit import raise_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts
@@ -81,7 +88,7 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
 
 
 def read_directors(
-    settings: Settings, registers: Registers, log: Log
+    settings: Settings, registers: SavedRecords, log: Log
 ) -> tuple[Settings, DirectorRecord | None]:
     """Return the settings with the saved directors, and their record if there is one."""
     record = registers.load_directors(is_mesh=settings.topology is Topology.MESH)
@@ -92,7 +99,7 @@ def read_directors(
 
 
 def read_roster(
-    settings: Settings, hello: HelloFrame, registers: Registers, log: Log
+    settings: Settings, hello: HelloFrame, registers: SavedRecords, log: Log
 ) -> tuple[Settings, tuple[RosterEntry, ...]]:
     """Return the roster with which the agent begins, after the settings with its addresses."""
     saved = () if settings.is_member else registers.load_roster()
@@ -105,7 +112,7 @@ def read_roster(
     return with_roster(settings, roster), roster
 
 
-def read_rules(settings: Settings, hello: HelloFrame, log: Log, *, is_needed: bool) -> SiteRules:
+def read_rules(settings: Settings, hello: HelloFrame, log: Log, *, is_needed: bool) -> ClusterRules:
     """Return the rules of the local file, or none without a file. Warnings go to the log.
 
     Args:
@@ -115,13 +122,13 @@ def read_rules(settings: Settings, hello: HelloFrame, log: Log, *, is_needed: bo
         StartupError: with every mistake.
     """
     if settings.rules_file is None:
-        return SiteRules()
+        return ClusterRules()
     try:
         rules, warnings = load_rules(settings.rules_file, settings.rule_names, _where(hello))
     except ConfigError as error:
         if is_needed:
             raise _startup_error(error.mistakes) from error
-        rules = SiteRules()
+        rules = ClusterRules()
         warnings = error.mistakes
     for warning in warnings:
         log.write("warn", "rules file warning", [("message", warning)])
@@ -162,7 +169,7 @@ def security_of(settings: Settings, hello: HelloFrame) -> StateDir:
         with contextlib.suppress(OSError):  # which is told: nothing can be written there
             make_directory(settings.state_dir)  # before somebody else does, under /tmp
     found = examine(settings, _where(hello), os.geteuid())
-    faults = (*found.faults, *(hub_faults(settings, _where(hello)) if settings.servers else ()))
+    faults = (*found.faults, *(nats_problems(settings, _where(hello)) if settings.servers else ()))
     if faults:
         raise _startup_error(faults)
     return found
@@ -182,7 +189,7 @@ def lock_state_dir(settings: Settings, hello: HelloFrame) -> StateDirLock | None
         lock.acquire()
     except StateDirInUseError as error:
         place = _where(hello)("state_dir")
-        text = str(Mistake(*place, "state_dir", settings.state_dir, error.problem, error.fix))
+        text = str(ConfigProblem(*place, "state_dir", settings.state_dir, error.problem, error.fix))
         raise StartupError(text, is_temporary=error.is_temporary) from error
     return lock
 
@@ -205,12 +212,12 @@ def make_room(
     Raises:
         StartupError: the list does not fit into the limit of open files.
     """
-    count, has_hub = len(settings.known), bool(settings.servers)
+    count, uses_nats = len(settings.known), bool(settings.servers)
     limit, has_keys = raise_limit(), keys is not None
-    faults = too_many_addresses(count, limit, _where(hello), has_keys=has_keys, has_hub=has_hub)
+    faults = too_many_addresses(count, limit, _where(hello), has_keys=has_keys, uses_nats=uses_nats)
     if faults:
         raise StartupError(str(faults[0]))
-    allow_peers(context, 0 if has_hub else count - 1 + GROWTH)
+    allow_peers(context, 0 if uses_nats else count - 1 + GROWTH)
 
 
 async def open_events(
@@ -254,17 +261,19 @@ def _open_port(
         return Port(host, port) if auth is None else CurvePort(host, port, auth)
     except EventPortInUseError:
         problem = f"another process is listening on {host}:{port}"
-        cure = f"Choose another port, or stop that process ('ss -ltnp sport = :{port}' shows it)"
+        hint = f"Choose another port, or stop that process ('ss -ltnp sport = :{port}' shows it)"
     except (OSError, zmq.ZMQError) as error:
         problem = f"the agent cannot listen on {host}:{port} ({os.strerror(error.errno or 0)})"
-        cure = "Assign that address to this host: 'ip address' lists the addresses that it has now"
+        hint = "Assign that address to this host: 'ip address' lists the addresses that it has now"
         if error.errno == errno.EACCES:
-            cure, is_temporary = (
+            hint, is_temporary = (
                 ("Choose a port that the agent's user is allowed to use, usually 1024 or above"),
                 False,
             )
     place = _where(hello)(option)
-    raise ConfigError((Mistake(*place, option, value, problem, cure, is_temporary=is_temporary),))
+    raise ConfigError(
+        (ConfigProblem(*place, option, value, problem, hint, is_temporary=is_temporary),)
+    )
 
 
 def open_journal(settings: Settings, log: Log) -> Journal | PendingJournal | None:
@@ -300,23 +309,25 @@ async def open_engine(settings: Settings, hello: HelloFrame, make: Callable[[], 
                     f"another process is listening on port {error.port}, which the agent needs to "
                     "communicate with other hosts"
                 )
-                cure = (
+                hint = (
                     f"Choose another port, or stop that process ('ss -ltnp sport = :{error.port}' "
                     "shows it)"
                 )
                 value = str(settings.internal_port)
-                raise _temporary_error(hello, "internal_port", value, problem, cure) from error
+                raise _temporary_error(hello, "internal_port", value, problem, hint) from error
         await asyncio.sleep(BIND_RETRY_S)
 
 
 def _temporary_error(
-    hello: HelloFrame, option: str, value: str, problem: str, cure: str
+    hello: HelloFrame, option: str, value: str, problem: str, hint: str
 ) -> StartupError:
     file, line = _where(hello)(option)
-    return StartupError(str(Mistake(file, line, option, value, problem, cure)), is_temporary=True)
+    return StartupError(
+        str(ConfigProblem(file, line, option, value, problem, hint)), is_temporary=True
+    )
 
 
-def _startup_error(mistakes: Sequence[Mistake]) -> StartupError:
+def _startup_error(mistakes: Sequence[ConfigProblem]) -> StartupError:
     is_temporary = all(mistake.is_temporary for mistake in mistakes)
     return StartupError(" ".join(map(str, mistakes)), is_temporary=is_temporary)
 

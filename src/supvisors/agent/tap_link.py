@@ -176,7 +176,7 @@ class TapLink:
 
     # --- towards supervisord ---------------------------------------------------------------
 
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         """Say that this agent lives."""
         self._say({"type": "beat"})
 

@@ -20,7 +20,7 @@ CALL_COST_S: Final = 0.0005
 WAITING_MAX: Final = 512
 
 
-class Lane:
+class Throttle:
     """The calls that wait. Made inside the running loop."""
 
     def __init__(self, share: float = TIME_SHARE) -> None:

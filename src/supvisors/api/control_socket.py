@@ -21,7 +21,7 @@ NOT_SAVED: Final = "SUCCESS"
 GET_METRICS: Final = "get_metrics"
 
 
-class DeskCall(msgspec.Struct, frozen=True, tag="call"):
+class ControlRequest(msgspec.Struct, frozen=True, tag="call"):
     """A command with its parameters.
 
     Attributes:
@@ -38,7 +38,7 @@ class DeskCall(msgspec.Struct, frozen=True, tag="call"):
     role: Role = Role.WATCH
 
 
-class DeskAnswer(msgspec.Struct, frozen=True, tag="answer"):
+class ControlResponse(msgspec.Struct, frozen=True, tag="answer"):
     """The outcome of a call.
 
     Attributes:
@@ -54,7 +54,7 @@ class DeskAnswer(msgspec.Struct, frozen=True, tag="answer"):
     request: str = ""
 
 
-class Board(msgspec.Struct, frozen=True):
+class ClusterSummary(msgspec.Struct, frozen=True):
     """The state of the site that the bodies of the event interface do not have.
 
     Attributes:
@@ -78,14 +78,14 @@ class Board(msgspec.Struct, frozen=True):
     rules: str = ""
 
 
-class BoardUpdate(msgspec.Struct, frozen=True, tag="board"):
+class SummaryUpdate(msgspec.Struct, frozen=True, tag="board"):
     """The first line of an agent, and a further one for each change of the board."""
 
-    board: Board
+    board: ClusterSummary
     event_port: int
 
 
-class DoorWarnings(msgspec.Struct, frozen=True, tag="warnings"):
+class HttpWarnings(msgspec.Struct, frozen=True, tag="warnings"):
     """The troubles of the door, for `supvisors status` on every host."""
 
     warnings: tuple[str, ...]
@@ -124,8 +124,8 @@ class AgentMetrics(msgspec.Struct, frozen=True):
     nats: NatsMetrics | None = None
 
 
-DeskLine = DeskCall | DeskAnswer | BoardUpdate | DoorWarnings
-decode_line = msgspec.json.Decoder(DeskLine).decode
+ControlMessage = ControlRequest | ControlResponse | SummaryUpdate | HttpWarnings
+decode_line = msgspec.json.Decoder(ControlMessage).decode
 
 
 def as_json(value: object) -> bytes:
@@ -138,6 +138,6 @@ def as_json(value: object) -> bytes:
         )
 
 
-def encode_line(line: DeskLine) -> bytes:
+def encode_line(line: ControlMessage) -> bytes:
     """Return a line with its end."""
     return as_json(line) + b"\n"

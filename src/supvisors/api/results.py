@@ -143,7 +143,7 @@ class StatusBody(TypedDict):
     cluster: NotRequired[ClusterBody]
 
 
-class BoardBody(TypedDict):
+class SummaryBody(TypedDict):
     """The cluster state that events do not cover. `stream` identifies the event publisher."""
 
     address: str
@@ -159,7 +159,7 @@ class BoardBody(TypedDict):
     warnings: list[str]
 
 
-class HappeningBody(TypedDict):
+class HistoryEntryBody(TypedDict):
     """One history entry about a host, an election, a plan, a conflict or a command.
 
     `failure` is true if the entry reports a failure, such as a lost host or a conflict.
@@ -277,7 +277,7 @@ class FactsBody(StateBody):
     wanted: str
 
 
-class OrderBody(TypedDict):
+class PlannedCommandBody(TypedDict):
     """A start or stop that the master would request. Those with the same `step` run together."""
 
     step: int
@@ -289,7 +289,7 @@ class OrderBody(TypedDict):
 class DryRunBody(TypedDict):
     """The result of a dry run. `down` lists running processes that would no longer run anywhere."""
 
-    orders: list[OrderBody]
+    orders: list[PlannedCommandBody]
     down: list[str]
     problems: list[str]
     notes: list[str]

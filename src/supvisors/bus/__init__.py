@@ -9,8 +9,8 @@ from typing import Protocol
 
 from supvisors.core.inputs import (
     BusFact,
-    HubLink,
     LeaseResult,
+    NatsLink,
     PeerSnapshot,
     StreamRecord,
     TableStreamResult,
@@ -104,10 +104,10 @@ def serve_nothing(_peer: str, _request: bytes, _answer: Answered) -> None:
     """Answer no request."""
 
 
-HubFact = HubLink | LeaseResult | TableStreamResult
+NatsFact = NatsLink | LeaseResult | TableStreamResult
 
 
-def _ignore(_fact: HubFact) -> None:
+def _ignore(_fact: NatsFact) -> None:
     """Have nothing to do with a hub."""
 
 
@@ -121,7 +121,7 @@ class LocalAgent:
         take: gets the facts, on the loop; when it returns, `lists` knows of the fact.
         recall: asked when a peer wants events of the past.
         serve: asked when a peer makes a `request`.
-        take_hub: gets the facts of an engine with a hub, on the loop.
+        handle_nats: gets the facts of an engine with a hub, on the loop.
         directors: the hosts that may change the assignment table; empty for all hosts.
     """
 
@@ -130,7 +130,7 @@ class LocalAgent:
     take: Callable[[BusFact], None]
     recall: Recall = recall_nothing
     serve: Serve = serve_nothing
-    take_hub: Callable[[HubFact], None] = _ignore
+    handle_nats: Callable[[NatsFact], None] = _ignore
     interest: Interest = Interest.ALL
     directors: Sequence[str] = ()
     names: NameGuard = NO_GUARD
@@ -151,7 +151,7 @@ class Bus(Protocol):
     def bytes_max(self) -> int:
         """Length of the longest beat or record that leaves; a longer one is dropped and counted."""
 
-    def tick(self, beat: Heartbeat) -> None:
+    def tick(self, heartbeat: Heartbeat) -> None:
         """Tell every peer that we live; with it goes the number of our last record."""
 
     def record(self, record: StreamRecord) -> None:

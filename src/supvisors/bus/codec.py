@@ -17,8 +17,8 @@ import msgspec
 from supvisors.bus.validation import (
     PUBLISHED_MAX,
     InvalidValueError,
-    check_beat,
     check_call,
+    check_heartbeat,
     check_hosts,
     check_list,
     check_name_message,
@@ -107,7 +107,7 @@ class HeartbeatEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="tick
     boot: str
     seq: int
     sent_ms: int
-    beat: Heartbeat
+    heartbeat: Heartbeat
 
 
 class RecordEnvelope(msgspec.Struct, frozen=True):
@@ -352,8 +352,8 @@ class Codec:
         """Return the bytes of an envelope."""
         form: Any = envelope
         match envelope:
-            case HeartbeatEnvelope(boot, seq, sent_ms, beat):
-                form = HeartbeatEnvelope(boot, seq, sent_ms, _without_defaults(beat))
+            case HeartbeatEnvelope(boot, seq, sent_ms, heartbeat):
+                form = HeartbeatEnvelope(boot, seq, sent_ms, _without_defaults(heartbeat))
             case RecordEnvelope(boot, seq, record):
                 form = _RecordForm(boot, seq, _named(record))
             case RecordsReply(number, address, boot, after, records):
@@ -442,11 +442,11 @@ def _record(form: _AnyRecord) -> StreamRecord:
 
 def _opened(form: _Form) -> Envelope:
     match form:
-        case HeartbeatEnvelope(boot, seq, sent_ms, beat):
+        case HeartbeatEnvelope(boot, seq, sent_ms, heartbeat):
             word("boot", boot)
             count(seq)
             count(sent_ms, most=PUBLISHED_MAX)
-            check_beat(beat)
+            check_heartbeat(heartbeat)
             return form
         case _RecordForm(boot, seq, record):
             word("boot", boot)

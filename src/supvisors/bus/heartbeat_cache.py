@@ -53,10 +53,10 @@ class HeartbeatCache:
         after = data[beginning.end() :]
         last = self._last.get(peer)
         if last is not None and last.after == after and last.before == before:
-            beat = Heartbeat(int(number), *last.content)
-            return HeartbeatEnvelope(last.boot, int(seq), int(sent_ms), beat)
+            heartbeat = Heartbeat(int(number), *last.content)
+            return HeartbeatEnvelope(last.boot, int(seq), int(sent_ms), heartbeat)
         envelope = self._codec.decode(data)
         if isinstance(envelope, HeartbeatEnvelope):
-            content = _FIELDS_AFTER_NUMBER(envelope.beat)
+            content = _FIELDS_AFTER_NUMBER(envelope.heartbeat)
             self._last[peer] = _Decoded(before, after, envelope.boot, content)
         return envelope

@@ -121,11 +121,11 @@ class NetworkTransport(ABC):
 
     # --- verbs -----------------------------------------------------------------------------
 
-    def tick(self, beat: Heartbeat) -> None:
+    def tick(self, heartbeat: Heartbeat) -> None:
         now_ms = wall_clock_ms()
-        self._broadcast(Broadcast.BEAT, self._session.tick(beat, now_ms))
+        self._broadcast(Broadcast.BEAT, self._session.tick(heartbeat, now_ms))
         if self._agent.interest is Interest.DIRECTOR:
-            self._broadcast(Broadcast.SHORT_BEAT, self._session.short_tick(beat, now_ms))
+            self._broadcast(Broadcast.SHORT_BEAT, self._session.short_tick(heartbeat, now_ms))
 
     def record(self, record: StreamRecord) -> None:
         data = self._session.record(record)

@@ -218,16 +218,16 @@ class BusSession:
 
     # --- out -------------------------------------------------------------------------------
 
-    def tick(self, beat: Heartbeat, sent_ms: int) -> bytes:
+    def tick(self, heartbeat: Heartbeat, sent_ms: int) -> bytes:
         """Return our beat as every peer gets it."""
         return self.codec.encode(
-            HeartbeatEnvelope(self._outbox.boot, self._outbox.seq, sent_ms, beat)
+            HeartbeatEnvelope(self._outbox.boot, self._outbox.seq, sent_ms, heartbeat)
         )
 
-    def short_tick(self, beat: Heartbeat, sent_ms: int) -> bytes:
+    def short_tick(self, heartbeat: Heartbeat, sent_ms: int) -> bytes:
         """Return our beat as members get it: without our stream, and without other members."""
         said = replace(
-            beat,
+            heartbeat,
             heard=(),
             running=(),
             late=(),
@@ -306,10 +306,12 @@ class BusSession:
         """
         inbox = self._inboxes[peer]
         match envelope:
-            case HeartbeatEnvelope(boot, seq, sent_ms, beat):
-                if beat.machine is not None and not self._names.admits(peer, beat.machine):
-                    return [NameMessageReceived(peer, NameClaim(beat.machine))]
-                return inbox.tick(boot, seq, sent_ms, beat, local_ms)
+            case HeartbeatEnvelope(boot, seq, sent_ms, heartbeat):
+                if heartbeat.machine is not None and not self._names.admits(
+                    peer, heartbeat.machine
+                ):
+                    return [NameMessageReceived(peer, NameClaim(heartbeat.machine))]
+                return inbox.tick(boot, seq, sent_ms, heartbeat, local_ms)
             case TablePart():
                 return self.take_table_part(peer, envelope, local_ms)
             case RecordEnvelope(boot, seq, record):
@@ -463,16 +465,18 @@ def _is_of(address: str, record: StreamRecord) -> bool:
 def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
     """Tell whether numbers that only rise leave room above them."""
     match envelope:
-        case HeartbeatEnvelope(beat=beat):
-            if beat.ending is not None and not is_stamp(beat.ending.cause.timestamp, wall_ns):
+        case HeartbeatEnvelope(heartbeat=heartbeat):
+            if heartbeat.ending is not None and not is_stamp(
+                heartbeat.ending.cause.timestamp, wall_ns
+            ):
                 return False
-            if beat.directors is not None and not is_stamp(beat.directors.stamp, wall_ns):
+            if heartbeat.directors is not None and not is_stamp(heartbeat.directors.stamp, wall_ns):
                 return False
-            epoch = beat.vote.epoch if beat.vote is not None else 0
-            counts = is_count(max(epoch, beat.obeyed), wall_ns) and is_wait(beat.grace_s)
-            if not beat.fences and not beat.absences:  # as in nearly every heartbeat
+            epoch = heartbeat.vote.epoch if heartbeat.vote is not None else 0
+            counts = is_count(max(epoch, heartbeat.obeyed), wall_ns) and is_wait(heartbeat.grace_s)
+            if not heartbeat.fences and not heartbeat.absences:  # as in nearly every heartbeat
                 return counts
-            return counts and are_plausible((*beat.fences, *beat.absences), wall_ns)
+            return counts and are_plausible((*heartbeat.fences, *heartbeat.absences), wall_ns)
         case CallEnvelope(call):
             if call.run is not None and not is_plausible_run(call.run, wall_ns):
                 return False

@@ -132,22 +132,25 @@ class StreamInbox:
     # --- what the peer says by itself ------------------------------------------------------
 
     def tick(
-        self, boot: str, last_seq: int, sent_ms: int, beat: Heartbeat, local_ms: int
+        self, boot: str, last_seq: int, sent_ms: int, heartbeat: Heartbeat, local_ms: int
     ) -> list[BusFact]:
         """Take a beat, whose agent had told `last_seq` records; return the facts."""
         if boot != self.boot:
-            if not self._accept_successor(boot, sent_ms, beat.number):
+            if not self._accept_successor(boot, sent_ms, heartbeat.number):
                 return []
             if self._is_first_hand:
                 self._left.append(self.boot)
             self._follow(boot)
-        elif beat.number <= self._beat_number:
+        elif heartbeat.number <= self._beat_number:
             self._dropped("late heartbeat")
             return []
         self._is_first_hand, self._doubt = True, ("", -1, 0)
-        self._beat_number, self._sent_ms = beat.number, sent_ms
+        self._beat_number, self._sent_ms = heartbeat.number, sent_ms
         self._known_seq = max(self._known_seq, last_seq)
-        return [HeartbeatReceived(self.address, sent_ms, local_ms, boot, beat), *self._settle()]
+        return [
+            HeartbeatReceived(self.address, sent_ms, local_ms, boot, heartbeat),
+            *self._settle(),
+        ]
 
     def _accept_successor(self, boot: str, sent_ms: int, number: int) -> bool:
         """Tell whether the agent that says it is `boot` follows the one that we know.

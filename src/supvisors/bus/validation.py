@@ -150,33 +150,39 @@ def masks(*texts: str) -> None:
             raise InvalidValueError(f"{each[:40]!r} is not a valid set of hosts")
 
 
-def check_beat(beat: Heartbeat) -> None:
+def check_heartbeat(heartbeat: Heartbeat) -> None:
     """Refuse a beat that no agent sends."""
-    count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum, beat.desired_version)
-    count(beat.table_batch, *beat.roster or ())
-    count(beat.lease_s, most=SELF_FENCE_MAX_S)
-    count(beat.directors_stamp)
-    if beat.directors is not None:
-        word("the list of directors", *(beat.directors.names or [""]))
-        _check_directors(beat.directors)
-    if beat.endpoint is not None:
-        _check_endpoint(*beat.endpoint)
-    if beat.machine is not None:
-        _check_machine(beat.machine)
-    if beat.heard or beat.running or beat.unknown:
-        word("a host name in a heartbeat", *beat.heard, *beat.running, *beat.unknown)
-    if (sets := beat.peers) is not None:
+    count(
+        heartbeat.number,
+        heartbeat.grace_s,
+        heartbeat.obeyed,
+        heartbeat.absences_sum,
+        heartbeat.desired_version,
+    )
+    count(heartbeat.table_batch, *heartbeat.roster or ())
+    count(heartbeat.lease_s, most=SELF_FENCE_MAX_S)
+    count(heartbeat.directors_stamp)
+    if heartbeat.directors is not None:
+        word("the list of directors", *(heartbeat.directors.names or [""]))
+        _check_directors(heartbeat.directors)
+    if heartbeat.endpoint is not None:
+        _check_endpoint(*heartbeat.endpoint)
+    if heartbeat.machine is not None:
+        _check_machine(heartbeat.machine)
+    if heartbeat.heard or heartbeat.running or heartbeat.unknown:
+        word("a host name in a heartbeat", *heartbeat.heard, *heartbeat.running, *heartbeat.unknown)
+    if (sets := heartbeat.peers) is not None:
         masks(sets.unheard, sets.late, sets.unlisted, sets.silent, sets.unknown)
-    if beat.vote is not None:
-        _check_vote(beat.vote)
-    word("the name of a removed host", *beat.removed)
-    for fence in beat.fences:
+    if heartbeat.vote is not None:
+        _check_vote(heartbeat.vote)
+    word("the name of a removed host", *heartbeat.removed)
+    for fence in heartbeat.fences:
         count(fence.generation)
         word("the name of a fenced host", fence.address)
-    if beat.ending is not None:
-        word("the request ID of a shutdown or restart", beat.ending.cause.request)
-        count(beat.ending.cause.timestamp, beat.ending.cause.at_a_time)
-    for absence in beat.absences:
+    if heartbeat.ending is not None:
+        word("the request ID of a shutdown or restart", heartbeat.ending.cause.request)
+        count(heartbeat.ending.cause.timestamp, heartbeat.ending.cause.at_a_time)
+    for absence in heartbeat.absences:
         count(absence.stamp)
         word(
             "the name of a host marked as absent, or of the user who marked it",
@@ -225,7 +231,7 @@ def check_call(call: Call) -> None:
     for record in call.desired:
         check_desired(record)
     _check_run_command(call)
-    count(call.beat, call.timeout_s)
+    count(call.heartbeat, call.timeout_s)
     if call.leader is not None:
         _check_vote(call.leader)
 
@@ -358,7 +364,7 @@ def check_record(record: StreamRecord) -> None:
             check_desired(record)
         case HostLost():
             word("the host name in a state update", record.address)
-            count(record.beat, record.at_ns)
+            count(record.heartbeat, record.at_ns)
             _check_processes(record.processes)
         case HostRecovered():
             word("the host name in a state update", record.address)

@@ -24,12 +24,12 @@ class CommandError(Exception):
         fault: the name of the XML-RPC fault that caused it, such as `BAD_NAME`, or ''.
     """
 
-    def __init__(self, problem: str, cure: str = "", *, fault: str = "") -> None:
-        text = problem or cure
-        if problem and cure:
+    def __init__(self, problem: str, hint: str = "", *, fault: str = "") -> None:
+        text = problem or hint
+        if problem and hint:
             # A problem that quotes another error may already end with a hint.
             separator = "; " if ". Hint: " in problem else ". Hint: "
-            text = f"{problem.removesuffix('.')}{separator}{cure}"
+            text = f"{problem.removesuffix('.')}{separator}{hint}"
         super().__init__(text)
         self.fault = fault
 

@@ -7,13 +7,13 @@ file, option, value and cure (semantics, section 10).
 from supvisors.config.addresslist import AddressEntry, HostFacts, leaves_loopback
 from supvisors.config.digests import digests, shared_options
 from supvisors.config.locate import Where, locate, locate_in_files
-from supvisors.config.problem import ConfigError, Mistake
+from supvisors.config.problem import ConfigError, ConfigProblem
 from supvisors.config.settings import Settings, parse_settings
 from supvisors.config.table import (
     BUS_PORT_OFFSETS,
     EVENT_HOST,
     OPTIONS,
-    WITNESS_PORT_OFFSET,
+    PROBE_PORT_OFFSET,
     Option,
 )
 from supvisors.model import ConciliationStrategy, StartingStrategy
@@ -22,12 +22,12 @@ __all__ = [
     "BUS_PORT_OFFSETS",
     "EVENT_HOST",
     "OPTIONS",
-    "WITNESS_PORT_OFFSET",
+    "PROBE_PORT_OFFSET",
     "AddressEntry",
     "ConciliationStrategy",
     "ConfigError",
+    "ConfigProblem",
     "HostFacts",
-    "Mistake",
     "Option",
     "Settings",
     "StartingStrategy",

@@ -314,7 +314,7 @@ def parse_hook(
     if reading.mistakes:
         # An unknown option may be a misspelt `headers`, or a header that is not indented.
         shown = {option.name for option in HOOK_OPTIONS} - {"headers"}
-        errors = reading.sorted_mistakes()
+        errors = reading.sorted_problems()
         raise ConfigError(tuple(e if e.option in shown else replace(e, value="") for e in errors))
     return hook
 

@@ -197,7 +197,7 @@ def parse_http(
             "provides TLS",
         )
     if reading.mistakes:
-        raise ConfigError(reading.sorted_mistakes())
+        raise ConfigError(reading.sorted_problems())
     return settings
 
 

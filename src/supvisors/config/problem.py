@@ -10,14 +10,14 @@ SECTION = "supvisors"
 
 
 @dataclass(frozen=True, slots=True)
-class Mistake:
+class ConfigProblem:
     """What is wrong with one option; its `str()` is one line for the operator.
 
     Attributes:
         line: number from 1, None when it is not known.
         option: '' when the section as a whole is meant.
         value: as it is written or as it was expanded; '' when there is none.
-        cure: what to do, as a sentence without its full stop.
+        hint: what to do, as a sentence without its full stop.
         section: without brackets; '' when the file as a whole is meant.
         is_temporary: the cause can go away without a change of the configuration, for example an
             address that is not assigned yet. The agent and the HTTP server then retry.
@@ -28,7 +28,7 @@ class Mistake:
     option: str
     value: str
     problem: str
-    cure: str
+    hint: str
     section: str = SECTION
     is_temporary: bool = field(default=False, kw_only=True)
 
@@ -37,14 +37,16 @@ class Mistake:
         section = f"[{self.section}]" if self.section else ""
         option = f"{self.option} = {self.value!r}" if self.value else self.option
         subject = " ".join(filter(None, (section, option)))
-        text = f"{': '.join(filter(None, (place, subject, self.problem)))}. {self.cure}."
+        text = f"{': '.join(filter(None, (place, subject, self.problem)))}. {self.hint}."
         return printable(" ".join(text.split()))
 
 
 class ConfigError(Exception):
     """The operator's mistakes, all of them, and the warnings beside them."""
 
-    def __init__(self, mistakes: tuple[Mistake, ...], warnings: tuple[Mistake, ...] = ()) -> None:
+    def __init__(
+        self, mistakes: tuple[ConfigProblem, ...], warnings: tuple[ConfigProblem, ...] = ()
+    ) -> None:
         super().__init__("; ".join(map(str, mistakes)))
         self.mistakes = mistakes
         self.warnings = warnings

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from supvisors.config.locate import Where
-from supvisors.config.problem import SECTION, Mistake
+from supvisors.config.problem import SECTION, ConfigProblem
 from supvisors.config.table import Option
 
 
@@ -28,8 +28,8 @@ class SectionReading:
         self._options = options
         self._problems = problems
         self._where = where
-        self.mistakes: list[Mistake] = []
-        self.warnings: list[Mistake] = []
+        self.mistakes: list[ConfigProblem] = []
+        self.warnings: list[ConfigProblem] = []
 
     def values(self) -> dict[str, Any]:
         """Return field -> value, the default where there is a mistake."""
@@ -48,20 +48,20 @@ class SectionReading:
     def is_written(self, name: str) -> bool:
         return name in self._options
 
-    def refuse(self, name: str, problem: str, cure: str, *, is_temporary: bool = False) -> None:
-        self.mistakes.append(replace(self._mistake(name, problem, cure), is_temporary=is_temporary))
+    def refuse(self, name: str, problem: str, hint: str, *, is_temporary: bool = False) -> None:
+        self.mistakes.append(replace(self._mistake(name, problem, hint), is_temporary=is_temporary))
 
-    def warn(self, name: str, problem: str, cure: str) -> None:
-        self.warnings.append(self._mistake(name, problem, cure))
+    def warn(self, name: str, problem: str, hint: str) -> None:
+        self.warnings.append(self._mistake(name, problem, hint))
 
-    def sorted_mistakes(self) -> tuple[Mistake, ...]:
+    def sorted_problems(self) -> tuple[ConfigProblem, ...]:
         order = [*self._table, *self._options]
         return tuple(sorted(self.mistakes, key=lambda mistake: order.index(mistake.option)))
 
     def _read(self, option: Option) -> Any:
         problem = self._problems.get(option.name)
         if problem is not None:
-            self.refuse(option.name, problem, option.cure)
+            self.refuse(option.name, problem, option.hint)
             return option.default
         text = self._options.get(option.name)
         if text is None:
@@ -70,19 +70,21 @@ class SectionReading:
             return option.kind.read(text.strip())
         except ValueError as error:
             problem = str(error) if text.strip() else "the value is empty"
-            self.refuse(option.name, problem, option.cure)
+            self.refuse(option.name, problem, option.hint)
             return option.default
 
     def _refuse_unknown(self, name: str) -> None:
         near = difflib.get_close_matches(name, self._table, n=1, cutoff=0.65)
         known = ", ".join(self._table)
-        cure = (
+        hint = (
             f"If you meant {near[0]}, correct the name"
             if near
             else f"Remove it; the valid options are {known}"
         )
-        self.refuse(name, "unknown option", cure)
+        self.refuse(name, "unknown option", hint)
 
-    def _mistake(self, name: str, problem: str, cure: str) -> Mistake:
+    def _mistake(self, name: str, problem: str, hint: str) -> ConfigProblem:
         file, line = self._where(name)
-        return Mistake(file, line, name, self._options.get(name, ""), problem, cure, self._section)
+        return ConfigProblem(
+            file, line, name, self._options.get(name, ""), problem, hint, self._section
+        )

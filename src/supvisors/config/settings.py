@@ -18,7 +18,7 @@ from supvisors.config.addresslist import (
 )
 from supvisors.config.cluster import CLUSTER_NAME, MESH, ClusterOption
 from supvisors.config.locate import Where
-from supvisors.config.problem import ConfigError, Mistake
+from supvisors.config.problem import ConfigError, ConfigProblem
 from supvisors.config.reading import SectionReading
 from supvisors.config.table import BUS_PORT_OFFSETS, HTTP_PREFIX, OPTIONS
 from supvisors.model import (
@@ -144,7 +144,7 @@ def parse_settings(
     where: Where,
     identifier: str,
     host: HostFacts,
-) -> tuple[Settings, tuple[Mistake, ...]]:
+) -> tuple[Settings, tuple[ConfigProblem, ...]]:
     """Return the settings, and what the operator should be warned of.
 
     Args:
@@ -173,7 +173,7 @@ def parse_settings(
     if not reading.is_wrong("event_port", "internal_port"):
         _check_ports(reading, values)
     if reading.mistakes:
-        raise ConfigError(reading.sorted_mistakes(), tuple(reading.warnings))
+        raise ConfigError(reading.sorted_problems(), tuple(reading.warnings))
     return Settings(**values), tuple(reading.warnings)
 
 
@@ -223,12 +223,12 @@ def _check_cluster(reading: SectionReading, values: Mapping[str, Any]) -> None:
                 "List these hosts in the directors option instead",
             )
     elif not count:
-        cure = "List three hosts that can become master, for example: directors = h1, h2, h3"
+        hint = "List three hosts that can become master, for example: directors = h1, h2, h3"
         reading.refuse(
             "cluster",
             "the directors option is not set, but it is required when the cluster option is 'star' "
             "or lists NATS servers",
-            cure,
+            hint,
         )
     elif count % 2 == 0 or count > DIRECTORS_MAX:
         problem = (
@@ -256,8 +256,8 @@ def _check_directors(reading: SectionReading, values: Mapping[str, Any]) -> None
     if unknown:
         known = ", ".join(names) or "no hosts"
         problem = f"{', '.join(unknown)} is not in address_list, which contains {known}"
-        cure = "Use the host names from address_list, or remove this option"
-        reading.refuse("directors", problem, cure)
+        hint = "Use the host names from address_list, or remove this option"
+        reading.refuse("directors", problem, hint)
 
 
 def _set_local(
@@ -274,8 +274,8 @@ def _set_local(
     if len(local) != 1:
         # DHCP or a VPN can still give this host the IP address or the name of an entry.
         can_match = not local and any(entry.port in (None, port) for entry in entries)
-        problem, cure = _no_local(entries, local, identifier, host)
-        reading.refuse("address_list", problem, cure, is_temporary=can_match)
+        problem, hint = _no_local(entries, local, identifier, host)
+        reading.refuse("address_list", problem, hint, is_temporary=can_match)
         return
     values["local"] = replace(local[0], port=local[0].port or port)
     values["addresses"] = tuple(replace(entry, port=entry.port or port) for entry in entries)
@@ -314,19 +314,19 @@ def _no_local(
     host: HostFacts,
 ) -> tuple[str, str]:
     """Return problem and cure of a list in which this host is not found exactly once."""
-    cure = "in [supervisord] to the name of this host's entry, for example: identifier"
+    hint = "in [supervisord] to the name of this host's entry, for example: identifier"
     if local:
         several = ", ".join(map(str, local))
         return (
             f"several entries match this host: {several}",
-            f"Set identifier {cure} = {local[0].name}",
+            f"Set identifier {hint} = {local[0].name}",
         )
     return (
         (
             f"no entry matches this host: none is named {identifier!r} (supervisord's identifier), "
             f"and none combines internal_port with one of this host's names and addresses ({host})"
         ),
-        f"Add this host to the list, or set identifier {cure} = {entries[0].name}",
+        f"Add this host to the list, or set identifier {hint} = {entries[0].name}",
     )
 
 

@@ -22,10 +22,10 @@ HTTP_PREFIX: Final = "http_"
 #: Where events are published in the clear, always; elsewhere only with keys.
 EVENT_HOST: Final = "127.0.0.1"
 #: Where supervisord itself tells peers that it lives, counted from `internal_port`.
-WITNESS_PORT_OFFSET: Final = 4
+PROBE_PORT_OFFSET: Final = 4
 #: Ports that peers use, counted from `internal_port`. The one after it is left out, since that is
 #: the usual `event_port`.
-BUS_PORT_OFFSETS: Final = (0, 2, 3, WITNESS_PORT_OFFSET)
+BUS_PORT_OFFSETS: Final = (0, 2, 3, PROBE_PORT_OFFSET)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ class Option:
     details: str = ""
 
     @property
-    def cure(self) -> str:
+    def hint(self) -> str:
         """What to write instead of a wrong value."""
         return f"Use {self.kind.allowed}, for example: {self.name} = {self.kind.example}"
 

@@ -35,7 +35,6 @@ from supvisors.core.inputs import (
     GroupsReset,
     HeartbeatReceived,
     HolderResponded,
-    HubLink,
     Input,
     LeaseResult,
     LinkCut,
@@ -43,8 +42,10 @@ from supvisors.core.inputs import (
     LocalTick,
     MasterRequest,
     NameMessageReceived,
+    NatsLink,
     PastReceived,
     PeerSnapshot,
+    ProbeReport,
     ProcessChanged,
     ProcessListLoaded,
     RecoverQuorum,
@@ -62,7 +63,6 @@ from supvisors.core.inputs import (
     TableStreamResult,
     TapRecord,
     Wake,
-    WitnessReport,
 )
 from supvisors.core.iteration import Turn
 from supvisors.core.messages import (
@@ -101,8 +101,8 @@ from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import ProcessTable
 from supvisors.core.view import (
     ClusterView,
-    DirectorHeard,
     LeaseState,
+    ReachableDirector,
     Statuses,
     Why,
 )
@@ -117,7 +117,7 @@ PAUSE_TICKS: Final = 2
 
 _Flood = ProcessChanged | StreamRecordReceived | CallResultReceived
 _FromOutside = (
-    WitnessReport | HolderResponded | HubLink | LeaseResult | TableSaved | TableStreamResult
+    ProbeReport | HolderResponded | NatsLink | LeaseResult | TableSaved | TableStreamResult
 )
 #: What a machine must not send while its name belongs to another one.
 _AS_THIS_HOST: Final = (
@@ -424,7 +424,7 @@ class Core:
         """Return `view().addresses`, without the cost of a view."""
         return self._report.addresses()
 
-    def directors(self) -> tuple[DirectorHeard, ...]:
+    def directors(self) -> tuple[ReachableDirector, ...]:
         """Return the directors whose beats come here in time."""
         return self._report.directors()
 
@@ -469,7 +469,7 @@ class Core:
         self._coordinator.last_reports.load(started.reports)
         self._tell_addresses(now)
         if self._coordinator.topology is Topology.HUB:
-            self._membership.link(HubLink(is_up=False))
+            self._membership.link(NatsLink(is_up=False))
         self._membership.start(started.fences)
         self._rules.load(started.rules)
         self._orchestrator.desired.load(started.desired)
@@ -515,12 +515,12 @@ class Core:
         self._left, self._refresh_due_s = True, None
         if self._tap.leaving == "shutdown" and not self._addresses.is_alone:
             self._coordinator.absences.write(self._local.name, True, self._clock.wall_ns)
-        beat = self._report.beat(self._coordinator.heartbeats.next_number)
+        heartbeat = self._report.heartbeat(self._coordinator.heartbeats.next_number)
         if self._lease is not None:
             self._lease.resign()
-            beat = replace(beat, leads=False)
-        self._coordinator.heartbeats.good_bye(
-            now, beat, "supervisord" if ends else "agent", 0 if ends else AGENT_GRACE_S
+            heartbeat = replace(heartbeat, leads=False)
+        self._coordinator.heartbeats.leave_notice(
+            now, heartbeat, "supervisord" if ends else "agent", 0 if ends else AGENT_GRACE_S
         )
         self._coordinator.last_reports.save_all()
         if not self._system_state.move(StateTrigger.AGENT_LEFT) and self._tap.leaving is None:
@@ -536,7 +536,7 @@ class Core:
         self._clock.set_date(tick.local_ms)
         self._coordinator.absences.be_there(self._clock.wall_ns)
         self._coordinator.own_name.tick(tick.machine)
-        self._tap.beat(tick)
+        self._tap.heartbeat(tick)
         (self._member or self._streams).tick()
 
     def _hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult) -> None:
@@ -563,11 +563,11 @@ class Core:
 
     def _hear_outside(self, told: _FromOutside) -> None:
         store = self._coordinator.store
-        if isinstance(told, WitnessReport):
+        if isinstance(told, ProbeReport):
             self._coordinator.witnesses.hear(told)
         elif isinstance(told, HolderResponded):
             self._coordinator.holders.take_probe_response(told.address)
-        elif isinstance(told, HubLink):
+        elif isinstance(told, NatsLink):
             self._membership.link(told)
         elif isinstance(told, TableSaved):
             (self._member or store).finish_write(is_saved=told.is_saved)
@@ -588,14 +588,14 @@ class Core:
         is_applicant = (
             isinstance(fact, HeartbeatReceived)
             and self._lease is not None
-            and self._coordinator.enrolment.note_applicant(fact.address, fact.beat)
+            and self._coordinator.enrolment.note_applicant(fact.address, fact.heartbeat)
         )
         if not is_applicant:
             self._membership.drop(fact.address, "the sender is not in address_list")
 
     def _hear_stranger_as_member(self, fact: BusFact) -> None:
         if isinstance(fact, HeartbeatReceived) and self._coordinator.topology is Topology.HUB:
-            self._coordinator.director_changes.hear_unknown(fact.beat.directors)
+            self._coordinator.director_changes.hear_unknown(fact.heartbeat.directors)
         # A host sends as a director until it learns of its demotion.
         if all(address.name != fact.address for address in self._addresses.slots):
             self._membership.drop(fact.address, "the sender is not in address_list")
@@ -634,10 +634,10 @@ class Core:
             case RemovalReported():
                 pass
             case HeartbeatReceived() if self._member is not None:
-                self._membership.beat(peer, fact)
+                self._membership.heartbeat(peer, fact)
                 self._member.greet(peer)
             case HeartbeatReceived():
-                self._membership.beat(peer, fact)
+                self._membership.heartbeat(peer, fact)
                 self._streams.fetch(peer)
             case SnapshotReceived() if self._member is not None:
                 self._member.take(fact)

@@ -43,7 +43,7 @@ _NEVER_SIMULATED: Final = frozenset({Reason.CRASHED, Reason.START_FAILED, Reason
 
 
 @dataclass(frozen=True, slots=True)
-class PlannedOrder:
+class PlannedCommand:
     """A command that the master would send. Those of one `step` are sent together."""
 
     step: int
@@ -62,7 +62,7 @@ class DryRunOutcome:
         notes: why the rules would leave a process down, or delay its failover.
     """
 
-    orders: tuple[PlannedOrder, ...] = ()
+    orders: tuple[PlannedCommand, ...] = ()
     down: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
@@ -84,7 +84,7 @@ def try_request(view: ClusterView, snapshot: TakeSnapshot, request: Request) -> 
         return _stop_at_once(view, request)
     if request.verb == "restart_process" and request.address and request.names[0] in view.conflicts:
         orders = (
-            PlannedOrder(step, verb, name, request.address)
+            PlannedCommand(step, verb, name, request.address)
             for step, verb in ((1, "stop"), (2, "start"))
             for name in request.names
         )
@@ -111,13 +111,13 @@ def _left_out(request: Request, slot: Slot) -> str:
 def _stop_at_once(view: ClusterView, request: Request) -> DryRunOutcome:
     """Return the stops of named processes, which their hosts execute without the master."""
     named = frozenset(request.names)
-    orders: list[PlannedOrder] = []
+    orders: list[PlannedCommand] = []
     down = []
     for status in view.processes:
         name = namespec(status.application_name, status.process_name)
         hosts = [host for host in status.addresses if request.address in ("", host)]
         if name in named and hosts:
-            orders += (PlannedOrder(1, "stop", name, host) for host in hosts)
+            orders += (PlannedCommand(1, "stop", name, host) for host in hosts)
             if len(hosts) == len(status.addresses):
                 down.append(name)
     return DryRunOutcome(tuple(orders), tuple(sorted(down)))
@@ -214,7 +214,7 @@ class _Simulation:
         down = sorted(self._was_running - self.running())
         return DryRunOutcome(orders, tuple(down), tuple(dict.fromkeys(problems)), tuple(notes))
 
-    def _orders(self) -> Iterator[PlannedOrder]:
+    def _orders(self) -> Iterator[PlannedCommand]:
         step = 1
         names = list(self._applications)
         while names:
@@ -236,7 +236,7 @@ class _Simulation:
         self._cluster = replace(self._cluster, now_s=deadline_s)
         return True
 
-    def _reconcile(self, name: str, step: int) -> list[PlannedOrder]:
+    def _reconcile(self, name: str, step: int) -> list[PlannedCommand]:
         """Call `reconcile()` for an application, and let the hosts execute its commands."""
         application = self._applications[name]
         earlier = application.earlier_application
@@ -256,7 +256,7 @@ class _Simulation:
             self._applications[name], record=result.record, slots=slots
         )
         return [
-            PlannedOrder(step, command.verb, outcome.slot.namespec, command.run.address)
+            PlannedCommand(step, command.verb, outcome.slot.namespec, command.run.address)
             for outcome in result.outcomes
             for command in outcome.commands
             if command.verb != "cancel"

@@ -22,13 +22,13 @@ from supvisors.core.messages import (
     HostSets,
     LeaseValue,
     Location,
+    MaintenanceAction,
     NameMessage,
     Past,
     Request,
     RosterEntry,
     SavedTable,
     TableMessage,
-    UpkeepVerb,
 )
 from supvisors.core.records import (
     NO_STORED_RULES,
@@ -246,7 +246,7 @@ class HeartbeatReceived:
     remote_ms: int
     local_ms: int
     incarnation: str
-    beat: Heartbeat
+    heartbeat: Heartbeat
 
 
 @dataclass(frozen=True, slots=True)
@@ -362,7 +362,7 @@ class CallResultReceived:
 
 
 @dataclass(frozen=True, slots=True)
-class WitnessReport:
+class ProbeReport:
     """The answer of the witness of a peer's supervisord, or the news that it is gone.
 
     Attributes:
@@ -398,7 +398,7 @@ class NameMessageReceived:
 
 
 @dataclass(frozen=True, slots=True)
-class HubLink:
+class NatsLink:
     """The connection to a server of the hub was made, or has ended.
 
     An engine with a hub tells its end before the silence of all peers could be judged. It repeats
@@ -573,7 +573,7 @@ class RemoteQuery:
     """
 
     request: RequestId
-    verb: Literal["tail", "statistics"] | UpkeepVerb
+    verb: Literal["tail", "statistics"] | MaintenanceAction
     address: str
     namespec: str
     argument: str
@@ -628,9 +628,9 @@ Input = (
     | ProcessListLoaded
     | TapRecord
     | BusFact
-    | WitnessReport
+    | ProbeReport
     | HolderResponded
-    | HubLink
+    | NatsLink
     | LeaseResult
     | TableSaved
     | TableStreamResult

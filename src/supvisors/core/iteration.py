@@ -55,10 +55,10 @@ class Turn:
     def _beat(self, is_tick: bool) -> None:
         if not is_tick and self._heartbeats.is_waiting(self._clock.now):
             return
-        beat = self._report.beat(self._heartbeats.next_number)
+        heartbeat = self._report.heartbeat(self._heartbeats.next_number)
         send = self._heartbeats.tick if is_tick else self._heartbeats.send_if_changed
-        if send(self._clock.now, beat):
-            self._coordinator.calls.beat(beat.number)
+        if send(self._clock.now, heartbeat):
+            self._coordinator.calls.heartbeat(heartbeat.number)
 
     def _orchestrate(self, is_tick: bool) -> None:
         """Let the master act, and its acts move the Supvisors state."""
@@ -78,5 +78,5 @@ class Turn:
         return (
             is_over
             and not self._addresses.is_alone
-            and self._heartbeats.said_state is not self._system_state.state
+            and self._heartbeats.sent_state is not self._system_state.state
         )

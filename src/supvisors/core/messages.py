@@ -293,7 +293,7 @@ class HostLost:
     Attributes:
         address: the host.
         boot: identity of its agent.
-        beat: number of the last beat that was heard of that agent; an agent that heard a later one
+        heartbeat: number of the last beat that was heard of that agent; an agent that heard a later one
             knows better.
         at_ns: date of the decision in POSIX ns.
         processes: what it said of its processes last, not what is concluded from its loss.
@@ -303,7 +303,7 @@ class HostLost:
 
     address: str
     boot: str
-    beat: int
+    heartbeat: int
     at_ns: int
     processes: tuple[ProcessInfo, ...]
     left: bool = False
@@ -421,7 +421,7 @@ class LastKnown:
 
 
 #: The requests that reach the master.
-RequestVerb = Literal[
+RequestAction = Literal[
     "start_application",
     "stop_application",
     "restart_application",
@@ -488,7 +488,7 @@ class Request:
         backup: for `restore`.
     """
 
-    verb: RequestVerb
+    verb: RequestAction
     names: tuple[str, ...] = ()
     strategy: str = ""
     argument: str = ""
@@ -667,12 +667,12 @@ class Past:
 
 
 #: The verbs by which an operator looks after one host.
-UpkeepVerb = Literal["reread", "update", "progress", "versions", "check"]
+MaintenanceAction = Literal["reread", "update", "progress", "versions", "check"]
 #: What a supervisord can be made to do by an agent: the processes, the whole, and the end of
 #: an output of a process. What an agent can be made to do: take a request as the master,
 #: merge desired state, measure its host.
 #: For `confirm` and `renew`, see `core/orchestration/host_leases.py`.
-Verb = Literal[
+RpcAction = Literal[
     "start",
     "stop",
     "cancel",
@@ -685,7 +685,7 @@ Verb = Literal[
     "check_director",
     "confirm",
     "renew",
-    UpkeepVerb,
+    MaintenanceAction,
 ]
 
 
@@ -699,7 +699,7 @@ class Call:
         argument: of the verb: extra arguments of a start.
         leader: the mastership by which it is ordered, None for an operator's order.
         agent_boot: identity of the agent that is asked; its successor does not do it.
-        beat: number of the last beat that was heard of that agent, which dates the call on
+        heartbeat: number of the last beat that was heard of that agent, which dates the call on
             its own clock.
         timeout_s: how long after that beat it may still be done.
         cause: why a process is started or stopped, in words; see `ProcessInfo.cause`.
@@ -710,12 +710,12 @@ class Call:
     """
 
     call_id: str
-    verb: Verb
+    verb: RpcAction
     namespec: str
     argument: str
     leader: Vote | None
     agent_boot: str
-    beat: int
+    heartbeat: int
     timeout_s: int
     cause: str = ""
     request: Request | None = None

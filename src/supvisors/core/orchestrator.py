@@ -372,7 +372,7 @@ class Orchestrator:
     def _lease_s_of(self, address: Address) -> int:
         if address is self._shared.addresses.local:
             return self.lease_s
-        return address.beat.lease_s if address.beat is not None else 0
+        return address.heartbeat.lease_s if address.heartbeat is not None else 0
 
     def _refresh_hosts(self, *, is_tick: bool) -> None:
         addresses = self._shared.addresses
@@ -441,8 +441,8 @@ class Orchestrator:
 
     def _follow_leadership(self, state: SupvisorsState) -> None:
         master = self._leadership.master
-        if master is not None and not self._leadership.leads and master.beat is not None:
-            self.ending = master.beat.ending
+        if master is not None and not self._leadership.leads and master.heartbeat is not None:
+            self.ending = master.heartbeat.ending
         led = self._own_epoch()
         if led == self._led:
             return

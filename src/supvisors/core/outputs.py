@@ -19,9 +19,9 @@ from supvisors.core.messages import (
     NameMessage,
     PastWanted,
     RosterEntry,
+    RpcAction,
     SavedTable,
     TableMessage,
-    Verb,
     Version,
 )
 from supvisors.core.records import DesiredState, DirectorRecord, RulesRecord
@@ -170,7 +170,7 @@ class DirectorsChanged:
 class SendHeartbeat:
     """Beat: tell every peer."""
 
-    beat: Heartbeat
+    heartbeat: Heartbeat
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,7 +296,7 @@ class WriteTableStream:
 
 
 @dataclass(frozen=True, slots=True)
-class AttendedWitness:
+class ProbeTarget:
     """A supervisord whose witness is attended.
 
     Attributes:
@@ -313,17 +313,17 @@ class AttendedWitness:
 
 
 @dataclass(frozen=True, slots=True)
-class AttendWitnesses:
-    """Attend these witnesses, and no others; answered by `WitnessReport`, again and again."""
+class MonitorProbes:
+    """Attend these witnesses, and no others; answered by `ProbeReport`, again and again."""
 
-    held: tuple[AttendedWitness, ...]
+    held: tuple[ProbeTarget, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class ProbeHolders:
     """Probe these supervisords, whose names other machines claim; answered by `HolderResponded`."""
 
-    holders: tuple[AttendedWitness, ...]
+    holders: tuple[ProbeTarget, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -346,7 +346,7 @@ class RunLocal:
     """
 
     call_id: str
-    verb: Verb
+    verb: RpcAction
     namespec: str
     argument: str
     cause: str = ""
@@ -411,7 +411,7 @@ Output = (
     | RunLocal
     | InstructPlugin
     | CompleteRequest
-    | AttendWitnesses
+    | MonitorProbes
     | ProbeHolders
     | BusOutput
     | LeaseOutput

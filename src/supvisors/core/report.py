@@ -17,7 +17,7 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.mask import EVERY, Mask, format_mask, lowest, parse_mask
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.state.process_table import reports_on
-from supvisors.core.view import ClusterView, DirectorHeard, LeaseState, Statuses
+from supvisors.core.view import ClusterView, LeaseState, ReachableDirector, Statuses
 from supvisors.model import AddressState, AddressStatus
 
 #: Lost hosts in one list, and as many silent ones; an asker that lacks more asks again.
@@ -90,7 +90,7 @@ class SelfReport:
             self._short_digests = replace(self._digests, options=())
         return self._digests
 
-    def beat(self, number: int) -> Heartbeat:
+    def heartbeat(self, number: int) -> Heartbeat:
         """Return the heartbeat of this number."""
         leadership, detector, membership = self._leadership, self._detector, self._membership
         leads, digests, is_member = leadership.leads, self.digests, self._directors.is_member
@@ -301,22 +301,22 @@ class SelfReport:
         """Return the published statuses of the addresses, in list order."""
         return tuple(a.status for a in self._addresses if a.status is not None)
 
-    def directors(self) -> tuple[DirectorHeard, ...]:
+    def directors(self) -> tuple[ReachableDirector, ...]:
         """Return the directors whose beats come here in time; see `Core.directors`."""
         if self._coordinator.own_name.is_suspended or self._roster.has_left:
             return ()
         membership = self._membership
         heard = membership.usable & membership.directors & ~(membership.late | membership.leaving)
         return tuple(
-            DirectorHeard(
+            ReachableDirector(
                 each.name,
                 each.incarnation,
                 each.remote_time_ms,
-                each.beat.state,
-                each.beat.is_starting,
+                each.heartbeat.state,
+                each.heartbeat.is_starting,
             )
             for each in self._addresses.of(heard)
-            if each.beat is not None
+            if each.heartbeat is not None
         )
 
     def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
@@ -328,7 +328,7 @@ class SelfReport:
         """Yield each address that is RUNNING with the digest of its rules."""
         for address in self._addresses:
             if address.state is AddressState.RUNNING:
-                said = self.digests if address.beat is None else address.beat.digests
+                said = self.digests if address.heartbeat is None else address.heartbeat.digests
                 yield address.name, said.rules
 
 

@@ -69,7 +69,7 @@ class PlanStatus:
 
 
 @dataclass(frozen=True, slots=True)
-class DirectorHeard:
+class ReachableDirector:
     """A director, as its last beat shows it.
 
     Attributes:

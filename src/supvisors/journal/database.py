@@ -27,8 +27,8 @@ from supvisors.journal.records import (
     NAME,
     CorruptJournalError,
     HistoryEntry,
+    Incarnations,
     JournalReader,
-    Lives,
     as_corruption,
 )
 from supvisors.wire.requests import NUMBER_MAX
@@ -161,7 +161,7 @@ class Database(JournalReader):
                 self._db.execute("INSERT OR IGNORE INTO mark VALUES (?, ?, ?, ?)", mark)
             self._note(highest)
 
-    def note(self, lives: Lives) -> None:
+    def note(self, lives: Incarnations) -> None:
         """Take over what was the highest of each life, into a database that is new.
 
         Raises:

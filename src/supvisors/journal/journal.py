@@ -194,7 +194,7 @@ class Journal:
             after: number there: from the event after that on.
             count: records, at the most, beside those that are not written yet.
         """
-        self._pages.ask(paging.LifeRequest((address, boot, after), count, answer))
+        self._pages.ask(paging.IncarnationRequest((address, boot, after), count, answer))
 
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""

@@ -69,7 +69,7 @@ class PageRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class LifeRequest:
+class IncarnationRequest:
     """Events of one life of a supervisord that somebody waits for.
 
     Attributes:
@@ -128,11 +128,13 @@ class PageReader:
         #: what the file of an identity is read with; None while that one is damaged
         self._open: tuple[str, JournalReader | None] = ("", None)
         self._reading = threading.Lock()
-        self._requests: queue.SimpleQueue[PageRequest | LifeRequest | None] = queue.SimpleQueue()
+        self._requests: queue.SimpleQueue[PageRequest | IncarnationRequest | None] = (
+            queue.SimpleQueue()
+        )
         self._thread = threading.Thread(target=self._run, name="journal-pages", daemon=True)
         self._thread.start()
 
-    def ask(self, request: PageRequest | LifeRequest) -> None:
+    def ask(self, request: PageRequest | IncarnationRequest) -> None:
         """Have a page read and `request.answer` called with it. For the loop."""
         self._requests.put(request)
 
@@ -172,7 +174,7 @@ class PageReader:
             with self._reading:
                 self._close_file()
 
-    def _answer(self, request: PageRequest | LifeRequest) -> None:
+    def _answer(self, request: PageRequest | IncarnationRequest) -> None:
         tail = self._tail()
         try:
             records = self._records(tail.identity)
@@ -219,7 +221,7 @@ def throw(error: BaseException) -> None:
 
 
 def _answer_of(
-    records: JournalReader, tail: JournalTail, request: PageRequest | LifeRequest
+    records: JournalReader, tail: JournalTail, request: PageRequest | IncarnationRequest
 ) -> Callable[[], None]:
     if isinstance(request, PageRequest):
         return functools.partial(request.answer, _page(records, tail, request))
@@ -227,7 +229,9 @@ def _answer_of(
     return functools.partial(request.answer, _life(records, tail, request), lives)
 
 
-def _life(records: JournalReader, tail: JournalTail, request: LifeRequest) -> tuple[bytes, ...]:
+def _life(
+    records: JournalReader, tail: JournalTail, request: IncarnationRequest
+) -> tuple[bytes, ...]:
     address, boot, after = request.source
     data, last, has_more = records.of_life(address, boot, after, request.count)
     page = [data] if data else []

@@ -66,7 +66,7 @@ class CorruptJournalError(Exception):
 _OF_DAMAGE: Final = re.compile("no such column|no column named|UTF-8|may not be modified")
 
 #: For each address its lives, the latest first: boot identity and highest number.
-Lives = dict[str, list[tuple[str, int]]]
+Incarnations = dict[str, list[tuple[str, int]]]
 
 
 @contextlib.contextmanager
@@ -118,9 +118,9 @@ class JournalReader:
         with as_corruption():
             return convert(self._one("SELECT coalesce(max(seq), 0) FROM event"), Number)
 
-    def lives(self) -> Lives:
+    def lives(self) -> Incarnations:
         """Return the highest number of each life of each address's supervisord."""
-        found: Lives = {}
+        found: Incarnations = {}
         with as_corruption():
             rows = self._db.execute(
                 "SELECT address, boot, number FROM high ORDER BY address, rank DESC"
@@ -129,7 +129,7 @@ class JournalReader:
                 found.setdefault(address, []).append((boot, number))
         return found
 
-    def look(self) -> Lives:
+    def look(self) -> Incarnations:
         """Return what `lives` does, after a look at all else that an agent begins with."""
         self.time_of(self.last)
         self.history()

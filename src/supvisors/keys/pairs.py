@@ -28,11 +28,11 @@ _Z85_KEY = re.compile(r"[0-9A-Za-z.:+=^!/*?&<>()\[\]{}@%$#-]{40}")
 class KeysError(Exception):
     """A file of keys is not as it should be; the text is one line: file, what is wrong, cure."""
 
-    def __init__(self, file: str, problem: str, cure: str) -> None:
-        super().__init__(" ".join(f"{file}: {problem}. {cure}.".split()))
+    def __init__(self, file: str, problem: str, hint: str) -> None:
+        super().__init__(" ".join(f"{file}: {problem}. {hint}.".split()))
         self.file = file
         self.problem = problem
-        self.cure = cure
+        self.hint = hint
 
 
 def read_key(text: str) -> str:
@@ -79,8 +79,8 @@ def read_secret(path: str, absent: str, none: str) -> str:
                 mode = stat.S_IMODE(os.fstat(stream.fileno()).st_mode)
                 data = stream.read(FILE_BYTES_MAX)
         except FileNotFoundError:
-            problem, _, cure = absent.partition(". ")
-            raise KeysError(path, problem, cure) from None
+            problem, _, hint = absent.partition(". ")
+            raise KeysError(path, problem, hint) from None
     if mode & 0o077:
         raise KeysError(
             path,
@@ -114,8 +114,8 @@ def make_pair_file(path: str) -> str:
         try:
             write_file(os.path.abspath(path), f"{secret}\n".encode(), replace=False)
         except FileExistsError:
-            cure = "Choose another file name, or remove the file"
-            raise KeysError(path, "the file already exists", cure) from None
+            hint = "Choose another file name, or remove the file"
+            raise KeysError(path, "the file already exists", hint) from None
     return public
 
 
@@ -125,8 +125,8 @@ def public_of_file(path: str) -> str:
     Raises:
         KeysError: there is none, it is no key, or others may read it.
     """
-    cure = "Create a key file with 'supvisors keys client make FILE'"
-    return public_of(read_secret(path, f"the file does not exist. {cure}", cure), path, cure)
+    hint = "Create a key file with 'supvisors keys client make FILE'"
+    return public_of(read_secret(path, f"the file does not exist. {hint}", hint), path, hint)
 
 
 # --- what the system refuses ---------------------------------------------------------------
@@ -139,9 +139,9 @@ WRITE: Final = "Run the command as root or as the agent's user, and check that t
 
 
 @contextmanager
-def as_keys_error(path: str, problem: str, cure: str) -> Iterator[None]:
+def as_keys_error(path: str, problem: str, hint: str) -> Iterator[None]:
     """Turn what the system refuses into the words of a `KeysError`."""
     try:
         yield
     except OSError as error:
-        raise KeysError(path, f"{problem} ({error.strerror})", cure) from error
+        raise KeysError(path, f"{problem} ({error.strerror})", hint) from error

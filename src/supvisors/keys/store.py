@@ -361,8 +361,8 @@ class KeyStore:
                 keys[name] = key
             except (OSError, ValueError) as error:
                 reason = error.strerror if isinstance(error, OSError) else error
-                cure = f"Run 'supvisors keys {_ADD[kind]} {name} KEY' again"
-                problems.append((f"the key file {path} is ignored: {reason}", cure))
+                hint = f"Run 'supvisors keys {_ADD[kind]} {name} KEY' again"
+                problems.append((f"the key file {path} is ignored: {reason}", hint))
         for name, key in list(keys.items()):
             if twins := [other for other, its in keys.items() if its == key and other != name]:
                 path = os.path.join(directory, f"{name}{SUFFIX}")
@@ -384,17 +384,17 @@ class KeyStore:
                 )
 
     def _refuse_taken(self, path: str, name: str, key: str, kind: KeyKind) -> None:
-        cure = _SHOW_AND_ADD[kind].format(name=name)
+        hint = _SHOW_AND_ADD[kind].format(name=name)
         if self.has_own() and key in (self.public(), self._secret()):
-            raise KeysError(path, "the given key is this host's own key", cure)
+            raise KeysError(path, "the given key is this host's own key", hint)
         for its_kind in KeyKind:
             for other, its in self.others(its_kind).items():
                 if its == key and (other, its_kind) != (name, kind):
                     who = other if its_kind is kind else f"the {its_kind.value} {other}"
-                    raise KeysError(path, f"the given key already belongs to {who}", cure)
+                    raise KeysError(path, f"the given key already belongs to {who}", hint)
         for other, its in self.coming().items():
             if its == key and (other, KeyKind.PEER) != (name, kind):
-                raise KeysError(path, f"the given key is the pending new key of {other}", cure)
+                raise KeysError(path, f"the given key is the pending new key of {other}", hint)
 
     def _directory(self, kind: KeyKind) -> str:
         return self._peers if kind is KeyKind.PEER else self._clients
@@ -402,8 +402,8 @@ class KeyStore:
     def _path_of(self, name: str, kind: KeyKind) -> str:
         directory = self._directory(kind)
         if not _NAME.fullmatch(name):
-            whose, cure = _NAMES[kind]
-            raise KeysError(directory, f"{name!r} is not a valid name for {whose}", cure)
+            whose, hint = _NAMES[kind]
+            raise KeysError(directory, f"{name!r} is not a valid name for {whose}", hint)
         return os.path.join(directory, f"{name}{SUFFIX}")
 
     def _look(self) -> tuple[tuple[str, int, int, int], ...]:

@@ -31,14 +31,14 @@ class SupervisorActions:
     Args:
         supervisord: Supervisor's `Supervisor` object.
         soon: makes its loop turn once more at once.
-        take_witness: has supervisord answer peers (`WitnessPort.take`).
+        handle_probe: has supervisord answer peers (`ProbePort.take`).
     """
 
     def __init__(
         self,
         supervisord: Any,
         soon: Callable[[], None],
-        take_witness: Callable[[str, str, int], str],
+        handle_probe: Callable[[str, str, int], str],
         update: GroupUpdate,
         runs: RunControl,
     ) -> None:
@@ -47,7 +47,7 @@ class SupervisorActions:
         self._supervisord = supervisord
         self._rpc = SupervisorNamespaceRPCInterface(supervisord)
         self._soon = soon
-        self._take_witness = take_witness
+        self._take_witness = handle_probe
         #: by namespec and channel, the end of the log before our last start
         self._run_began: dict[tuple[str, str], tuple[int, int]] = {}
         self._table: dict[str, Callable[..., str | None]] = {

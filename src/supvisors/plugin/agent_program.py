@@ -21,7 +21,7 @@ from supervisor.states import getProcessStateDescription
 
 from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.http_program import is_door
+from supvisors.plugin.http_program import is_http_server
 from supvisors.plugin.own_program import STEADY_S, OwnProgram
 from supvisors.plugin.tap.process_hooks import spawn_error_of
 
@@ -61,7 +61,7 @@ class AgentProgram(OwnProgram):
         """User that the agent runs as."""
         return user_of(self.process())
 
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         """The agent has said something."""
         self._silent_ticks = 0
 
@@ -83,10 +83,10 @@ class AgentProgram(OwnProgram):
                 "(retrying automatically). Hint: run 'supervisorctl tail supvisors' to see why"
             )
         state = getProcessStateDescription(process.state)
-        cure = "run 'supervisorctl start supvisors'"
+        hint = "run 'supervisorctl start supvisors'"
         if process.state in COMING_BACK:
-            cure = "try again in a few seconds"
-        return f"the agent does not answer, and its process is {state}. Hint: {cure}, " + (
+            hint = "try again in a few seconds"
+        return f"the agent does not answer, and its process is {state}. Hint: {hint}, " + (
             "or check its log with 'supervisorctl tail supvisors'"
         )
 
@@ -152,7 +152,7 @@ def is_agent(process: Any) -> bool:
 
 def is_ours(process: Any) -> bool:
     """Tell whether a process is the agent or the door."""
-    return is_agent(process) or is_door(process)
+    return is_agent(process) or is_http_server(process)
 
 
 def leave_agent_out_of_stop_all(guard: Guard) -> None:

@@ -17,8 +17,8 @@ from supvisors.plugin.actions import SupervisorActions, failed
 from supvisors.plugin.agent_program import AgentProgram, is_ours
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.http_program import DoorProgram
-from supvisors.plugin.liveness_file import WitnessFile
+from supvisors.plugin.http_program import HttpProgram
+from supvisors.plugin.liveness_file import ProbeFile
 from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
@@ -33,7 +33,7 @@ from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapList
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
 from supvisors.shared.expansion import without_environment
-from supvisors.shared.liveness_probe import WitnessPort
+from supvisors.shared.liveness_probe import ProbePort
 from supvisors.shared.run_json import instructions_from_json
 
 #: How `TapListener` stands in supervisord's list of HTTP servers: `family` is none of theirs.
@@ -46,10 +46,10 @@ class Assembly:
     def __init__(self, guard: Guard) -> None:
         self._guard = guard
         self._program = AgentProgram(guard)
-        self._door = DoorProgram(guard)
+        self._door = HttpProgram(guard)
         self._directory = RuntimeDirectory(guard, self._program.uid)
         self._pid_table = PidTable(guard)
-        self._witness_file = WitnessFile(guard, lambda: self._pid_table.secret_path)
+        self._witness_file = ProbeFile(guard, lambda: self._pid_table.secret_path)
         self.runs = RunControl(guard, config_hook.BOOT, lambda: self._commands() is not None)
         self._orphans = Takeover(guard, self._pid_table, self.runs.tracker)
         self._tap = Tap(
@@ -61,7 +61,7 @@ class Assembly:
         self._listener: TapListener | None = None
         self._socket_map: dict[int, Any] = {}
         self.calls = PendingCalls(why_absent, self._commands, lambda: self._socket_map)
-        self._witness = WitnessPort(
+        self._witness = ProbePort(
             guard, config_hook.BOOT, guard.wrap(self._program.fate, ("runs", ""))
         )
         self._supervisord: Any = None
@@ -232,7 +232,7 @@ class Assembly:
         }
 
     def _line_of_agent(self, commands: CommandConnection, line: dict[str, Any]) -> None:
-        self._program.beat()
+        self._program.heartbeat()
         if "do" in line:
             assert self._actions is not None
             done = self._guard.wrap(self._actions.perform, None)(line)

@@ -24,14 +24,19 @@ from supervisor.options import ServerOptions
 
 from supvisors.plugin.guard import Guard
 from supvisors.shared.expansion import ExpansionError, expand
-from supvisors.shared.run_directory import DESK_NAME, DESK_VARIABLE, DOOR_VARIABLE, SOCKET_NAME
+from supvisors.shared.run_directory import (
+    CONTROL_SOCKET_NAME,
+    CONTROL_SOCKET_VARIABLE,
+    HTTP_VARIABLE,
+    SOCKET_NAME,
+)
 from supvisors.shared.state_dir import default_state_dir
 
 SECTION = "supvisors"
 PROGRAM_SECTION = "program:supvisors"
-DOOR_SECTION = "program:supvisors_http"
+HTTP_SECTION = "program:supvisors_http"
 #: The door needs the ports of the agent only to keep off them.
-DOOR_OPTIONS = ("http_", "state_dir", "event_port", "internal_port", "address_list")
+HTTP_OPTIONS = ("http_", "state_dir", "event_port", "internal_port", "address_list")
 HOOK_PREFIX = "supvisors_hook:"
 FACTORY = "supvisors.plugin:make_supvisors_rpcinterface"
 TAP_VARIABLE = "SUPVISORS_TAP"
@@ -99,7 +104,7 @@ class RuntimePaths:
     def _place_in(self, parent: str) -> None:
         self.directory = os.path.join(parent, self._name)
         self.tap = os.path.join(self.directory, SOCKET_NAME)
-        self.desk = os.path.join(self.directory, DESK_NAME)
+        self.desk = os.path.join(self.directory, CONTROL_SOCKET_NAME)
 
 
 PATHS = RuntimePaths()
@@ -198,7 +203,7 @@ def _default_state_dir(
     return default_state_dir(configfile, identifier, uid)
 
 
-def collect_for_door(
+def collect_http_options(
     parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
 ) -> dict[str, dict[str, Any]]:
     """Return by section the options that the door reads, as `ExpandedOptions` in JSON's types."""
@@ -209,7 +214,7 @@ def collect_for_door(
         for name, each in read.items()
     }
     ours = read[SECTION].in_force
-    found[SECTION]["options"] = {k: ours[k] for k in ours if k.startswith(DOOR_OPTIONS)}
+    found[SECTION]["options"] = {k: ours[k] for k in ours if k.startswith(HTTP_OPTIONS)}
     return found
 
 
@@ -232,23 +237,25 @@ def has_http_server(parser: Any) -> bool:
 
 def add_agent_program(parser: Any, user: str = "", *, has_door: bool = False) -> None:
     """Add `[program:supvisors]`, or the tap's address to the one that the user wrote."""
-    variables = {TAP_VARIABLE: PATHS.tap} | ({DESK_VARIABLE: PATHS.desk} if has_door else {})
+    variables = {TAP_VARIABLE: PATHS.tap} | (
+        {CONTROL_SOCKET_VARIABLE: PATHS.desk} if has_door else {}
+    )
     # started first, stopped last: it hears every other STOPPED
     _add_program(parser, PROGRAM_SECTION, "agent", variables, priority="-1", user=user)
 
 
-def add_door_program(parser: Any, sections: Mapping[str, object]) -> None:
+def add_http_program(parser: Any, sections: Mapping[str, object]) -> None:
     """Add `[program:supvisors_http]`, or our variables to the one that the user wrote.
 
     The options are a part of the program, so `supervisorctl update` puts a change in force.
     """
     # a variable holds 128 KB, and Supervisor cannot quote every character in it
     packed = zlib.compress(json.dumps(sections).encode()).hex()
-    variables = {DESK_VARIABLE: PATHS.desk, DOOR_VARIABLE: packed}
-    _add_program(parser, DOOR_SECTION, "web", variables, priority="0", stopwaitsecs="3")
+    variables = {CONTROL_SOCKET_VARIABLE: PATHS.desk, HTTP_VARIABLE: packed}
+    _add_program(parser, HTTP_SECTION, "web", variables, priority="0", stopwaitsecs="3")
     user = parser.saneget(PROGRAM_SECTION, "user", "", do_expand=False)
-    if user and not parser.has_option(DOOR_SECTION, "user"):
-        parser.set(DOOR_SECTION, "user", user)
+    if user and not parser.has_option(HTTP_SECTION, "user"):
+        parser.set(HTTP_SECTION, "user", user)
 
 
 def _add_program(
@@ -302,7 +309,7 @@ def _shield_interpreter(options: Any, groups: list[Any]) -> None:
     shared = options.configroot.supervisord.environment
     own = {n: os.environ.get(n, "") for n in shared if n.startswith(INTERPRETER_VARIABLES)}
     for config in (config for group in groups for config in group.process_configs):
-        if TAP_VARIABLE in config.environment or DOOR_VARIABLE in config.environment:
+        if TAP_VARIABLE in config.environment or HTTP_VARIABLE in config.environment:
             config.environment = own | config.environment
 
 
@@ -347,7 +354,7 @@ def install(guard: Guard) -> None:
         has_door = "http_port" in collected.options and not problem  # never as root by mistake
         add_agent_program(parser, "" if problem else user, has_door=has_door)
         if has_door:
-            add_door_program(parser, collect_for_door(*source))
+            add_http_program(parser, collect_http_options(*source))
 
     guarded = guard.wrap(prepare, None)
 

@@ -152,8 +152,8 @@ class GroupUpdate:
         except RPCError as error:
             words = without_environment(error.text.removeprefix("CANT_REREAD: "))
             words = " ".join(words.split())[:PROBLEM_LENGTH_MAX]
-            cure = "correct the configuration; run 'supvisors cluster check' for details"
-            raise RPCError(Faults.CANT_REREAD, f"{words}. Hint: {cure}") from error
+            hint = "correct the configuration; run 'supvisors cluster check' for details"
+            raise RPCError(Faults.CANT_REREAD, f"{words}. Hint: {hint}") from error
         added, changed, removed = self._supervisord.diff_to_active()
         groups = self._supervisord.process_groups
         return [

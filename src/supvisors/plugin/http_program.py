@@ -16,20 +16,25 @@ from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.own_program import OwnProgram
 from supvisors.shared.files import read_whole
-from supvisors.shared.run_directory import DESK_VARIABLE, DOOR_VARIABLE, REFUSAL_NAME, locate
+from supvisors.shared.run_directory import (
+    CONTROL_SOCKET_VARIABLE,
+    HTTP_VARIABLE,
+    REFUSAL_NAME,
+    locate,
+)
 
 REFUSAL_BYTES_MAX = 64 * 1024
 
 
-class DoorProgram(OwnProgram):
+class HttpProgram(OwnProgram):
     """The door's process in one supervisord."""
 
     def __init__(self, guard: Guard) -> None:
-        super().__init__(guard, "the HTTP server", is_door)
+        super().__init__(guard, "the HTTP server", is_http_server)
 
     def admit_spawn(self, process: Any) -> bool:
         """Also keep the HTTP server away from the tokens and hooks of another supervisord."""
-        if is_door(process) and (conflict := state_dir_conflict(process.config.options)):
+        if is_http_server(process) and (conflict := state_dir_conflict(process.config.options)):
             self.refuse(conflict)
             if process.state == ProcessStates.FATAL:  # an operator's start
                 return False
@@ -45,7 +50,7 @@ class DoorProgram(OwnProgram):
                 self.refuse(text)
 
 
-def is_door(process: Any) -> bool:
+def is_http_server(process: Any) -> bool:
     """Tell whether a process was given the options of this supervisord's door."""
     environment = process.config.environment or {}
-    return DOOR_VARIABLE in environment and environment.get(DESK_VARIABLE) == PATHS.desk
+    return HTTP_VARIABLE in environment and environment.get(CONTROL_SOCKET_VARIABLE) == PATHS.desk

@@ -17,12 +17,12 @@ from typing import Final
 
 from supvisors.plugin.guard import Guard
 from supvisors.shared.files import read_whole
-from supvisors.shared.liveness_probe import WitnessPlace
+from supvisors.shared.liveness_probe import ProbeEndpoint
 
 BYTES_MAX: Final = 4096
 
 
-class WitnessFile:
+class ProbeFile:
     """The file of one supervisord.
 
     Args:
@@ -32,11 +32,11 @@ class WitnessFile:
     def __init__(self, guard: Guard, path: Callable[[], str]) -> None:
         self._guard = guard
         self._path = path
-        self._written: WitnessPlace | None = None
-        self._wanted: WitnessPlace | None = None
+        self._written: ProbeEndpoint | None = None
+        self._wanted: ProbeEndpoint | None = None
         self._has_failed = False
 
-    def read(self) -> WitnessPlace | None:
+    def read(self) -> ProbeEndpoint | None:
         """Return what the supervisord before has written, None without anything to believe."""
         try:
             match json.loads(read_whole(self._path(), BYTES_MAX, {os.geteuid()})):
@@ -49,7 +49,7 @@ class WitnessFile:
             self._say("read", error)
         return None
 
-    def write(self, place: WitnessPlace) -> None:
+    def write(self, place: ProbeEndpoint) -> None:
         """Keep what the agent has handed over; also again, after a cleaner of old files."""
         self._wanted = place if place[0] else None
         if not place[0]:

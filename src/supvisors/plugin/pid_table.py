@@ -10,7 +10,7 @@ from collections.abc import Callable
 from supvisors.plugin.guard import Guard
 from supvisors.shared import pid_table_files, run_directory
 from supvisors.shared.instance import OWNER_NAME, Instance
-from supvisors.shared.pid_table import Roll, RollEntry, survivors
+from supvisors.shared.pid_table import PidEntry, PidTableFile, survivors
 
 
 class PidTable:
@@ -25,7 +25,7 @@ class PidTable:
         self._guard = guard
         self._directory = ""
         self._instance: Instance | None = None
-        self._roll = Roll("")
+        self._roll = PidTableFile("")
 
     @property
     def path(self) -> str:
@@ -37,10 +37,10 @@ class PidTable:
         """The file for the liveness secret, or '' if the table could never be written."""
         return self._directory and os.path.join(self._directory, pid_table_files.SECRET_NAME)
 
-    def open(self, instance: Instance) -> tuple[RollEntry, ...]:
+    def open(self, instance: Instance) -> tuple[PidEntry, ...]:
         """Start the table after a start or a reload; return the predecessor's running processes."""
         self._instance = instance
-        left: list[RollEntry] = []
+        left: list[PidEntry] = []
         ended: list[Instance] = []
         obsolete: list[str] = []
         for directory, owner in pid_table_files.find({os.geteuid()}):
@@ -54,7 +54,7 @@ class PidTable:
                 self._directory = directory
             else:
                 obsolete.append(directory)
-        self._roll = Roll(self.path, tuple(left))
+        self._roll = PidTableFile(self.path, tuple(left))
         self._write()
         for directory in obsolete:
             pid_table_files.remove(directory)
@@ -62,7 +62,7 @@ class PidTable:
             _remove_sockets(owner, instance)
         return tuple(left)
 
-    def change(self, apply: Callable[[Roll], None]) -> None:
+    def change(self, apply: Callable[[PidTableFile], None]) -> None:
         """Apply a change. If the file cannot take it, `repair` writes it later."""
         if self._instance is None:
             return
@@ -86,7 +86,7 @@ class PidTable:
         if is_last:
             pid_table_files.remove(self._directory)
 
-    def _read(self, directory: str) -> tuple[RollEntry, ...]:
+    def _read(self, directory: str) -> tuple[PidEntry, ...]:
         path = os.path.join(directory, pid_table_files.TABLE_NAME)
         try:
             return survivors(path)

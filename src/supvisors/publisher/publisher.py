@@ -4,7 +4,7 @@ Invariants: the number of a header rises by one with each message of it, sent or
 true at the numbers that it carries. A body is encoded once.
 
 Its owner calls `drain` whenever a port is readable and after publishing, `serve` when it is due,
-and `beat` once a second.
+and `heartbeat` once a second.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from supvisors.wire.dialect2 import (
     PageMeta,
     Position,
     Positions,
-    encode_beat,
+    encode_heartbeat,
     encode_live,
     encode_page,
     encode_removed,
@@ -181,13 +181,13 @@ class Publisher:
         """
         self._sources.reach(source)
 
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         """Tell clients that we are there, and how far we are."""
         frames: list[bytes] = []
         recent = self._sources.recent()
         for port in self.ports:
             if port.wants(BEAT):
-                frames = frames or encode_beat(self._stand(recent))
+                frames = frames or encode_heartbeat(self._stand(recent))
                 port.send(frames)
             port.age()
 

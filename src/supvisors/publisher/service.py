@@ -31,7 +31,7 @@ from supvisors.system.tasks import start_task
 from supvisors.wire.dialect2 import encode_record
 
 #: From beat to beat, for clients.
-BEAT_PERIOD_S: Final = 1.0
+HEARTBEAT_PERIOD_S: Final = 1.0
 #: How long the log is silent about clients that are cut, after it has told of some.
 TELL_PERIOD_S: Final = 60.0
 #: The reasons for a warning in `status`. Port scans and health checks cause the other two.
@@ -304,10 +304,10 @@ class EventService:
         if self._has_lost_address:
             self._has_lost_address = False
             self._publisher.begin_stream()
-        self._publisher.beat()
+        self._publisher.heartbeat()
         self._tell_of_cuts()
         self._drain_soon()
-        self._beating = self._loop.call_later(BEAT_PERIOD_S, self._beat)
+        self._beating = self._loop.call_later(HEARTBEAT_PERIOD_S, self._beat)
 
     def _tell_of_cuts(self) -> None:
         now_s = self._loop.time()

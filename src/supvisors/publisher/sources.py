@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from supvisors.wire import dialect2
-from supvisors.wire.sync.watermarks import HighWatermarks, Lives
+from supvisors.wire.sync.watermarks import HighWatermarks, Incarnations
 
 #: Beats in which an address is told after it went on, so that a client that loses one, or is busy
 #: with a replay, hears of it in another.
@@ -22,7 +22,7 @@ class SourcePositions:
         lives: what an agent before this one knew.
     """
 
-    def __init__(self, lives: Lives | None = None) -> None:
+    def __init__(self, lives: Incarnations | None = None) -> None:
         self._high = HighWatermarks(lives)
         #: addresses that went on lately, with the beats in which they are still told
         self._recent: dict[str, int] = {}

@@ -1,4 +1,4 @@
-"""The rules file: XML in, a frozen `SiteRules` or all mistakes at once out.
+"""The rules file: XML in, a frozen `ClusterRules` or all mistakes at once out.
 
 Invariants: any bytes give rules or one `ConfigError` that carries every mistake with file,
 line, element, value and cure (semantics, section 9).
@@ -9,19 +9,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from supvisors.config import ConfigError, Mistake, Where
-from supvisors.rules.book import SiteRules
+from supvisors.config import ConfigError, ConfigProblem, Where
+from supvisors.rules.book import ClusterRules
 from supvisors.rules.lint import against
 from supvisors.rules.table import BYTES_MAX
 
-__all__ = ["OPTION", "SiteRules", "against", "load_rules", "parse_rules"]
+__all__ = ["OPTION", "ClusterRules", "against", "load_rules", "parse_rules"]
 
 OPTION: Final = "rules_file"
 
 
 def load_rules(
     path: str, addresses: Sequence[str] | None, where: Where
-) -> tuple[SiteRules, tuple[Mistake, ...]]:
+) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
     """Return the rules of a file, and what the operator should be warned of.
 
     Args:
@@ -38,15 +38,15 @@ def load_rules(
         file, line = where(OPTION)
         words = error.strerror if isinstance(error, OSError) else str(error)
         problem = f"cannot read the rules file ({words})"
-        cure = "Check the path, and that the agent's user can read the file"
-        mistake = Mistake(file, line, OPTION, path, problem, cure, is_temporary=True)
+        hint = "Check the path, and that the agent's user can read the file"
+        mistake = ConfigProblem(file, line, OPTION, path, problem, hint, is_temporary=True)
         raise ConfigError((mistake,)) from error
     return parse_rules(data, path, addresses)
 
 
 def parse_rules(
     data: bytes, file: str, addresses: Sequence[str] | None
-) -> tuple[SiteRules, tuple[Mistake, ...]]:
+) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
     """Return the rules that a text declares, and what the operator should be warned of.
 
     Args:

@@ -74,7 +74,7 @@ class ManagedApplication:
 
 
 @dataclass(frozen=True)
-class SiteRules:
+class ClusterRules:
     """All rules of a file; without one nothing is managed."""
 
     file: str = ""

@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from enum import Enum
 
 from supvisors.model import AddressMarker, ApplicationRule, ExtraArgs, ProcessRule
-from supvisors.rules.book import ManagedApplication, SiteRules
+from supvisors.rules.book import ClusterRules, ManagedApplication
 
 _Rule = ApplicationRule | ProcessRule
 
 
-def changes(old: SiteRules, new: SiteRules) -> Iterator[str]:
+def changes(old: ClusterRules, new: ClusterRules) -> Iterator[str]:
     """Yield one line for each application and program that is added, removed or changed."""
     for name in sorted({*old.applications, *new.applications}):
         before = old.applications.get(name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Iterable
 
-from supvisors.config import Mistake
+from supvisors.config import ConfigProblem
 
 
 class Diagnostics:
@@ -13,16 +13,16 @@ class Diagnostics:
 
     def __init__(self, file: str) -> None:
         self._file = file
-        self.mistakes: list[Mistake] = []
-        self.warnings: list[Mistake] = []
+        self.mistakes: list[ConfigProblem] = []
+        self.warnings: list[ConfigProblem] = []
 
-    def refuse(self, line: int, path: str, problem: str, cure: str, value: str = "") -> None:
+    def refuse(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
         """Note a mistake; `path` names the element, from the outermost one inwards."""
-        self.mistakes.append(Mistake(self._file, line, path, value, problem, cure, ""))
+        self.mistakes.append(ConfigProblem(self._file, line, path, value, problem, hint, ""))
 
-    def warn(self, line: int, path: str, problem: str, cure: str, value: str = "") -> None:
+    def warn(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
         """Note what an operator should look at."""
-        self.warnings.append(Mistake(self._file, line, path, value, problem, cure, ""))
+        self.warnings.append(ConfigProblem(self._file, line, path, value, problem, hint, ""))
 
 
 def join(*parts: str) -> str:
@@ -30,7 +30,7 @@ def join(*parts: str) -> str:
     return ", ".join(filter(None, parts))
 
 
-def cure_of_name(name: str, known: Iterable[str], what: str) -> str:
+def name_hint(name: str, known: Iterable[str], what: str) -> str:
     """Return what to write instead of a name that is not known.
 
     Args:

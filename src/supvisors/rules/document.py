@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from lxml import etree
 
-from supvisors.config import ConfigError, Mistake
+from supvisors.config import ConfigError, ConfigProblem
 from supvisors.rules.table import BYTES_MAX
 
 SCHEMA: Final = "rules.xsd"
@@ -127,8 +127,8 @@ def _trouble(data: bytes) -> tuple[int | None, str, str] | None:
     return None
 
 
-def _error(file: str, line: int | None, problem: str, cure: str) -> ConfigError:
-    return ConfigError((Mistake(file, line, "", "", problem, cure, ""),))
+def _error(file: str, line: int | None, problem: str, hint: str) -> ConfigError:
+    return ConfigError((ConfigProblem(file, line, "", "", problem, hint, ""),))
 
 
 @functools.cache

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from supvisors.config import Mistake
+from supvisors.config import ConfigProblem
 from supvisors.model import AddressMarker, own_index
-from supvisors.rules.book import ManagedApplication, Program, SiteRules
-from supvisors.rules.diagnostics import Diagnostics, cure_of_name, join
+from supvisors.rules.book import ClusterRules, ManagedApplication, Program
+from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 
 _ELSEWHERE: Final = ". Ignore this if it exists only on other hosts"
 
 
 def against(
-    book: SiteRules, processes: Mapping[str, Sequence[str]], address_count: int
-) -> tuple[Mistake, ...]:
+    book: ClusterRules, processes: Mapping[str, Sequence[str]], address_count: int
+) -> tuple[ConfigProblem, ...]:
     """Return what an operator should look at, in the order of the file.
 
     Args:
@@ -27,8 +27,8 @@ def against(
         names = processes.get(managed.name)
         if names is None:
             problem = "this host's Supervisor configuration has no group or program with this name"
-            cure = cure_of_name(managed.name, processes, "groups") + _ELSEWHERE
-            said.warn(managed.line, managed.path, problem, cure)
+            hint = name_hint(managed.name, processes, "groups") + _ELSEWHERE
+            said.warn(managed.line, managed.path, problem, hint)
             continue
         _programs(managed, names, address_count, said)
         _ranks(managed, names, said)
@@ -43,8 +43,8 @@ def _programs(
         fitting = [name for name in names if program.fits(name)]
         if not fitting:
             problem = f"no process of the group {managed.name} on this host matches this rule"
-            cure = cure_of_name(program.text, names, "processes") + _ELSEWHERE
-            said.warn(program.line, program.path, problem, cure)
+            hint = name_hint(program.text, names, "processes") + _ELSEWHERE
+            said.warn(program.line, program.path, problem, hint)
         elif program not in holding.values():
             problem = (
                 "this rule is never used, because every matching process has a more specific rule"
@@ -84,12 +84,12 @@ def _ranks(managed: ManagedApplication, names: Sequence[str], said: Diagnostics)
     path = join(managed.path, "start_sequence")
     if rank > 0 and not ranked:
         problem = "none of its programs has a start_sequence, so none starts automatically"
-        cure = "Give its programs a start_sequence above 0, or remove this element"
-        said.warn(managed.line, path, problem, cure, str(rank))
+        hint = "Give its programs a start_sequence above 0, or remove this element"
+        said.warn(managed.line, path, problem, hint, str(rank))
     elif rank <= 0 and ranked:
         problem = (
             "its programs have a start_sequence but the application has none, so it starts only "
             "when an operator starts it"
         )
-        cure = "To start it automatically, give the application a start_sequence above 0"
-        said.warn(managed.line, managed.path, problem, cure)
+        hint = "To start it automatically, give the application a start_sequence above 0"
+        said.warn(managed.line, managed.path, problem, hint)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from supvisors.config import ConfigError, Mistake
+from supvisors.config import ConfigError, ConfigProblem
 from supvisors.rules import document, reader
-from supvisors.rules.book import SiteRules
+from supvisors.rules.book import ClusterRules
 from supvisors.rules.diagnostics import Diagnostics
 from supvisors.rules.resolve import resolve
 
@@ -16,7 +16,7 @@ _CURE_OF_FORM: Final = "Correct the element so that it matches the schema rules.
 
 def parse_text(
     data: bytes, file: str, addresses: Sequence[str] | None
-) -> tuple[SiteRules, tuple[Mistake, ...]]:
+) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
     """Return the rules that a text declares; see `parse_rules`.
 
     Raises:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from supvisors.model import AddressMarker
-from supvisors.rules.diagnostics import Diagnostics, cure_of_name, join
+from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.document import Element
 from supvisors.rules.table import (
     ADDRESS_LIST,
@@ -114,8 +114,8 @@ class _Reader:
             if name in self.aliases:
                 self._refuse_double(element.line, path)
             elif name in self.addresses:
-                problem, cure = "a host already has this name", "Rename the alias"
-                self.said.refuse(element.line, path, problem, cure)
+                problem, hint = "a host already has this name", "Rename the alias"
+                self.said.refuse(element.line, path, problem, hint)
             if name:
                 self.aliases[name] = words
 
@@ -124,11 +124,11 @@ class _Reader:
     ) -> None:
         for word in words if self.knows_addresses else ():
             if word not in known:
-                cure = cure_of_name(word, known, "known names")
+                hint = name_hint(word, known, "known names")
                 problem = f"{word} is not a host of this cluster"
                 if len(known) > len(self.addresses):
                     problem += " or an alias"
-                self.said.refuse(element.line, path, problem, cure, element.text)
+                self.said.refuse(element.line, path, problem, hint, element.text)
 
     def _dissolve(self, words: tuple[str, ...]) -> tuple[str, ...]:
         """Return addresses with those of an alias in its place, each where it comes first."""
@@ -147,8 +147,8 @@ class _Reader:
             problem = f"the {' or '.join(attributes)} attribute is missing"
             if given:
                 problem = f"{' and '.join(attributes)} cannot be used together"
-            cure = f"Use this form: {example}"
-            self.said.refuse(element.line, own, problem, cure)
+            hint = f"Use this form: {example}"
+            self.said.refuse(element.line, own, problem, hint)
         elif not NAME.fullmatch(text):
             problem = NAME_PROBLEM
             self.said.refuse(
@@ -217,7 +217,7 @@ class _Reader:
             return row.kind.read(element.text)
         except ValueError as error:
             problem = str(error) if element.text else "the value is empty"
-            self.said.refuse(element.line, path, problem, row.cure, element.text)
+            self.said.refuse(element.line, path, problem, row.hint, element.text)
             return None
 
     def _check(
@@ -226,16 +226,16 @@ class _Reader:
         """Refuse attributes, elements and text that have no place in an element."""
         for name, value in element.attributes.items():
             if name not in attributes:
-                cure = _cure_of_place(name, attributes, "attributes")
+                hint = _cure_of_place(name, attributes, "attributes")
                 own = join(path or element.tag, name)
                 self.said.refuse(
-                    element.line, own, "this attribute is not allowed here", cure, value
+                    element.line, own, "this attribute is not allowed here", hint, value
                 )
         for child in element.children:
             if child.tag not in children:
-                cure = _cure_of_place(child.tag, children, "elements")
+                hint = _cure_of_place(child.tag, children, "elements")
                 problem = "this element is not allowed here"
-                self.said.refuse(child.line, join(path, child.tag), problem, cure, child.text)
+                self.said.refuse(child.line, join(path, child.tag), problem, hint, child.text)
         if children and element.text:
             problem = "text is not allowed between elements"
             self.said.refuse(element.line, path or element.tag, problem, "Remove it", element.text)
@@ -256,4 +256,4 @@ class _Reader:
 
 
 def _cure_of_place(name: str, known: Sequence[str], what: str) -> str:
-    return cure_of_name(name, known, f"allowed {what}") if known else "Remove it"
+    return name_hint(name, known, f"allowed {what}") if known else "Remove it"

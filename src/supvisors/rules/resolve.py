@@ -10,22 +10,22 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from supvisors.model import ApplicationRule, ProcessRule
-from supvisors.rules.book import ManagedApplication, Program, SiteRules
-from supvisors.rules.diagnostics import Diagnostics, cure_of_name, join
+from supvisors.rules.book import ClusterRules, ManagedApplication, Program
+from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.reader import Declaration, Declarations
 
 #: What a program that is silent about it has of its application.
 _INHERITED = ("starting_failure_strategy", "running_failure_strategy", "self_fence")
 
 
-def resolve(sheet: Declarations, file: str, said: Diagnostics) -> SiteRules:
+def resolve(sheet: Declarations, file: str, said: Diagnostics) -> ClusterRules:
     """Return the rules of a file.
 
     Args:
         said: takes every mistake, and the warnings.
     """
     _check_references(sheet, said)
-    return SiteRules(
+    return ClusterRules(
         file, {each.name: _application(each, sheet, said) for each in sheet.applications}
     )
 
@@ -96,8 +96,8 @@ def _check_references(sheet: Declarations, said: Diagnostics) -> None:
     for written in (*sheet.models.values(), *programs):
         name = written.values.get("reference")
         if name is not None and name not in sheet.models:
-            cure = cure_of_name(name, sheet.models, "models")
-            said.refuse(*_at_reference(written), "no <model> element has this name", cure, name)
+            hint = name_hint(name, sheet.models, "models")
+            said.refuse(*_at_reference(written), "no <model> element has this name", hint, name)
     for model in sheet.models.values():
         if model in list(_referred(model, sheet)):
             name = model.values["reference"]

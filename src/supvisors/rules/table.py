@@ -64,7 +64,7 @@ class ElementRow:
         return self.alias_of or self.name
 
     @property
-    def cure(self) -> str:
+    def hint(self) -> str:
         """What to write instead of a wrong value."""
         example = f"<{self.name}>{self.kind.example}</{self.name}>"
         return f"Use {self.kind.allowed}, for example: {example}"

@@ -30,7 +30,7 @@ class Exposure:
 
     path: str
     problem: str
-    cure: str
+    hint: str
 
 
 def exposed(path: str, users: Collection[int], *, to_groups: bool = True) -> Exposure | None:
@@ -51,8 +51,8 @@ def exposed(path: str, users: Collection[int], *, to_groups: bool = True) -> Exp
         info = os.lstat(place)
         if info.st_uid not in trusted:
             owner = f"-R {_name_of(max(users, default=0))}" if place == last else "root"
-            cure = f"Run 'chown {owner} {place}', or choose another directory"
-            return Exposure(place, f"it is owned by {_name_of(info.st_uid)}", cure)
+            hint = f"Run 'chown {owner} {place}', or choose another directory"
+            return Exposure(place, f"it is owned by {_name_of(info.st_uid)}", hint)
         if not stat.S_ISDIR(info.st_mode) or (info.st_mode & stat.S_ISVTX and place != last):
             continue
         mode = f"(mode {stat.S_IMODE(info.st_mode):04o})"

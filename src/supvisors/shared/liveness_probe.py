@@ -48,7 +48,7 @@ QUESTION = re.compile(rb"([0-9a-f]{32}) ([0-9a-f]{64})")
 RETRY_ERRNOS = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
 
 #: The secret, the IP address to listen at or '*', and the port.
-WitnessPlace = tuple[str, str, int]
+ProbeEndpoint = tuple[str, str, int]
 
 
 def proof(secret: str, speaker: str, nonce: str, words: str = "") -> str:
@@ -81,21 +81,21 @@ class Reporter(Protocol):
         """Deal with the exception that is being handled."""
 
 
-class WitnessClient:
+class ProbeClient:
     """One accepted connection.
 
     Attributes:
-        heard_s: when it was accepted or asked last, on `time.monotonic`.
+        received_s: when it was accepted or asked last, on `time.monotonic`.
         nonce: of its last request, '' until it has responded to the challenge.
         challenge: '' until it has sent a first request with a valid proof.
     """
 
-    def __init__(self, owner: WitnessPort, sock: socket.socket) -> None:
+    def __init__(self, owner: ProbePort, sock: socket.socket) -> None:
         self._owner = owner
         self._sock = sock
         self._in = b""
         self.fd = sock.fileno()
-        self.heard_s = time.monotonic()
+        self.received_s = time.monotonic()
         self.nonce = ""
         self.challenge = ""
         self._sequence = 0
@@ -167,7 +167,7 @@ class WitnessClient:
             return
         self._sequence += 1
         if self.challenge:
-            self.nonce, self.heard_s = nonce, time.monotonic()
+            self.nonce, self.received_s = nonce, time.monotonic()
             self.say(self._owner.words())
         else:
             self.challenge = os.urandom(16).hex()
@@ -175,12 +175,12 @@ class WitnessClient:
         self._owner.enforce_limits()
 
 
-class WitnessPort:
+class ProbePort:
     """The port, over all reloads of one supervisord.
 
     Args:
         boot: identity of this life of supervisord.
-        agent: tells what became of the agent (as in `WitnessReport`), and why.
+        agent: tells what became of the agent (as in `ProbeReport`), and why.
 
     Attributes:
         secret: what proofs are made with, '' until an agent handed it over.
@@ -196,7 +196,7 @@ class WitnessPort:
         self._host, self._port = "", 0
         self._socket_map: dict[int, Any] | None = None
         self._sock: socket.socket | None = None
-        self._clients: list[WitnessClient] = []
+        self._clients: list[ProbeClient] = []
         self._is_full = self._is_inherited = False
 
     def begin(self, socket_map: dict[int, Any]) -> None:
@@ -244,7 +244,7 @@ class WitnessPort:
         """Cut strangers, and try again what could not be done. Called every 5 s."""
         oldest_s = time.monotonic() - STRANGER_AGE_MAX_S
         for client in list(self._clients):
-            if not client.nonce and client.heard_s < oldest_s:
+            if not client.nonce and client.received_s < oldest_s:
                 client.close()
         self._is_full = False
         self._listen()
@@ -266,9 +266,9 @@ class WitnessPort:
             (unknown, STRANGERS_MAX),
         ):
             if len(clients) > limit:
-                min(clients, key=lambda client: client.heard_s).close()
+                min(clients, key=lambda client: client.received_s).close()
 
-    def forget(self, client: WitnessClient) -> None:
+    def forget(self, client: ProbeClient) -> None:
         """Let go of a connection that is being closed."""
         if self._socket_map is not None:
             self._socket_map.pop(client.fd, None)
@@ -332,7 +332,7 @@ class WitnessPort:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_S)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_S // 3)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
-        client = WitnessClient(self, sock)
+        client = ProbeClient(self, sock)
         self._clients.append(client)
         assert self._socket_map is not None, "it listens in a loop only"
         self._socket_map[client.fd] = client

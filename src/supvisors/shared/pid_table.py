@@ -34,7 +34,7 @@ _STATE, _STARTED = 0, 19
 
 
 @dataclass(frozen=True, slots=True)
-class RollEntry:
+class PidEntry:
     """One process that supervisord spawned, and how it is to be stopped.
 
     Attributes:
@@ -103,7 +103,7 @@ def boot_ns(started: int) -> int:
     return started * 1_000_000_000 // os.sysconf("SC_CLK_TCK")
 
 
-class Roll:
+class PidTableFile:
     """The roll of this supervisord.
 
     Args:
@@ -111,13 +111,13 @@ class Roll:
         living: the processes that run already.
     """
 
-    def __init__(self, path: str, living: tuple[RollEntry, ...] = ()) -> None:
+    def __init__(self, path: str, living: tuple[PidEntry, ...] = ()) -> None:
         self.path = path
-        self._living: dict[int, RollEntry] = {entry.pid: entry for entry in living}
+        self._living: dict[int, PidEntry] = {entry.pid: entry for entry in living}
         self._fd = -1
         self._stale_lines = 0
 
-    def add(self, entry: RollEntry) -> None:
+    def add(self, entry: PidEntry) -> None:
         """Note that a process runs, or what else is known of it now.
 
         Raises:
@@ -185,7 +185,7 @@ class PidTableReplacedError(Exception):
     """Another supervisord has begun its roll in the place of the one that was asked for."""
 
 
-def survivors(path: str, dead_pid: int | None = None) -> tuple[RollEntry, ...]:
+def survivors(path: str, dead_pid: int | None = None) -> tuple[PidEntry, ...]:
     """Return what still runs of all that a supervisord had running when it died.
 
     Args:
@@ -210,7 +210,7 @@ def survivors(path: str, dead_pid: int | None = None) -> tuple[RollEntry, ...]:
         raise ValueError(f"the file is not a valid PID table ({error!r})") from error
 
 
-def _living(data: bytes, dead_pid: int | None) -> tuple[RollEntry, ...]:
+def _living(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
     # the last line may have been cut off with its writer
     lines = [json.loads(line) for line in data.splitlines(keepends=True) if line[-1:] == b"\n"]
     writer, changes = lines[0], lines[1:]
@@ -221,13 +221,13 @@ def _living(data: bytes, dead_pid: int | None) -> tuple[RollEntry, ...]:
             raise PidTableReplacedError
     elif writer.get("boot") != boot_id() or start_time(writer["pid"]) == writer["started"]:
         return ()
-    living: dict[int, RollEntry] = {}
+    living: dict[int, PidEntry] = {}
     for change in changes:
         if "ended" in change:
             living.pop(change["ended"], None)
         else:
             run = change.pop("run", None)
-            living[change["pid"]] = RollEntry(**change, run=run and run_from_json(run))
+            living[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
     return tuple(entry for entry in living.values() if entry.lives())
 
 

@@ -26,11 +26,11 @@ CURSOR_NAME: Final = "cursor"
 #: The content of that file: supervisord's boot identity and a record number.
 CURSOR_FORMAT: Final = struct.Struct("16sQ")
 #: The agent's socket for the door, and the file in which a door leaves its pid and its refusal.
-DESK_NAME: Final = "desk.sock"
+CONTROL_SOCKET_NAME: Final = "desk.sock"
 REFUSAL_NAME: Final = "refusal"
 #: The variables that tell both where the desk is, and the door its options.
-DESK_VARIABLE: Final = "SUPVISORS_DESK"
-DOOR_VARIABLE: Final = "SUPVISORS_DOOR"
+CONTROL_SOCKET_VARIABLE: Final = "SUPVISORS_DESK"
+HTTP_VARIABLE: Final = "SUPVISORS_DOOR"
 
 _DIRECTORY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -168,7 +168,7 @@ def remove(directory: str) -> None:
     """
     with contextlib.suppress(OSError):
         with _entered(directory) as place:
-            for name in (SOCKET_NAME, CURSOR_NAME, DESK_NAME, REFUSAL_NAME):
+            for name in (SOCKET_NAME, CURSOR_NAME, CONTROL_SOCKET_NAME, REFUSAL_NAME):
                 _remove_from(place, name)
         os.rmdir(directory)
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import threading
 from typing import Final, Generic
 
-from supvisors.storage.record_file import Register, RegisterKind, StateError, StateFile
+from supvisors.storage.record_file import RecordKind, Register, StateError, StateFile
 from supvisors.system.log import Log
 
 #: How long a save waits for the disk; a good one takes some ms.
@@ -32,11 +32,11 @@ class RegisterSaver(Generic[Register]):
         save_count: how often `save` was called.
     """
 
-    def __init__(self, state_dir: str | None, kind: RegisterKind[Register], log: Log) -> None:
+    def __init__(self, state_dir: str | None, kind: RecordKind[Register], log: Log) -> None:
         self._file: StateFile[Register] | None = (
             StateFile(state_dir, kind) if state_dir is not None else None
         )
-        self._kind: RegisterKind[Register] = kind
+        self._kind: RecordKind[Register] = kind
         self._log = log
         self._trouble = ""
         self._changed = threading.Condition()

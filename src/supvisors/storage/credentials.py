@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import urlsplit
 
-from supvisors.config import AddressEntry, Mistake, Settings, Where, leaves_loopback
+from supvisors.config import AddressEntry, ConfigProblem, Settings, Where, leaves_loopback
 from supvisors.shared.files import read_whole
 from supvisors.shared.installation import extra_hint
 
@@ -24,11 +24,11 @@ FILE_BYTES_MAX: Final = 64 * 1024
 _MAKE: Final = "Run 'supvisors keys nats --init' to create it"
 
 
-def hub_faults(settings: Settings, where: Where) -> Iterator[Mistake]:
+def nats_problems(settings: Settings, where: Where) -> Iterator[ConfigProblem]:
     """Yield why an agent cannot use its hub as it is configured."""
 
-    def mistake(option: str, value: str, problem: str, cure: str) -> Mistake:
-        return Mistake(*where(option), option, value, problem, cure)
+    def mistake(option: str, value: str, problem: str, hint: str) -> ConfigProblem:
+        return ConfigProblem(*where(option), option, value, problem, hint)
 
     servers = ",".join(settings.servers)
     if missing := [name for name in LIBRARIES if importlib.util.find_spec(name) is None]:
@@ -41,13 +41,13 @@ def hub_faults(settings: Settings, where: Where) -> Iterator[Mistake]:
             "without a credential, anyone who can reach these servers could send commands to the "
             "cluster"
         )
-        cure = "Set cluster_credentials = %(here)s/nats.nk, and run 'supvisors keys nats --init'"
-        yield mistake("cluster", servers, problem, cure)
+        hint = "Set cluster_credentials = %(here)s/nats.nk, and run 'supvisors keys nats --init'"
+        yield mistake("cluster", servers, problem, hint)
     for option in ("cluster_credentials", "cluster_key", "cluster_cert", "cluster_ca"):
         path = getattr(settings, option)
         if path is not None and (fault := _fault_of(option, path)) is not None:
             is_unreadable = not os.access(path, os.R_OK)  # a secret may be delivered after boot
-            yield Mistake(*where(option), option, path, *fault, is_temporary=is_unreadable)
+            yield ConfigProblem(*where(option), option, path, *fault, is_temporary=is_unreadable)
 
 
 def _fault_of(option: str, path: str) -> tuple[str, str] | None:
@@ -59,8 +59,8 @@ def _fault_of(option: str, path: str) -> tuple[str, str] | None:
         if option == "cluster_ca" and os.path.isfile(path) and os.access(path, os.R_OK):
             return None  # a bundle of many authorities is long
         is_missing = is_credential and isinstance(error, FileNotFoundError)
-        cure = _MAKE if is_missing else "Choose a file that the agent's user can read"
-        return f"it cannot be read ({error.strerror})", cure
+        hint = _MAKE if is_missing else "Choose a file that the agent's user can read"
+        return f"it cannot be read ({error.strerror})", hint
     if mode & 0o077 and (is_credential or option == "cluster_key"):
         return (
             f"other users can read it (mode {stat.S_IMODE(mode):04o})"

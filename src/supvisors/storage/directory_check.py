@@ -11,7 +11,7 @@ import pwd
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from supvisors.config import Mistake, Settings, Where, leaves_loopback
+from supvisors.config import ConfigProblem, Settings, Where, leaves_loopback
 from supvisors.keys import Keys, KeysError, KeyStore
 from supvisors.shared.exposure import exposed
 
@@ -30,8 +30,8 @@ class StateDir:
     """
 
     keys: Keys | None
-    faults: tuple[Mistake, ...]
-    warnings: tuple[Mistake, ...]
+    faults: tuple[ConfigProblem, ...]
+    warnings: tuple[ConfigProblem, ...]
 
 
 def examine(settings: Settings, where: Where, agent: int | None = None) -> StateDir:
@@ -42,18 +42,18 @@ def examine(settings: Settings, where: Where, agent: int | None = None) -> State
         agent: as which user the agent runs; None where that is not known for sure.
     """
 
-    def mistake(option: str, value: str, problem: str, cure: str) -> Mistake:
+    def mistake(option: str, value: str, problem: str, hint: str) -> ConfigProblem:
         file, line = where(option)
-        return Mistake(file, line, option, value, problem, cure)
+        return ConfigProblem(file, line, option, value, problem, hint)
 
     path = settings.state_dir or ""
     need = _need(settings)
     if not path:
-        cure = f"{_SET}; then run 'supvisors keys init'"
+        hint = f"{_SET}; then run 'supvisors keys init'"
         faults = (
             [
                 mistake(
-                    OPTION, "", f"it is not set, but keys are stored in state_dir, and {need}", cure
+                    OPTION, "", f"it is not set, but keys are stored in state_dir, and {need}", hint
                 )
             ]
             if need
@@ -67,17 +67,17 @@ def examine(settings: Settings, where: Where, agent: int | None = None) -> State
         )
         if exposure.path != path:
             problem = f"{exposure.path}: {problem}"
-        return StateDir(None, (mistake(OPTION, path, problem, exposure.cure),), ())
+        return StateDir(None, (mistake(OPTION, path, problem, exposure.hint),), ())
     warnings = [mistake(OPTION, path, *words) for words in _no_writing(settings, path)]
     try:
         keys = _keys(path, settings)
     except KeysError as error:
-        fault = mistake(OPTION, path, f"{error.file}: {error.problem}", error.cure)
+        fault = mistake(OPTION, path, f"{error.file}: {error.problem}", error.hint)
         return StateDir(None, (fault,), tuple(warnings))
     if keys is None:
         problem = f"there is no key in {KeyStore(path).own_path}, but {need}"
-        cure = "Run 'supvisors keys init'"
-        faults = [mistake(OPTION, path, problem, cure)] if need else []
+        hint = "Run 'supvisors keys init'"
+        faults = [mistake(OPTION, path, problem, hint)] if need else []
         return StateDir(None, tuple(faults), tuple(warnings))
     warnings += [mistake(OPTION, path, *words) for words in _others(settings, keys)]
     return StateDir(keys, (), tuple(warnings))
@@ -85,7 +85,7 @@ def examine(settings: Settings, where: Where, agent: int | None = None) -> State
 
 def examine_logfile(
     settings: Settings, where: Where, agent: int | None = None
-) -> tuple[Mistake, ...]:
+) -> tuple[ConfigProblem, ...]:
     """Return what lets others choose the file on which the agent writes; arguments as `examine`."""
     path = settings.logfile
     if path is None:
@@ -101,7 +101,7 @@ def examine_logfile(
     if exposure.path != path:
         problem = f"{exposure.path}: {problem}"
     file, line = where("logfile")
-    return (Mistake(file, line, "logfile", path, problem, exposure.cure),)
+    return (ConfigProblem(file, line, "logfile", path, problem, exposure.hint),)
 
 
 def _need(settings: Settings) -> str:
@@ -157,17 +157,17 @@ def _no_writing(settings: Settings, path: str) -> Iterator[tuple[str, str]]:
     user = _user(settings)
     name = user.pw_name if user else _own_name()
     if not os.path.isdir(nearest):
-        problem, cure = f"{nearest} is not a directory", "Set the path of a directory"
+        problem, hint = f"{nearest} is not a directory", "Set the path of a directory"
     elif _may_write(nearest, user):
         return
     else:
-        problem, cure = f"user {name} cannot write to {nearest}", f"Run 'chown -R {name} {nearest}'"
+        problem, hint = f"user {name} cannot write to {nearest}", f"Run 'chown -R {name} {nearest}'"
         if nearest != path:
-            cure = f"Create {path}, and make {name} its owner"
+            hint = f"Create {path}, and make {name} its owner"
     yield (
         f"{problem}, so saved state, such as which hosts are fenced, is lost when the agent "
         "restarts, and there is no event journal",
-        cure,
+        hint,
     )
 
 

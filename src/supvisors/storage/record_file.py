@@ -63,26 +63,26 @@ FILE_BYTES_MAX: Final = 64 * 1024 * 1024
 class StateError(Exception):
     """The disk did not do what was asked; the text is one line for the operator."""
 
-    def __init__(self, file: str, problem: str, cure: str) -> None:
-        super().__init__(" ".join(f"{file}: {problem}. {cure}.".split()))
+    def __init__(self, file: str, problem: str, hint: str) -> None:
+        super().__init__(" ".join(f"{file}: {problem}. {hint}.".split()))
         self.file = file
 
 
 @dataclass(frozen=True, slots=True)
-class RegisterKind(Generic[Register]):
+class RecordKind(Generic[Register]):
     """One kind of register.
 
     Attributes:
         name: of the file and of the list in it.
         record: what the list is of.
         unknown: what is not known without the file.
-        cure: what an operator does then.
+        hint: what an operator does then.
     """
 
     name: str
     record: type[Register]
     unknown: str
-    cure: str
+    hint: str
 
     @property
     def file_name(self) -> str:
@@ -94,31 +94,31 @@ class RegisterKind(Generic[Register]):
         return f"{self.name}.json.damaged"
 
 
-FENCES: Final = RegisterKind(
+FENCES: Final = RecordKind(
     "fences",
     Fence,
     "this host no longer knows which hosts are fenced",
     "Run 'supvisors fence ADDRESS' again for each host that should be fenced",
 )
-DESIRED: Final = RegisterKind(
+DESIRED: Final = RecordKind(
     "desired",
     DesiredState,
     "the commands that were neither committed nor sent to another host are lost",
     "Repeat the stop and disable commands that were given while this host had no master",
 )
-INTENTS: Final = RegisterKind(
+INTENTS: Final = RecordKind(
     "intents",
     SavedIntent,
     "this host no longer knows what operators have stopped, disabled or drained",
     "Repeat the stop, disable and drain commands that should still apply",
 )
-ABSENCES: Final = RegisterKind(
+ABSENCES: Final = RecordKind(
     "absences",
     Absence,
     "this host no longer knows which hosts are marked as absent",
     "Run 'supvisors absent ADDRESS' again for each host that is switched off",
 )
-ROSTER: Final = RegisterKind(
+ROSTER: Final = RecordKind(
     "roster",
     RosterEntry,
     (
@@ -127,37 +127,37 @@ ROSTER: Final = RegisterKind(
     ),
     "Wait until this host has reached a director, then check 'supvisors status'",
 )
-REPORTS: Final = RegisterKind(
+REPORTS: Final = RecordKind(
     "reports",
     HostLost,
     "only the managed programs of hosts whose agents are down can be shown",
     "Start the agents on those hosts",
 )
-DIRECTORS: Final = RegisterKind(
+DIRECTORS: Final = RecordKind(
     "directors",
     DirectorRecord,
     "this host uses the 'directors' option until it gets the current list from a director",
     "Wait until this host has reached a director, then check 'supvisors status'",
 )
-RULES: Final = RegisterKind(
+RULES: Final = RecordKind(
     "rules",
     RulesRecord,
     "this host uses its own rules file until it gets the stored rules from the master",
     "Wait until this host has reached the master, then check 'supvisors status'",
 )
-INSTRUCTIONS: Final = RegisterKind(
+INSTRUCTIONS: Final = RecordKind(
     "instructions",
     Instructions,
     "autostart may start programs that an operator has stopped",
     "Restart the agent, which writes the file again",
 )
-CHECKPOINTS: Final = RegisterKind(
+CHECKPOINTS: Final = RecordKind(
     "checkpoints",
     Checkpoint,
     "an event client that reconnects may receive old events again",
     "Restart disconnected clients without their saved positions in the event stream (cursors)",
 )
-LAST_KNOWN: Final = RegisterKind(
+LAST_KNOWN: Final = RecordKind(
     "last_known",
     LastKnown,
     "programs on other hosts are shown as UNKNOWN while this host cannot reach any director",
@@ -175,9 +175,9 @@ class StateFile(Generic[Register]):
         directory: `state_dir`.
     """
 
-    def __init__(self, state_dir: str, kind: RegisterKind[Register]) -> None:
+    def __init__(self, state_dir: str, kind: RecordKind[Register]) -> None:
         self.directory = state_dir
-        self._kind: RegisterKind[Register] = kind
+        self._kind: RecordKind[Register] = kind
         self._path = os.path.join(state_dir, kind.file_name)
 
     def load(self) -> tuple[Register, ...]:
@@ -251,7 +251,7 @@ class StateFile(Generic[Register]):
             self._path,
             f"is damaged ({why}), so it was renamed to {self._kind.damaged_name}, and "
             f"{self._kind.unknown}",
-            self._kind.cure,
+            self._kind.hint,
         )
 
     def _refused(self, problem: str, error: OSError, action: str) -> StateError:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from supvisors.config import AddressEntry, Mistake, Settings, Where
+from supvisors.config import AddressEntry, ConfigProblem, Settings, Where
 from supvisors.config.cluster import MESH
 from supvisors.core.messages import FIRST_STAMP, RosterEntry
 from supvisors.core.records import DirectorRecord
@@ -92,7 +92,9 @@ def with_roster(settings: Settings, roster: Sequence[RosterEntry]) -> Settings:
     return replace(settings, addresses=addresses, removed=removed)
 
 
-def overruled(settings: Settings, roster: Sequence[RosterEntry], where: Where) -> Iterator[Mistake]:
+def overruled(
+    settings: Settings, roster: Sequence[RosterEntry], where: Where
+) -> Iterator[ConfigProblem]:
     """Yield the entries of `address_list` that do not count, since the roster says otherwise."""
     known = {entry.name: entry for entry in roster if entry.stamp}
     if not known or settings.servers:  # a hub admits whoever has a credential
@@ -104,5 +106,5 @@ def overruled(settings: Settings, roster: Sequence[RosterEntry], where: Where) -
                 f"{entry} is ignored: hosts have been added or removed with 'supvisors cluster', "
                 "and the cluster's current host list does not have this entry"
             )
-            cure = f"Run 'supvisors cluster add {entry.name} {entry.host}:{entry.port} KEY'"
-            yield Mistake(*where("address_list"), "address_list", "", problem, cure)
+            hint = f"Run 'supvisors cluster add {entry.name} {entry.host}:{entry.port} KEY'"
+            yield ConfigProblem(*where("address_list"), "address_list", "", problem, hint)

@@ -40,7 +40,7 @@ from supvisors.system.log import Log
 Register = TypeVar("Register", Fence, DesiredState, Absence, RosterEntry)
 
 
-class Registers:
+class SavedRecords:
     """Loads and saves the registers that outlive the agent.
 
     Args:

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
-from supvisors.config import Mistake, Where
+from supvisors.config import ConfigProblem, Where
 
 #: A limit is near when this part of it is taken.
 FULL: Final = 0.8
@@ -41,11 +41,11 @@ def raise_limit() -> int:
 
 
 def too_many_addresses(
-    count: int, limit: int, where: Where, *, has_keys: bool, has_hub: bool = False
-) -> list[Mistake]:
+    count: int, limit: int, where: Where, *, has_keys: bool, uses_nats: bool = False
+) -> list[ConfigProblem]:
     """Return the mistake of an address list whose agent needs more than `limit` files, or none."""
     each = PEER_FILES if has_keys else PEER_FILES_WITHOUT_KEYS
-    each = PEER_FILES_ON_HUB if has_hub else each
+    each = PEER_FILES_ON_HUB if uses_nats else each
     needed = BASE_FILES + each * (count - 1)
     if count == 1 or needed <= limit:
         return []
@@ -54,11 +54,11 @@ def too_many_addresses(
         f"{count} hosts need {needed} open files, but the agent's limit is {limit}, which is "
         f"enough for {fitting}"
     )
-    cure = (
+    hint = (
         f"If supervisord runs as root, set minfds = {needed} in [supervisord]; otherwise raise "
         f"its hard limit (LimitNOFILE={needed} in systemd). Then restart supervisord"
     )
-    return [Mistake(*where("address_list"), "address_list", "", problem, cure)]
+    return [ConfigProblem(*where("address_list"), "address_list", "", problem, hint)]
 
 
 def open_files() -> Sequence[int]:

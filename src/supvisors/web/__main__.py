@@ -15,7 +15,12 @@ import zlib
 from pathlib import Path
 
 from supvisors.config import ConfigError
-from supvisors.shared.run_directory import DESK_VARIABLE, DOOR_VARIABLE, REFUSAL_NAME, locate
+from supvisors.shared.run_directory import (
+    CONTROL_SOCKET_VARIABLE,
+    HTTP_VARIABLE,
+    REFUSAL_NAME,
+    locate,
+)
 from supvisors.system.atomic_file import write_file
 from supvisors.system.log import Log
 from supvisors.web import startup
@@ -29,7 +34,7 @@ OOM_SCORE_ADJUSTMENT = "1000"
 def main() -> int:
     """Run the door until it is told to end; return its exit status."""
     log, parent = Log(), os.getppid()
-    desk, options = os.environ.pop(DESK_VARIABLE, ""), os.environ.pop(DOOR_VARIABLE, "")
+    desk, options = os.environ.pop(CONTROL_SOCKET_VARIABLE, ""), os.environ.pop(HTTP_VARIABLE, "")
     if not desk or not options:
         log.write(
             "critical",
@@ -49,12 +54,12 @@ def main() -> int:
         write_file(locate(refusal), f"{os.getpid()} {text}".encode())
         return EXIT_REFUSED
 
-    from supvisors.web.server import Door
+    from supvisors.web.server import HttpServer
 
     os.nice(NICENESS)
     with contextlib.suppress(OSError):  # a container may forbid it
         Path("/proc/self/oom_score_adj").write_text(OOM_SCORE_ADJUSTMENT)
-    asyncio.run(Door(section, settings, hooks, desk, log).serve(port, parent))
+    asyncio.run(HttpServer(section, settings, hooks, desk, log).serve(port, parent))
     return 0
 
 

@@ -15,7 +15,12 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.api import control_socket
-from supvisors.api.control_socket import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
+from supvisors.api.control_socket import (
+    ControlRequest,
+    ControlResponse,
+    HttpWarnings,
+    SummaryUpdate,
+)
 from supvisors.api.roles import Role
 from supvisors.shared.run_directory import locate
 from supvisors.system.log import Log
@@ -46,14 +51,14 @@ class AgentLink:
     def __init__(
         self,
         path: str,
-        heard: Callable[[BoardUpdate | None], None],
-        answer: Callable[[DeskCall], Awaitable[object]],
+        heard: Callable[[SummaryUpdate | None], None],
+        answer: Callable[[ControlRequest], Awaitable[object]],
         log: Log,
     ) -> None:
         self._path, self._heard, self._answer, self._log = path, heard, answer, log
         self._writer: asyncio.StreamWriter | None = None
         self._ids = itertools.count(1)
-        self._calls: dict[int, asyncio.Future[DeskAnswer]] = {}
+        self._calls: dict[int, asyncio.Future[ControlResponse]] = {}
         self._warnings: tuple[str, ...] = ()
 
     async def run(self) -> None:
@@ -76,14 +81,14 @@ class AgentLink:
         by: str = "",
         timeout_s: float = CALL_TIMEOUT_S,
         role: Role = Role.WATCH,
-    ) -> DeskAnswer:
+    ) -> ControlResponse:
         """Return the outcome of a command, which may be a fault."""
         number, writer = next(self._ids), self._writer
         if writer is None or writer.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
-            return DeskAnswer(number, fault=control_socket.UNAVAILABLE, text=NO_AGENT)
+            return ControlResponse(number, fault=control_socket.UNAVAILABLE, text=NO_AGENT)
         answer = self._calls[number] = asyncio.get_running_loop().create_future()
         until_s = time.monotonic() + BEGIN_TIMEOUT_S
-        _send(writer, DeskCall(number, method, list(params), by, until_s, role))
+        _send(writer, ControlRequest(number, method, list(params), by, until_s, role))
         try:
             await asyncio.wait([answer], timeout=timeout_s)
         finally:
@@ -113,7 +118,7 @@ class AgentLink:
         """Let `supvisors status` show these troubles of the door, and no others."""
         if warnings != self._warnings and self._writer is not None:
             self._warnings = warnings
-            _send(self._writer, DoorWarnings(warnings))
+            _send(self._writer, HttpWarnings(warnings))
 
     async def _hear(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, answers: asyncio.TaskGroup
@@ -121,21 +126,23 @@ class AgentLink:
         self._log.write("info", "connected to the agent")
         while True:
             match line := control_socket.decode_line(await reader.readuntil()):
-                case BoardUpdate():
+                case SummaryUpdate():
                     self._heard(line)
-                case DeskAnswer() if line.id in self._calls:
+                case ControlResponse() if line.id in self._calls:
                     self._calls.pop(line.id).set_result(line)
-                case DeskCall():
+                case ControlRequest():
                     answers.create_task(self._perform(writer, line))
 
-    async def _perform(self, writer: asyncio.StreamWriter, call: DeskCall) -> None:
+    async def _perform(self, writer: asyncio.StreamWriter, call: ControlRequest) -> None:
         try:
             _send(
                 writer,
-                DeskAnswer(call.id, msgspec.Raw(control_socket.as_json(await self._answer(call)))),
+                ControlResponse(
+                    call.id, msgspec.Raw(control_socket.as_json(await self._answer(call)))
+                ),
             )
         except HttpError as problem:
-            _send(writer, DeskAnswer(call.id, fault=problem.fault, text=problem.detail))
+            _send(writer, ControlResponse(call.id, fault=problem.fault, text=problem.detail))
 
     def _drop(self, error: Exception) -> None:
         if self._writer is None:
@@ -149,14 +156,14 @@ class AgentLink:
         self._heard(None)
 
 
-def _unanswered(number: int) -> DeskAnswer:
+def _unanswered(number: int) -> ControlResponse:
     text = (
         "the agent did not respond, so it is unknown whether the command ran. Hint: check "
         "'supvisors status' before you retry"
     )
-    return DeskAnswer(number, fault=NO_ANSWER, text=text)
+    return ControlResponse(number, fault=NO_ANSWER, text=text)
 
 
-def _send(writer: asyncio.StreamWriter, line: control_socket.DeskLine) -> None:
+def _send(writer: asyncio.StreamWriter, line: control_socket.ControlMessage) -> None:
     if not writer.is_closing():
         writer.write(control_socket.encode_line(line))

@@ -18,7 +18,7 @@ from typing import Final
 from starlette.routing import WebSocketRoute
 
 from supvisors import __version__
-from supvisors.api.control_socket import Board, DeskCall
+from supvisors.api.control_socket import ClusterSummary, ControlRequest
 from supvisors.api.roles import Role
 from supvisors.config.http import HttpSettings
 from supvisors.model import Body
@@ -50,7 +50,7 @@ FAREWELL_S: Final = 0.1
 FAREWELL_TURNS: Final = 20
 
 
-class Door:
+class HttpServer:
     """The parts of one door.
 
     Args:
@@ -138,7 +138,7 @@ class Door:
         live = WebSocketRoute(LIVE_PATH, LiveRoute(feed, agent, gateway, access, carrier).serve)
         return HttpApp(routes, live, self._settings, access, self._log)
 
-    def _observe(self, news: Body | Board) -> None:
+    def _observe(self, news: Body | ClusterSummary) -> None:
         self._hooks.observe(news)
 
     def _counts(self) -> dict[str, Mapping[str, int]]:
@@ -153,7 +153,7 @@ class Door:
             },
         }
 
-    async def _answer(self, call: DeskCall) -> object:
+    async def _answer(self, call: ControlRequest) -> object:
         match call.method, call.params:
             case "open_session", [str(role), str(user)]:
                 if self._retry.warnings:  # the link could lead to another process on our port
@@ -166,11 +166,11 @@ class Door:
                 return True
             case "get_statistics_history", [str(address), str(namespec)]:
                 return await self._statistics.history(address, namespec)
-        cure = "run 'supervisorctl restart supvisors_http'"
+        hint = "run 'supervisorctl restart supvisors_http'"
         raise HttpError(
             "FAILED",
             f"the HTTP server is older than the agent and does not support {call.method}. "
-            f"Hint: {cure}",
+            f"Hint: {hint}",
         )
 
     async def _tick(self, supervisord_pid: int) -> None:

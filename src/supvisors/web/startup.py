@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from supvisors.config import ConfigError, Mistake, Where, locate_in_files
+from supvisors.config import ConfigError, ConfigProblem, Where, locate_in_files
 from supvisors.config.hooks import HookSettings, parse_hook
 from supvisors.config.http import HttpSettings, parse_http
 from supvisors.config.problem import SECTION
@@ -42,10 +42,10 @@ class ConfSection:
         return locate_in_files(self.file, section=self.name)
 
     def error(
-        self, option: str, problem: str, cure: str, *, is_temporary: bool = False
+        self, option: str, problem: str, hint: str, *, is_temporary: bool = False
     ) -> ConfigError:
         value = self.options.get(option, "")
-        mistake = Mistake(*self.where(option), option, value, problem, cure, self.name)
+        mistake = ConfigProblem(*self.where(option), option, value, problem, hint, self.name)
         return ConfigError((replace(mistake, is_temporary=is_temporary),))
 
 
@@ -54,11 +54,11 @@ class HookReading:
     """The hooks that work, each with its secret, and the mistakes of the others by name."""
 
     sound: list[tuple[HookSettings, bytes]] = field(default_factory=list)
-    broken: dict[str, tuple[Mistake, ...]] = field(default_factory=dict)
+    broken: dict[str, tuple[ConfigProblem, ...]] = field(default_factory=dict)
 
 
 def read_sections(collected: Mapping[str, Mapping[str, Any]]) -> tuple[ConfSection, HookReading]:
-    """Return `[supvisors]` and the hooks, of the result of the plugin's `collect_for_door`."""
+    """Return `[supvisors]` and the hooks, of the result of the plugin's `collect_http_options`."""
     sections = {name: ConfSection(name, **fields) for name, fields in collected.items()}
     main, hooks = sections.pop(SECTION), HookReading()
     for name, section in sections.items():
@@ -79,8 +79,8 @@ def read_http(section: ConfSection) -> HttpSettings:
     missing = [name for name in LIBRARIES if importlib.util.find_spec(name) is None]
     if missing and settings.port is not None:
         problem = f"the HTTP server requires packages that are not installed: {', '.join(missing)}"
-        cure = f"First {extra_hint('http')}, then run 'supervisorctl start supvisors_http'"
-        raise section.error("http_port", problem, cure)
+        hint = f"First {extra_hint('http')}, then run 'supervisorctl start supvisors_http'"
+        raise section.error("http_port", problem, hint)
     return settings
 
 
@@ -101,9 +101,9 @@ def load_tls(section: ConfSection, settings: HttpSettings) -> ssl.SSLContext | N
     except OSError as error:
         why = getattr(error, "reason", None) or "not in PEM format"
         problem = f"cannot load the certificate with http_key = {settings.key} ({why})"
-        cure = "Use a certificate and its matching key, both in PEM format and without a password"
+        hint = "Use a certificate and its matching key, both in PEM format and without a password"
         # A renewal replaces the two files one after the other.
-        raise section.error("http_certificate", problem, cure, is_temporary=True) from error
+        raise section.error("http_certificate", problem, hint, is_temporary=True) from error
     return context
 
 
@@ -122,16 +122,16 @@ def open_port(section: ConfSection, settings: HttpSettings) -> socket.socket:
     except (OSError, ValueError) as error:
         number = getattr(error, "errno", errno.EAFNOSUPPORT)
         problem = f"the HTTP server cannot listen on {host}:{port} ({os.strerror(number)})"
-        option, cure = "http_host", "Use an IP address of this host; 'ip address' lists them"
+        option, hint = "http_host", "Use an IP address of this host; 'ip address' lists them"
         if number == errno.EADDRINUSE:
             option = "http_port"
-            cure = (
+            hint = (
                 "Choose another port, or stop the process that uses it; 'ss -ltnp sport = "
                 f":{port}' shows which one"
             )
         elif number == errno.EACCES:
-            option, cure = "http_port", "Choose a port that the agent's user may use"
-        raise section.error(option, problem, cure, is_temporary=number != errno.EACCES) from error
+            option, hint = "http_port", "Choose a port that the agent's user may use"
+        raise section.error(option, problem, hint, is_temporary=number != errno.EACCES) from error
 
 
 def try_open_port(section: ConfSection, settings: HttpSettings) -> socket.socket | None:
@@ -163,14 +163,14 @@ def _read_file(section: ConfSection, option: str, *, is_secret: bool) -> bytes:
         with opened(path) as stream:
             mode, data = os.fstat(stream.fileno()).st_mode, stream.read(SECRET_BYTES_MAX).strip()
     except OSError as error:
-        cure = "Specify a file that the agent's user can read"
+        hint = "Specify a file that the agent's user can read"
         problem = f"the file cannot be read ({error.strerror})"
-        raise section.error(option, problem, cure, is_temporary=True) from error
+        raise section.error(option, problem, hint, is_temporary=True) from error
     if is_secret and mode & (stat.S_IRWXG | stat.S_IRWXO):
         raise section.error(
             option, "other users can read this secret file", f"Run 'chmod 600 {path}'"
         )
     if not data:
-        cure = "Add the missing content to the file, or remove the option"
-        raise section.error(option, "the file is empty", cure, is_temporary=True)
+        hint = "Add the missing content to the file, or remove the option"
+        raise section.error(option, "the file is empty", hint, is_temporary=True)
     return data

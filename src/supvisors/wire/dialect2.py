@@ -146,7 +146,7 @@ class RemovedMessage(msgspec.Struct, frozen=True):
     gone: Gone
 
 
-class BeatMessage(msgspec.Struct, frozen=True):
+class HeartbeatMessage(msgspec.Struct, frozen=True):
     """A publisher is there, and has published so much."""
 
     positions: Positions
@@ -187,7 +187,7 @@ class Page(msgspec.Struct, frozen=True):
     records: tuple[RecordMessage, ...]
 
 
-Message = Live | RemovedMessage | BeatMessage | SnapshotMessage | Page
+Message = Live | RemovedMessage | HeartbeatMessage | SnapshotMessage | Page
 
 _WRITER: Final = msgspec.json.Encoder()
 
@@ -209,7 +209,7 @@ def encode_removed(meta: Meta, gone: Gone) -> list[bytes]:
     return [REMOVED, _written(meta), _written(gone)]
 
 
-def encode_beat(positions: Positions) -> list[bytes]:
+def encode_heartbeat(positions: Positions) -> list[bytes]:
     """Frames of a beat."""
     return [BEAT, _written(positions)]
 

@@ -15,8 +15,8 @@ from supvisors.model import Body, ProcessFacts
 from supvisors.utils import PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER
 from supvisors.wire import dialect1
 from supvisors.wire.dialect2 import (
-    BeatMessage,
     Gone,
+    HeartbeatMessage,
     Live,
     Message,
     Meta,
@@ -103,7 +103,7 @@ def decode(frames: Sequence[bytes]) -> Message:
         return RemovedMessage(_meta(frames), _read(_GONE, frames, 2, Reason.BAD_CONTENT))
     if topic == BEAT:
         _check_count(frames, 2)
-        return BeatMessage(_positions(frames))
+        return HeartbeatMessage(_positions(frames))
     match parse(topic):
         case SnapshotRequest():
             _check_count(frames, 3)

@@ -46,7 +46,7 @@ class LiveRequest:
     """Whatever is published under one topic from now on.
 
     Attributes:
-        name: a header, `removed` or `beat`.
+        name: a header, `removed` or `heartbeat`.
     """
 
     name: str

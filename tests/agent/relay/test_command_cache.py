@@ -9,7 +9,7 @@ import pytest
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay import member
-from supvisors.agent.relay.command_cache import ANSWERS_MAX, RelayedOrders
+from supvisors.agent.relay.command_cache import ANSWERS_MAX, CommandCache
 from supvisors.agent.relay.member import MemberCommands, MemberServices
 from supvisors.api.roles import Role
 from supvisors.bus import Answered
@@ -108,7 +108,7 @@ def test_an_order_that_the_director_does_not_know_fails_and_is_not_repeated(
 
 
 def test_a_member_gets_no_answer_of_another_and_only_its_last_ones() -> None:
-    orders, answers = RelayedOrders(), list[bytes]()
+    orders, answers = CommandCache(), list[bytes]()
     orders.begin("desk", "long", answers.append)
     for number in range(ANSWERS_MAX + 1):
         orders.begin("desk", str(number), answers.append)(b"done")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent.relay.messages import FeedItem, decode, encode_item
-from supvisors.agent.relay.mirror import SiteMirror
+from supvisors.agent.relay.mirror import ClusterMirror
 from supvisors.core.outputs import EventOutput, Publish
 from supvisors.model import (
     AddressState,
@@ -49,7 +49,7 @@ def ended(name: str, state: ProcessState = ProcessState.STOPPED, at_s: int = 0) 
     return ProcessStatus("shop", name, state, True, at_s)
 
 
-def send(mirror: SiteMirror, *bodies: Body, ends_snapshot: bool = False) -> list[Body]:
+def send(mirror: ClusterMirror, *bodies: Body, ends_snapshot: bool = False) -> list[Body]:
     """Pass a batch of a partial feed to the mirror, and return what is published."""
     outputs: list[EventOutput] = []
     for body in bodies:
@@ -61,13 +61,13 @@ def published(outputs: Iterable[EventOutput]) -> list[Body]:
     return [each.body for each in outputs if isinstance(each, Publish)]
 
 
-def alone(known: Iterable[Body], *own: Body) -> tuple[SiteMirror, list[Body]]:
-    previous = SiteMirror("m", lambda: RULES, None)
+def alone(known: Iterable[Body], *own: Body) -> tuple[ClusterMirror, list[Body]]:
+    previous = ClusterMirror("m", lambda: RULES, None)
     previous.begin_snapshot(is_partial=False, is_own=False)
     for body in known:
         previous.take(decode(encode_item(Publish(body)), FeedItem))
     previous.end_batch(ends_snapshot=True, is_partial=False)
-    mirror = SiteMirror("m", lambda: RULES, previous.to_save())
+    mirror = ClusterMirror("m", lambda: RULES, previous.to_save())
     mirror.begin_snapshot(is_partial=True, is_own=True)
     return mirror, send(mirror, host("m"), *own, ends_snapshot=True)
 

@@ -14,15 +14,15 @@ from supvisors.agent.relay import checkpoints, feed, follower
 from supvisors.agent.relay.checkpoints import CHECKPOINTS_MAX, MARGIN_MS, PERIOD_MS, Checkpoints
 from supvisors.agent.relay.follower import OWN, FeedFollower, RelayHost
 from supvisors.agent.relay.messages import Follow, RunCommand
-from supvisors.agent.relay.mirror import SiteMirror
+from supvisors.agent.relay.mirror import ClusterMirror
 from supvisors.agent.relay.service import RelayService, RelayServices
-from supvisors.api.control_socket import Board, as_json
+from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.bus import Answered
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.messages import Checkpoint
 from supvisors.core.outputs import EventOutput, EventsBegin, Publish
 from supvisors.core.rulebook import NO_RULES
-from supvisors.core.view import DirectorHeard
+from supvisors.core.view import ReachableDirector
 from supvisors.journal import Journal, JournalLimits, PageRead
 from supvisors.model import (
     AddressState,
@@ -70,7 +70,7 @@ class Source:
         services = RelayServices(
             self.events,
             self.calls.append,
-            Board,
+            ClusterSummary,
             lambda _note: None,
             lambda: self.is_partial,
             lambda _member: self.standing,
@@ -101,13 +101,15 @@ class Site:
         )
         self.saved: list[tuple[Checkpoint, ...]] = []
         passed = Checkpoints((), self.saved.append)
-        self.mirror = SiteMirror("m", lambda: NO_RULES, None)
+        self.mirror = ClusterMirror("m", lambda: NO_RULES, None)
         self.follower = FeedFollower(("m", ["d1", "d2"]), TICK_S, host, passed, self.mirror, Log())
         self.say(EventsBegin("far", "b1", 0), application("shop"))
 
-    def directors(self) -> list[DirectorHeard]:
+    def directors(self) -> list[ReachableDirector]:
         now_ms = wall_clock_ms()
-        return [DirectorHeard(name, name, now_ms, SupvisorsState.OPERATION) for name in self.heard]
+        return [
+            ReachableDirector(name, name, now_ms, SupvisorsState.OPERATION) for name in self.heard
+        ]
 
     def _request(self, name: str, request: bytes, answered: Answered) -> None:
         def answer(data: bytes) -> None:

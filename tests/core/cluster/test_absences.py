@@ -41,8 +41,8 @@ def test_who_was_shut_down_is_not_waited_for_and_does_not_count() -> None:
     for name in SIX[3:]:
         absent = Absence(name, True, 7, name)
         it.turn(it.peers[name].ticked(1, leaving="supervisord", absences=(absent,)))
-        it.peers[name].beats = False
-    it.peers["gamma"].beats = False
+        it.peers[name].heartbeats = False
+    it.peers["gamma"].heartbeats = False
     it.seconds(10)
     assert it.core.view().master == LOCAL, "two of the three that are expected"
     assert len(kept(it)) == 3
@@ -86,23 +86,25 @@ def test_a_beat_ends_an_absence() -> None:
     beta = it.peers["beta"]
     it.turn(beta.ticked(1, leaving="supervisord", absences=(Absence("beta", True, 7, "beta"),)))
     beta.boot, beta.number = "2", 0
-    beta.beat = replace(beta.beat, absences=(Absence("beta", False, 8, "beta"),))
+    beta.heartbeat = replace(beta.heartbeat, absences=(Absence("beta", False, 8, "beta"),))
     it.seconds(1)
     assert it.core.view().absences == (Absence("beta", False, 8, "beta"),)
 
 
 def test_who_comes_back_costs_nobody_the_quorum_before_it_can_count() -> None:
     it = stage("beta", "console1", "console2")
-    it.peers["console2"].beats = False
+    it.peers["console2"].heartbeats = False
     console = it.peers["console1"]
     left = Absence("console1", True, 7, "console1")
     it.turn(console.ticked(1, leaving="supervisord", absences=(left,)))
-    console.beats = False
+    console.heartbeats = False
     it.seconds(10)
     assert it.core.view().master == LOCAL, "two of the three that are expected"
     it.forget()
-    console.boot, console.number, console.beats = "2", 0, True
-    console.beat = replace(console.beat, heard=(), absences=(replace(left, absent=False, stamp=8),))
+    console.boot, console.number, console.heartbeats = "2", 0, True
+    console.heartbeat = replace(
+        console.heartbeat, heard=(), absences=(replace(left, absent=False, stamp=8),)
+    )
     it.seconds(1)
     assert it.state("console1") is A.CHECKING
     it.turn(console.fetched())
@@ -120,7 +122,7 @@ def test_who_lives_says_so_when_others_say_that_it_is_absent() -> None:
     it.seconds(1)
     (register,) = it.core.view().absences
     assert (register.absent, register.by, register.stamp) == (False, LOCAL, ahead + 1)
-    assert of(SendHeartbeat, it.outputs)[-1].beat.absences == (register,)
+    assert of(SendHeartbeat, it.outputs)[-1].heartbeat.absences == (register,)
 
 
 def test_a_shutdown_says_good_bye_with_the_register_and_a_restart_of_the_agent_does_not() -> None:
@@ -129,16 +131,16 @@ def test_a_shutdown_says_good_bye_with_the_register_and_a_restart_of_the_agent_d
         if is_shutdown:
             it.turn(tap(LOCAL).leaving("shutdown"))
         it.turn(AgentLeaving())
-        assert len(of(SendHeartbeat, it.outputs)[-1].beat.absences) == count
+        assert len(of(SendHeartbeat, it.outputs)[-1].heartbeat.absences) == count
 
 
 def test_an_operator_says_that_a_host_is_switched_off() -> None:
     it = stage("beta", "gamma", "delta", "omega")
     for name in ("beta", "gamma"):
-        it.peers[name].beats = False
+        it.peers[name].heartbeats = False
         it.seconds(6)
         it.turn(SetAbsence(name))
-    it.peers["delta"].beats = False
+    it.peers["delta"].heartbeats = False
     it.seconds(6)
     assert it.core.view().master == LOCAL, "two of the three that are expected"
 

@@ -15,13 +15,13 @@ def test_its_good_bye_says_that_it_is_absent() -> None:
     it.turn(own.loaded())
     it.turn(own.leaving("shutdown"))
     (last,) = of(SendHeartbeat, it.turn(AgentLeaving(True)))
-    assert [(each.address, each.absent) for each in last.beat.absences] == [(LOCAL, True)]
+    assert [(each.address, each.absent) for each in last.heartbeat.absences] == [(LOCAL, True)]
 
 
 def test_it_is_noticed_when_it_says_so_at_the_instant_of_its_beat_before() -> None:
     it = stage("beta", "gamma")
     beta = it.peers["beta"]
-    beta.beat = replace(beta.beat, heard=())
+    beta.heartbeat = replace(beta.heartbeat, heard=())
     it.turn(beta.ticked(2000))
     it.seconds(10)
     assert any("does not receive" in warning for warning in it.core.view().warnings)

@@ -11,9 +11,9 @@ from supvisors.core.cluster.diagnosis import RECENT_S
 from supvisors.core.inputs import (
     LinkCut,
     LocalTick,
+    ProbeReport,
     SetAbsence,
     SetFence,
-    WitnessReport,
 )
 from supvisors.core.messages import Absence, Away, Digests, Fence, Vote
 from supvisors.core.outputs import SendHeartbeat
@@ -35,14 +35,14 @@ def test_nothing_is_said_when_all_is_well() -> None:
 def test_no_quorum() -> None:
     it = stage("beta", "gamma")
     for peer in it.peers.values():
-        peer.beats = False
+        peer.heartbeats = False
     it.seconds(6)
     assert "no quorum: only 1 of 3 hosts can be reached and 2 are needed" in warnings(it)
 
 
 def test_who_is_silent_until_he_is_back_or_said_to_be_off() -> None:
     it = stage("beta", "gamma")
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     it.seconds(8)
     assert warnings(it) == (
         "gamma is SILENT: no heartbeat for 8 s. Hint: check that the host, its supervisord and its "
@@ -55,7 +55,7 @@ def test_who_is_silent_until_he_is_back_or_said_to_be_off() -> None:
 def test_who_was_shut_down_until_an_operator_says_that_it_stays_off() -> None:
     it = stage("beta", "gamma")
     it.turn(it.peers["gamma"].ticked(1, leaving="supervisord", absences=(GAMMA_OFF,)))
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     it.seconds(6)
     assert "gamma is SILENT: its supervisord was shut down" in warnings(it)
     assert "or run 'supvisors absent gamma' if the host is meant to stay off" in warnings(it)
@@ -86,7 +86,7 @@ def test_who_is_fenced() -> None:
 
 def test_a_peer_that_does_not_hear_us() -> None:
     it = stage("beta", "gamma")
-    it.peers["beta"].beat = replace(it.peers["beta"].beat, heard=("gamma",))
+    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, heard=("gamma",))
     it.seconds(6)
     assert "beta does not receive this host's heartbeats" in warnings(it)
 
@@ -94,7 +94,7 @@ def test_a_peer_that_does_not_hear_us() -> None:
 def test_an_agent_that_has_just_been_stopped_is_no_matter_of_the_network() -> None:
     it = stage("beta", "gamma")
     it.turn(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
-    it.peers["beta"].beats = False
+    it.peers["beta"].heartbeats = False
     it.seconds(6)
     assert warnings(it) == (
         "the agent on beta exited 6 s ago and has not come back yet. Hint: unless it is being "
@@ -116,12 +116,12 @@ def test_an_agent_that_is_down_under_a_living_supervisord(
 ) -> None:
     it = stage("beta", "gamma")
     for peer in it.peers.values():
-        peer.beat = replace(peer.beat, witness="secret")
+        peer.heartbeat = replace(peer.heartbeat, witness="secret")
     it.seconds(2)
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     for _ in range(8):
         it.seconds(1)
-        it.turn(WitnessReport("gamma", "lives", "boot", agent, why))
+        it.turn(ProbeReport("gamma", "lives", "boot", agent, why))
     assert f"the agent on gamma is down ({words}" in warnings(it)
     assert "is alive. The host's process states were last reported 8 s ago" in warnings(it)
 
@@ -129,9 +129,9 @@ def test_an_agent_that_is_down_under_a_living_supervisord(
 def test_a_master_tells_others_of_an_agent_that_is_down() -> None:
     it = stage("beta", "gamma", met=False, is_last=True)
     for peer in it.peers.values():
-        peer.beat = replace(peer.beat, vote=Vote(2, "beta", "1"), obeyed=2)
+        peer.heartbeat = replace(peer.heartbeat, vote=Vote(2, "beta", "1"), obeyed=2)
     beta = it.peers["beta"]
-    beta.beat = replace(beta.beat, leads=True, away=(Away("gamma", "stopped"),))
+    beta.heartbeat = replace(beta.heartbeat, leads=True, away=(Away("gamma", "stopped"),))
     it.turn(tap(LOCAL).loaded())
     it.seconds(1)
     for peer in it.peers.values():
@@ -139,14 +139,16 @@ def test_a_master_tells_others_of_an_agent_that_is_down() -> None:
     it.seconds(2)
     assert it.core.view().master == "beta"
     assert "agent" not in warnings(it), "gamma is heard here"
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     it.seconds(8)
     assert "the agent on gamma is down (stopped by an operator)" in warnings(it)
 
 
 def test_a_peer_with_other_options_or_another_list() -> None:
     it = stage("beta")
-    it.peers["beta"].beat = replace(it.peers["beta"].beat, digests=Digests("other", "other"))
+    it.peers["beta"].heartbeat = replace(
+        it.peers["beta"].heartbeat, digests=Digests("other", "other")
+    )
     it.seconds(1)
     assert "beta and this host differ in their address_list" in warnings(it)
     assert "beta and this host differ in their cluster-wide options" in warnings(it)
@@ -155,11 +157,11 @@ def test_a_peer_with_other_options_or_another_list() -> None:
 def test_a_peer_that_has_other_rules_in_force() -> None:
     """It came back with an older file, say, or was silent while the others read theirs anew."""
     it = stage("beta", digests=Digests(rules="1d"))
-    it.peers["beta"].beat = replace(it.peers["beta"].beat, digests=Digests())
+    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, digests=Digests())
     it.seconds(1)
     assert "beta uses different rules from this host (checksum none there, 1d here)" in warnings(it)
     assert it.core.view().rules == ((LOCAL, "1d"), ("beta", ""))
-    it.peers["beta"].beats = False
+    it.peers["beta"].heartbeats = False
     it.seconds(7)
     assert it.core.view().rules == ((LOCAL, "1d"),)
 
@@ -168,7 +170,7 @@ def test_which_options_and_versions_differ() -> None:
     ours = Digests("a", "s", "r", ("auto_fence = false", "quorum = 2"), "1.0")
     it = stage("beta", digests=ours)
     theirs = Digests("a", "t", "r", ("auto_fence = false", "quorum = 3"), "1.1")
-    it.peers["beta"].beat = replace(it.peers["beta"].beat, digests=theirs)
+    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, digests=theirs)
     it.seconds(1)
     assert "options (quorum = 3 on beta; quorum = 2 here). Hint: make the [supvisors]" in warnings(
         it
@@ -182,11 +184,11 @@ def test_which_options_and_versions_differ() -> None:
 def test_what_is_wrong_on_another_host() -> None:
     it = stage("beta")
     full = "the journal in /var cannot be written: No space left on device"
-    it.peers["beta"].beat = replace(it.peers["beta"].beat, troubles=(full,))
+    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, troubles=(full,))
     it.seconds(1)
     assert warnings(it) == f"at beta: {full}"
     outputs = it.turn(LocalTick(LOCAL, 9_000, 9_000, troubles=("full",)))
-    assert [output.beat.troubles for output in of(SendHeartbeat, outputs)] == [("full",)]
+    assert [output.heartbeat.troubles for output in of(SendHeartbeat, outputs)] == [("full",)]
     assert warnings(it) == f"at beta: {full}", "of its own the agent tells itself"
 
 
@@ -221,7 +223,7 @@ def test_messages_that_were_dropped() -> None:
     it.turn(LinkCut("beta"))
     it.turn(it.peers["beta"].ticked(1))
     assert "1 messages from beta were dropped" in warnings(it)
-    it.peers["beta"].beats = False
+    it.peers["beta"].heartbeats = False
     it.seconds(round(RECENT_S))
     assert "were dropped" not in warnings(it)
 

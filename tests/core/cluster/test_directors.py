@@ -17,7 +17,7 @@ from supvisors.core.messages import (
     Past,
     PastEvent,
     Request,
-    Verb,
+    RpcAction,
     Vote,
 )
 from supvisors.core.outputs import FetchStream, RunLocal, SendCall, SendCallResult
@@ -38,7 +38,7 @@ def site(*directors: str, waits: bool = False) -> Managed:
     return it
 
 
-def call(it: Managed, verb: Verb, **fields: object) -> Call:
+def call(it: Managed, verb: RpcAction, **fields: object) -> Call:
     """Return a call that comes in time."""
     number = it.core._coordinator.heartbeats.next_number - 1
     made = Call(f"gamma-{verb}", verb, "shop:web", "", None, "1", number, 5)
@@ -46,7 +46,7 @@ def call(it: Managed, verb: Verb, **fields: object) -> Call:
 
 
 @pytest.mark.parametrize("verb", ["start", "stop", "restart", "shutdown", "tail", "desired"])
-def test_whoever_is_no_director_gives_no_order(verb: Verb) -> None:
+def test_whoever_is_no_director_gives_no_order(verb: RpcAction) -> None:
     it = site(LOCAL, "beta")
     it.forget()
     asked = call(it, verb)
@@ -75,7 +75,7 @@ def test_its_claim_of_mastership_and_its_end_of_everything_move_nobody() -> None
     it = site(LOCAL, "beta")
     gamma = it.peers["gamma"]
     claim = Vote(9, "gamma", "1")
-    gamma.beat = replace(gamma.beat, leads=True, vote=claim, obeyed=9)
+    gamma.heartbeat = replace(gamma.heartbeat, leads=True, vote=claim, obeyed=9)
     it.seconds(3)
     assert it.core.view().master == LOCAL
     it.lose("gamma")
@@ -85,8 +85,8 @@ def test_its_claim_of_mastership_and_its_end_of_everything_move_nobody() -> None
 def test_what_it_says_of_others_does_not_count() -> None:
     it = site(LOCAL, "beta")
     gamma = it.peers["gamma"]
-    gamma.beat = replace(
-        gamma.beat,
+    gamma.heartbeat = replace(
+        gamma.heartbeat,
         fences=(Fence("beta", 1, fenced=True),),
         absences=(Absence("beta", absent=True, stamp=10**9, by="gamma"),),
     )
@@ -109,7 +109,7 @@ def test_what_it_says_of_itself_does() -> None:
 
 def test_without_a_director_nobody_leads() -> None:
     it = site("beta", waits=True)
-    it.peers["beta"].beats = False
+    it.peers["beta"].heartbeats = False
     it.seconds(1)
     it.turn(it.peers["gamma"].fetched())
     it.seconds(20)
@@ -140,8 +140,8 @@ def test_nobody_is_heard_through_it(directors: tuple[str, ...], through: set[str
     """It could tell of beta what it likes."""
     it = site(LOCAL, *directors)
     gamma = it.peers["gamma"]
-    gamma.beat = replace(gamma.beat, heard=(LOCAL, "beta"))
-    it.peers["beta"].beats = False
+    gamma.heartbeat = replace(gamma.heartbeat, heard=(LOCAL, "beta"))
+    it.peers["beta"].heartbeats = False
     it.seconds(10)
     assert it.state("beta").name == "RUNNING"
     assert {fetch.via for fetch in of(FetchStream, it.outputs) if fetch.via} == through
@@ -152,8 +152,8 @@ def test_members_alone_keep_no_dead_host_alive(directors: tuple[str, ...], state
     it = Managed(ranks(web=1), peers=(*OTHERS, "delta"), directors=(LOCAL, *directors))
     it.obey()
     for name in ("gamma", "delta"):
-        it.peers[name].beat = replace(it.peers[name].beat, heard=(LOCAL, "beta"))
-    it.peers["beta"].beats = False
+        it.peers[name].heartbeat = replace(it.peers[name].heartbeat, heard=(LOCAL, "beta"))
+    it.peers["beta"].heartbeats = False
     it.seconds(int(ONE_AGAINST_TWO_S) + 10)
     assert it.state("beta").name == state
 

@@ -250,7 +250,7 @@ def test_an_agent_resigns_as_it_ends() -> None:
     outputs = stage.core.handle(stage.now, AgentLeaving())
     (write,) = of(WriteLease, outputs)
     assert (write.revision, write.value) == (stage.key.revision, LeaseValue("", "", 1))
-    assert [said.beat.leads for said in of(SendHeartbeat, outputs)] == [False]
+    assert [said.heartbeat.leads for said in of(SendHeartbeat, outputs)] == [False]
 
 
 def test_only_a_holder_resigns() -> None:
@@ -276,7 +276,7 @@ def test_a_frozen_holder_gives_no_order_at_its_first_input(first: Input) -> None
         pending.deadline_s = stage.now + 1.0
     outputs = stage.turn(first)
     assert of(SendCall, outputs) + of(RunLocal, outputs) == []
-    assert not any(said.beat.leads for said in of(SendHeartbeat, outputs))
+    assert not any(said.heartbeat.leads for said in of(SendHeartbeat, outputs))
     assert stage.core.view().master is None
 
 

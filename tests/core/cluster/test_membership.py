@@ -28,7 +28,7 @@ FENCED = Fence("beta", 0, True, LOCAL)
 def silent(stage: Stage, *names: str) -> None:
     """Let peers fall silent, and the others hear them no more."""
     for name in names:
-        stage.peers[name].beats = False
+        stage.peers[name].heartbeats = False
 
 
 def test_a_peer_is_checked_and_runs_once_its_list_is_loaded() -> None:
@@ -70,18 +70,18 @@ def test_a_peer_is_silent_after_the_inactivity_limit(ticks: int) -> None:
 
 def test_a_deadline_is_set_for_the_judgement() -> None:
     it = stage("beta")
-    heard_s = it.now
+    received_s = it.now
     silent(it, "beta")
     it.seconds(1)
     due_s = it.core.deadline()
     assert due_s is not None
-    assert due_s <= heard_s + 5
+    assert due_s <= received_s + 5
 
 
 def test_a_peer_that_another_hears_is_not_judged_but_followed_through_that() -> None:
     it = stage("beta", "gamma")
     silent(it, "beta")
-    it.peers["gamma"].beat = replace(it.peers["gamma"].beat, heard=(LOCAL, "beta"))
+    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, heard=(LOCAL, "beta"))
     outputs = it.seconds(9)
     assert "SILENT" not in published(outputs, "beta")
     assert (
@@ -93,7 +93,7 @@ def test_a_peer_that_another_hears_is_not_judged_but_followed_through_that() -> 
     assert of(FetchStream, outputs)[-1] == FetchStream("beta", "1", whole=False, via="gamma")
     assert any("gamma can reach it" in warning for warning in it.core.view().warnings)
 
-    it.peers["gamma"].beat = replace(it.peers["gamma"].beat, heard=(LOCAL,))
+    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, heard=(LOCAL,))
     assert published(it.seconds(1), "beta")[-1] == "SILENT"
 
 
@@ -105,7 +105,9 @@ def test_a_peer_that_lies_keeps_a_dead_host_alive_for_a_time_only(
 ) -> None:
     it = stage("beta", "gamma", *others)
     silent(it, "beta")
-    it.peers["gamma"].beat = replace(it.peers["gamma"].beat, heard=(LOCAL, "beta", *others))
+    it.peers["gamma"].heartbeat = replace(
+        it.peers["gamma"].heartbeat, heard=(LOCAL, "beta", *others)
+    )
     assert "SILENT" not in published(it.seconds(int(believed_s) - 2), "beta")
     assert any(" will be declared lost in" in warning for warning in it.core.view().warnings)
     assert published(it.seconds(4), "beta")[-1] == "SILENT"
@@ -120,16 +122,16 @@ def test_two_peers_are_believed_as_long_as_they_hear_a_host() -> None:
     it = stage("beta", "gamma", "delta")
     silent(it, "beta")
     for name in ("gamma", "delta"):
-        it.peers[name].beat = replace(it.peers[name].beat, heard=(LOCAL, "beta"))
+        it.peers[name].heartbeat = replace(it.peers[name].heartbeat, heard=(LOCAL, "beta"))
     assert "SILENT" not in published(it.seconds(int(ONE_AGAINST_TWO_S) + 60), "beta")
-    it.peers["delta"].beat = replace(it.peers["delta"].beat, heard=(LOCAL,))
+    it.peers["delta"].heartbeat = replace(it.peers["delta"].heartbeat, heard=(LOCAL,))
     assert "SILENT" not in published(it.seconds(60), "beta"), "the time begins when one is left"
 
 
 def test_what_a_relay_tells_of_a_restarted_peer_is_taken() -> None:
     it = stage("beta", "gamma")
     silent(it, "beta")
-    it.peers["gamma"].beat = replace(it.peers["gamma"].beat, heard=(LOCAL, "beta"))
+    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, heard=(LOCAL, "beta"))
     it.seconds(7)
     beta = it.peers["beta"]
     beta.boot = "2"
@@ -171,9 +173,9 @@ def test_a_peer_that_another_waits_for_is_not_judged_either() -> None:
     silent(it, "beta")
     it.turn(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
     it.seconds(9)
-    assert "beta" in of(SendHeartbeat, it.outputs)[-1].beat.heard
+    assert "beta" in of(SendHeartbeat, it.outputs)[-1].heartbeat.heard
     it.seconds(9)
-    assert "beta" not in of(SendHeartbeat, it.outputs)[-1].beat.heard
+    assert "beta" not in of(SendHeartbeat, it.outputs)[-1].heartbeat.heard
 
 
 def test_a_supervisord_that_says_good_bye_is_silent_at_once_and_stays_so() -> None:
@@ -218,7 +220,7 @@ def test_an_operators_fence_is_saved_cuts_the_link_and_is_spread() -> None:
     assert published(outputs, "beta") == ["ISOLATING"]
     assert published(it.turn(LinkCut("beta")), "beta") == ["ISOLATED"]
     it.seconds(1)
-    assert of(SendHeartbeat, it.outputs)[-1].beat.fences == (FENCED,)
+    assert of(SendHeartbeat, it.outputs)[-1].heartbeat.fences == (FENCED,)
 
 
 def test_what_an_isolated_address_says_changes_nothing_and_is_counted() -> None:
@@ -265,7 +267,7 @@ def test_isolation_is_mutual_and_ends_when_the_other_side_lifts_its_fence() -> N
     assert published(it.turn(beta.ticked(2, fences=naming)), "beta") == []
     silent(it, "beta")
     it.seconds(1)
-    assert of(SendHeartbeat, it.outputs)[-1].beat.fences == ()
+    assert of(SendHeartbeat, it.outputs)[-1].heartbeat.fences == ()
     lifted = (Fence(LOCAL, 1, False, "beta"),)
     outputs = it.turn(beta.ticked(3, fences=lifted))
     assert published(outputs, "beta") == ["UNKNOWN", "CHECKING"]

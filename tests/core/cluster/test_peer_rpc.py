@@ -33,7 +33,7 @@ class Made:
         self.outbox, self.local, self.clock = shared.outbox, shared.addresses.local, shared.clock
         self.local.state = AddressState.RUNNING
         self.calls = PeerCalls(shared, "a")
-        self.at(100.0).beat(7)
+        self.at(100.0).heartbeat(7)
         self.accepted: list[Call] = []
         self.outcomes: list[CallResult] = []
 
@@ -122,7 +122,7 @@ def test_what_a_peer_asks_is_done_once_and_answered() -> None:
 GAMMAS = Vote(3, "gamma", "c")
 REFUSED = [
     (replace(CALL, agent_boot="an earlier one"), 101.0, None, "its agent has restarted"),
-    (replace(CALL, beat=6), 101.0, None, "after its deadline"),
+    (replace(CALL, heartbeat=6), 101.0, None, "after its deadline"),
     (CALL, 100.1 + TIMEOUT_S, None, "after its deadline"),
     (replace(CALL, leader=Vote(2, "beta", "b")), 101.0, GAMMAS, "its master is gamma (epoch 3)"),
     (replace(CALL, leader=Vote(4, "beta", "b")), 101.0, GAMMAS, "its master is gamma (epoch 3)"),
@@ -178,7 +178,7 @@ def replace_state(state: AddressState) -> Address:
 def test_what_is_remembered_of_calls_is_bounded() -> None:
     made = Made()
     for number in range(REMEMBERED_MAX + 5):
-        made.asked(replace(CALL, call_id=str(number), beat=6))
+        made.asked(replace(CALL, call_id=str(number), heartbeat=6))
     assert len(made.calls._answers) == REMEMBERED_MAX
 
 
@@ -186,10 +186,10 @@ def test_what_is_remembered_of_calls_is_bounded() -> None:
 def test_a_core_does_what_a_running_peer_asks(runs: bool) -> None:
     it = stage("beta")
     if not runs:
-        it.peers["beta"].beats = False
+        it.peers["beta"].heartbeats = False
         it.seconds(6)
-    beat = of(SendHeartbeat, it.seconds(1))[-1].beat.number
-    it.turn(CallReceived("beta", replace(CALL, agent_boot="1", beat=beat)))
+    heartbeat = of(SendHeartbeat, it.seconds(1))[-1].heartbeat.number
+    it.turn(CallReceived("beta", replace(CALL, agent_boot="1", heartbeat=heartbeat)))
     assert bool(of(RunLocal, it.outputs)) == runs
     assert bool(of(SendCallResult, it.outputs)) != runs
 

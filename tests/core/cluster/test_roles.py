@@ -13,10 +13,10 @@ from supvisors.core.inputs import (
     CallReceived,
     MasterRequest,
     PeerSnapshot,
+    ProbeReport,
     SetAbsence,
     SetFence,
     SnapshotReceived,
-    WitnessReport,
 )
 from supvisors.core.messages import (
     Absence,
@@ -93,7 +93,7 @@ def test_a_member_never_leads_and_declares_no_loss(topology: Topology) -> None:
     stage.hush(*stage.peers)
     stage.seconds(40)
     assert (stage.core.view().master, stage.state("beta")) == (None, A.SILENT)
-    assert not any(said.beat.leads for said in of(SendHeartbeat, stage.outputs))
+    assert not any(said.heartbeat.leads for said in of(SendHeartbeat, stage.outputs))
     assert lost(stage.outputs) + of(ReadLease, stage.outputs) == []
 
 
@@ -102,7 +102,7 @@ def test_an_old_token_is_refused(topology: Topology) -> None:
     stage = member(topology)
 
     def order(by: str, epoch: int) -> list[Output]:
-        number = of(SendHeartbeat, stage.outputs)[-1].beat.number
+        number = of(SendHeartbeat, stage.outputs)[-1].heartbeat.number
         call = Call(f"{by}-{number}", "start", "shop:web", "", Vote(epoch, by, "1"), "1", number, 5)
         return stage.turn(CallReceived(by, call))
 
@@ -116,7 +116,7 @@ def test_an_old_token_is_refused(topology: Topology) -> None:
     stage.hush("gamma")
     stage.seconds(10)
     assert of(RunLocal, order("beta", 3)) == []
-    assert of(SendHeartbeat, stage.outputs)[-1].beat.obeyed == 4
+    assert of(SendHeartbeat, stage.outputs)[-1].heartbeat.obeyed == 4
 
 
 @both
@@ -125,14 +125,14 @@ def test_the_beats_of_and_for_members_are_flat_in_the_size_of_the_site(topology:
         stage = director(topology, count)
         stage.hush(*(f"m{number}" for number in range(0, count, 2)))
         stage.turn(SetAbsence("m0"))
-        beat = replace(of(SendHeartbeat, stage.seconds(12))[-1].beat, number=1)
+        heartbeat = replace(of(SendHeartbeat, stage.seconds(12))[-1].heartbeat, number=1)
         session = BusSession(LOCAL, "1", (), stage.core.peer_list, Codec())
-        return len(session.short_tick(beat, 1)), len(session.tick(beat, 1))
+        return len(session.short_tick(heartbeat, 1)), len(session.tick(heartbeat, 1))
 
     (short, whole), (short_of_many, whole_of_many) = sizes(2), sizes(100)
     assert short == short_of_many
     assert whole < whole_of_many
-    said = of(SendHeartbeat, member(topology).outputs)[-1].beat
+    said = of(SendHeartbeat, member(topology).outputs)[-1].heartbeat
     assert (said.heard, said.peers) == (("beta", "gamma", "delta"), None)
 
 
@@ -146,9 +146,9 @@ def test_the_master_tells_a_member_the_desired_state_of_its_own_processes(
     stage = director(topology)
     m0, m1 = stage.peers["m0"], stage.peers["m1"]
     stage.turn(m1.got(m1.tap.add("lab", [ProcessInfo("lab", "probe", ProcessState.STOPPED)])))
-    before = of(SendHeartbeat, stage.seconds(1))[-1].beat.desired_version
+    before = of(SendHeartbeat, stage.seconds(1))[-1].heartbeat.desired_version
     stage.turn(MasterRequest(1, Request("disable", ("shop:web", "lab:probe"))))
-    version = of(SendHeartbeat, stage.seconds(1))[-1].beat.desired_version
+    version = of(SendHeartbeat, stage.seconds(1))[-1].heartbeat.desired_version
     assert version > before
     for peer, names in ((m0, ["shop:web"]), (m1, ["lab:probe", "shop:web"])):
         told = stage.core.peer_list(LOCAL, HostSets(member=peer.name))
@@ -177,7 +177,7 @@ def test_a_member_saves_what_a_director_sends_although_the_master_lacks_it() -> 
     stage = member(HUB)
     stage.elect("beta", 3)
     stage.seconds(2)
-    number = of(SendHeartbeat, stage.outputs)[-1].beat.number
+    number = of(SendHeartbeat, stage.outputs)[-1].heartbeat.number
     disable = DesiredState("shop:web", disable=Cause(5))
     call = Call("gamma-1", "desired", "", "", None, "1", number, 5, desired=(disable,))
     stage.turn(CallReceived("gamma", call))
@@ -307,7 +307,7 @@ def test_a_member_that_beats_has_as_long_for_its_list_as_for_its_start(topology:
     stage = director(topology)
     stage.hush("m0")
     stage.seconds(6)
-    stage.peers["m0"].beats = True  # it is back, and answers no request
+    stage.peers["m0"].heartbeats = True  # it is back, and answers no request
     stage.seconds(15)
     assert stage.state("m0") is A.CHECKING
     assert "its process list was not received in time" in str(stage.seconds(1))
@@ -343,9 +343,9 @@ def test_a_member_whose_witness_answers_is_not_lost(topology: Topology) -> None:
     stage.hush("m0")
     for _ in range(20):
         stage.seconds(1)
-        stage.turn(WitnessReport("m0", "lives", "b1", "stopped"))
+        stage.turn(ProbeReport("m0", "lives", "b1", "stopped"))
     assert (stage.state("m0"), lost(stage.outputs)) == (A.SILENT, [])
-    stage.turn(WitnessReport("m0", "gone"))
+    stage.turn(ProbeReport("m0", "gone"))
     stage.seconds(2)
     assert lost(stage.outputs) == ["m0"]
 
@@ -363,7 +363,7 @@ def test_a_member_is_absent_until_it_is_back(topology: Topology) -> None:
     stage.seconds(1)
     assert [(a.address, a.absent) for a in stage.core.view().absences] == [("m0", True)]
     assert stage.core.view().quorum == quorum
-    stage.peers["m0"].beats = True
+    stage.peers["m0"].heartbeats = True
     stage.seconds(1)
     stage.turn(stage.peers["m0"].fetched())
     stage.seconds(2)

@@ -13,9 +13,9 @@ from supvisors.core.cluster.roster import Roster
 from supvisors.core.inputs import (
     ExtraArgsChanged,
     HeartbeatReceived,
-    HubLink,
     Input,
     LocalTick,
+    NatsLink,
     Started,
 )
 from supvisors.core.messages import Digests, Heartbeat, Request
@@ -259,7 +259,7 @@ def test_the_master_of_a_hub_admits_all_new_members_in_one_change_and_follows_mo
     options = CoreOptions(quorum=None, directors=("alpha",), topology=Topology.HUB)
     core = Core(["alpha"], "alpha", options, incarnation="1")
     core.handle(0, Started(roster=(entry("alpha"),)))
-    core.handle(0, HubLink(is_up=True))
+    core.handle(0, NatsLink(is_up=True))
     core.handle(0, tap().loaded())
     key = Key()
 
@@ -272,16 +272,16 @@ def test_the_master_of_a_hub_admits_all_new_members_in_one_change_and_follows_mo
     for now in range(1, 30):
         turn(now, LocalTick("alpha", now * 1000, now * 1000))
     assert core.view().master == "alpha"
-    beat = Heartbeat(1, SupvisorsState.INITIALIZATION)
+    heartbeat = Heartbeat(1, SupvisorsState.INITIALIZATION)
     members = [f"m{number:02}" for number in range(50)]
     for name in (*members, "Alpha", "m" * 250):
-        turn(29, HeartbeatReceived(name, 0, 0, "1", replace(beat, endpoint=(name, 65001))))
-    turn(29, HeartbeatReceived("nowhere", 0, 0, "1", beat))
+        turn(29, HeartbeatReceived(name, 0, 0, "1", replace(heartbeat, endpoint=(name, 65001))))
+    turn(29, HeartbeatReceived("nowhere", 0, 0, "1", heartbeat))
     (changed,) = of(RosterChanged, turn(30, LocalTick("alpha", 30_000, 30_000)))
     assert [each.name for each in changed.entries] == ["alpha", *members]
     assert sum("cannot join the cluster" in line for line in core.view().warnings) == 2
     assert core.view().master == "alpha"
 
-    turn(30, HeartbeatReceived("m07", 0, 0, "2", replace(beat, endpoint=("moved", 65011))))
+    turn(30, HeartbeatReceived("m07", 0, 0, "2", replace(heartbeat, endpoint=("moved", 65011))))
     (changed,) = of(RosterChanged, turn(31, LocalTick("alpha", 31_000, 31_000)))
     assert [(e.name, e.host, e.port) for e in changed.changed] == [("m07", "moved", 65011)]

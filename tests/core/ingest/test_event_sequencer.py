@@ -180,7 +180,7 @@ def test_more_lives_than_are_told_apart_are_told_all_the_same() -> None:
 def test_the_end_of_a_host_that_is_gone_is_asked_of_the_others() -> None:
     it = stage("beta", "gamma")
     it.turn(changed(it.peers["beta"], "web", S.RUNNING))
-    it.peers["beta"].beats = False
+    it.peers["beta"].heartbeats = False
     it.seconds(20)
     assert asked(it.outputs)[0] == ("gamma", "beta", "b1", 1)
     assert numbers(answer(it, 2, 3, lives=(("b1", 3),))) == [2, 3]
@@ -193,7 +193,7 @@ def lose(it: Stage) -> None:
     """Let beta be gone, of whom two events are known and had by nobody else."""
     miss(it, 2)
     load(it)
-    it.peers["beta"].beats = False
+    it.peers["beta"].heartbeats = False
     while it.state("beta") is not AddressState.SILENT:
         it.seconds(1)
     answer(it)
@@ -203,7 +203,7 @@ def lose(it: Stage) -> None:
 def test_what_only_a_host_that_is_gone_has_is_told_when_it_returns() -> None:
     it = stage("beta", "gamma")
     lose(it)
-    it.peers["beta"].beats = True
+    it.peers["beta"].heartbeats = True
     it.seconds(2)
     assert of(EventGap, it.outputs) == []
     assert asked(load(it)) == [("beta", "beta", "b1", 0)]

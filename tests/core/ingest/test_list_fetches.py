@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from supvisors.core import Core, CoreOptions
 from supvisors.core.ingest.list_fetches import FETCHES_MAX, MEMBER_FETCHES_MAX
-from supvisors.core.inputs import HubLink, Started
+from supvisors.core.inputs import NatsLink, Started
 from supvisors.core.messages import HostLost, HostSets, PeerSets
 from supvisors.core.outputs import AppendRecord, FetchStream, SendHeartbeat
 from supvisors.core.report import PAGE_HOSTS
@@ -31,7 +31,7 @@ def meeting_on_a_hub(names: list[str] = NAMES) -> Stage:
     """Return the same of a director on a hub; the last peer is a director too."""
     options = CoreOptions(directors=(LOCAL, names[-1]), topology=Topology.HUB)
     it = Stage(Core((LOCAL, *names), LOCAL, options), stage(*names, met=False).peers)
-    for input_ in (Started(), HubLink(True), tap(LOCAL).loaded()):
+    for input_ in (Started(), NatsLink(True), tap(LOCAL).loaded()):
         it.turn(input_)
     it.seconds(1)
     return it
@@ -56,7 +56,7 @@ def test_more_members_are_asked_at_a_time_and_no_director_waits_behind_them() ->
 def test_members_that_fall_silent_together_before_their_lists_come_get_one_more_limit() -> None:
     it = meeting_on_a_hub()
     for peer in it.peers.values():
-        peer.beats = False
+        peer.heartbeats = False
     it.seconds(8)
     assert {it.state(name) for name in NAMES} == {A.CHECKING}
     it.seconds(4)
@@ -102,14 +102,14 @@ def test_a_host_that_beats_is_not_lost_because_its_list_is_late() -> None:
     gamma = it.peers["gamma"]
     it.turn(changed(gamma, "web", S.RUNNING))
     it.seconds(6)
-    gamma.beats = False
-    it.peers["beta"].beats = False
+    gamma.heartbeats = False
+    it.peers["beta"].heartbeats = False
     it.seconds(6)  # without the quorum nobody is declared lost
-    gamma.beats = it.peers["beta"].beats = True
+    gamma.heartbeats = it.peers["beta"].heartbeats = True
     it.seconds(1)
     it.turn(it.peers["beta"].fetched())
-    vote = of(SendHeartbeat, it.seconds(1))[-1].beat.vote
-    it.peers["beta"].beat = replace(it.peers["beta"].beat, vote=vote)
+    vote = of(SendHeartbeat, it.seconds(1))[-1].heartbeat.vote
+    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, vote=vote)
     it.seconds(30)
     assert it.core.view().master == LOCAL
     assert published(it.outputs, "gamma").count("SILENT") > 3
@@ -122,7 +122,7 @@ def bereaved() -> Stage:
     it = stage(*NAMES, quorum=2)
     it.seconds(6)
     for name in NAMES[1:]:
-        it.peers[name].beats = False
+        it.peers[name].heartbeats = False
     it.seconds(6)
     return it
 
@@ -139,9 +139,9 @@ def test_a_list_has_one_page_of_the_lost_and_an_old_asker_gets_all() -> None:
 def test_a_joiner_asks_for_page_after_page_until_it_knows_all_that_are_lost() -> None:
     master, joiner = bereaved(), stage(*NAMES, met=False)
     for name in NAMES[1:]:
-        joiner.peers[name].beats = False
+        joiner.peers[name].heartbeats = False
     teller = joiner.peers[NAMES[0]]
-    teller.beat = replace(teller.beat, peers=PeerSets())
+    teller.heartbeat = replace(teller.heartbeat, peers=PeerSets())
     joiner.turn(tap(LOCAL).loaded())
     outputs, pages = joiner.seconds(1), 0
     while fetches := of(FetchStream, outputs):
@@ -193,7 +193,7 @@ def test_a_request_that_was_lost_is_repeated_though_lists_of_others_never_end() 
 def test_a_page_that_comes_twice_or_tells_nothing_new_brings_no_request() -> None:
     master, joiner = bereaved(), stage(*NAMES, met=False)
     teller = joiner.peers[NAMES[0]]
-    teller.beat = replace(teller.beat, peers=PeerSets())
+    teller.heartbeat = replace(teller.heartbeat, peers=PeerSets())
     joiner.seconds(1)
     had, counts = HostSets(), []
     for _ in range(3):
@@ -211,11 +211,13 @@ def test_a_list_that_is_wanted_for_another_host_is_asked_for_until_it_comes() ->
     """The bus holds the records of a peer back while its list is under way."""
     it = stage("beta", "gamma", met=False)
     beta = it.peers["beta"]
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     it.turn(tap(LOCAL).loaded())
     it.seconds(1)
     it.turn(beta.fetched())
-    beta.beat = replace(beta.beat, late=("gamma",), heard=(LOCAL, "gamma"), running=("gamma",))
+    beta.heartbeat = replace(
+        beta.heartbeat, late=("gamma",), heard=(LOCAL, "gamma"), running=("gamma",)
+    )
     assert of(FetchStream, it.seconds(1)) != []
     assert of(FetchStream, it.seconds(3)) != []
     it.turn(beta.fetched())

@@ -134,7 +134,7 @@ def test_what_a_peer_that_fetches_is_answered() -> None:
     assert (of_beta.tap_seq, [p.state for p in of_beta.processes]) == (1, [S.RUNNING])
     assert of_us == PeerSnapshot("b1", 0, (), tap_number=0)
     assert it.core.peer_list("nobody") is None
-    beta.beats = False
+    beta.heartbeats = False
     it.seconds(6)
     assert it.core.peer_list("beta") is None
 

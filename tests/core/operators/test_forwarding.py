@@ -27,7 +27,7 @@ def follower() -> Stage:
     it = stage("beta", "gamma")
     vote = Vote(2, "beta", "1")
     for peer in it.peers.values():
-        peer.beat = replace(peer.beat, vote=vote, leads=peer.name == "beta", obeyed=2)
+        peer.heartbeat = replace(peer.heartbeat, vote=vote, leads=peer.name == "beta", obeyed=2)
     it.seconds(1)
     it.forget()
     return it
@@ -64,7 +64,7 @@ def test_when_no_master_follows_who_waits_is_told() -> None:
     it = follower()
     it.turn(CallResultReceived("beta", CallResult(ask_master(it), result="5")))
     for peer in it.peers.values():
-        peer.beats = False
+        peer.heartbeats = False
     it.seconds(round(NO_MASTER_LIMIT_S) - 1)
     assert of(CompleteRequest, it.outputs) == []
     it.seconds(10)
@@ -91,8 +91,8 @@ def test_without_a_master_the_answer_says_so() -> None:
 
 def test_who_is_not_the_master_refuses_a_request() -> None:
     it = follower()
-    beat = it.core.handle(it.now, it.peers["gamma"].ticked(1))
-    assert beat is not None
+    heartbeat = it.core.handle(it.now, it.peers["gamma"].ticked(1))
+    assert heartbeat is not None
     number = max(0, it.core._coordinator.heartbeats.next_number - 1)  # what gamma heard of us last
     call = Call("c1", "request", "", "", None, "1", number, TIMEOUT_S, request=START)
     it.turn(CallReceived("gamma", call))
@@ -151,7 +151,7 @@ def test_an_inquiry_goes_to_its_address() -> None:
 
 def test_an_address_that_is_gone_cannot_be_asked() -> None:
     it = follower()
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     it.seconds(6)
     it.forget()
     it.turn(RemoteQuery(7, "tail", "gamma", "shop:web", "stdout 100"))

@@ -23,14 +23,14 @@ def test_nothing_is_started_until_all_follow_the_master_or_do_not_in_time() -> N
     for comes in (True, False):
         it = Managed(ranks(db=1), waits=True)
         gamma = it.peers["gamma"]
-        gamma.beats = False
+        gamma.heartbeats = False
         it.meet()
-        gamma.beats, gamma.beat = True, replace(gamma.beat, vote=None)
+        gamma.heartbeats, gamma.heartbeat = True, replace(gamma.heartbeat, vote=None)
         it.seconds(1)
         it.turn(gamma.fetched())
         assert (it.supvisors, it.pending()) == ("DEPLOYMENT", [])
         if comes:
-            gamma.beat = replace(gamma.beat, vote=Vote(1, LOCAL, "1"))
+            gamma.heartbeat = replace(gamma.heartbeat, vote=Vote(1, LOCAL, "1"))
         it.seconds(1 if comes else 4)
         assert it.obey() == ["start shop:db at alpha"]
 
@@ -38,12 +38,12 @@ def test_nothing_is_started_until_all_follow_the_master_or_do_not_in_time() -> N
 def test_without_a_quorum_nothing_is_started_until_there_is_one() -> None:
     it = Managed(ranks(db=1), quorum=3, waits=True)
     gamma = it.peers["gamma"]
-    gamma.beats = False
+    gamma.heartbeats = False
     it.seconds(1)
     it.turn(it.peers["beta"].fetched())
     it.seconds(16)  # gamma is given up
     assert (it.supvisors, it.pending(), it.core.view().epoch) == ("INITIALIZATION", [], 0)
-    gamma.beats = True
+    gamma.heartbeats = True
     it.seconds(1)
     it.turn(gamma.fetched())
     it.meet()
@@ -53,12 +53,12 @@ def test_without_a_quorum_nothing_is_started_until_there_is_one() -> None:
 
 def test_a_program_whose_host_comes_late_is_started_when_it_comes() -> None:
     it = Managed(ranks(db=1, web=1), only={"shop:web": ["gamma"]}, waits=True)
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     it.meet()
     it.seconds(16)
     assert it.obey() == ["start shop:db at alpha"]
     assert it.supvisors == "OPERATION"
-    it.peers["gamma"].beats = True
+    it.peers["gamma"].heartbeats = True
     it.seconds(1)
     it.turn(it.peers["gamma"].fetched())
     it.seconds(1)
@@ -72,12 +72,12 @@ def test_what_found_no_address_is_started_when_one_comes_and_what_was_given_up_f
         "shop:web": ProcessRule(start_sequence=2),
     }
     it = Managed(rules, waits=True)
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     it.meet()
     it.seconds(16)
     assert it.obey() == []
     assert it.supvisors == "OPERATION"
-    it.peers["gamma"].beats = True
+    it.peers["gamma"].heartbeats = True
     it.seconds(1)
     it.turn(it.peers["gamma"].fetched())
     it.seconds(1)
@@ -105,10 +105,10 @@ def test_what_was_given_up_follows_when_what_had_failed_runs() -> None:
 def test_a_late_host_does_not_start_what_follows_a_failure() -> None:
     it = Managed(ranks(db=1, web=2), only={"shop:web": ["gamma"]}, waits=True)
     it.answers["shop:db"] = (S.STARTING, S.BACKOFF, S.FATAL)
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     it.meet()
     it.live(16)
-    it.peers["gamma"].beats = True
+    it.peers["gamma"].heartbeats = True
     it.seconds(1)
     it.turn(it.peers["gamma"].fetched())
     assert it.live(5) == ["start shop:db at gamma"], "it fails there too"
@@ -123,14 +123,14 @@ def test_what_an_operator_wants_stopped_is_not_started() -> None:
 
 def new_term(it: Managed) -> None:
     """Let mastership go to beta and come back, as after a partition."""
-    mine = it.peers["beta"].beat
+    mine = it.peers["beta"].heartbeat
     it.elect("beta", 5)
     it.seconds(1)
     assert it.core.view().master == "beta"
-    it.peers["beta"].beats = False
+    it.peers["beta"].heartbeats = False
     it.seconds(6)
     for peer in it.peers.values():
-        peer.beat = replace(mine, vote=Vote(6, LOCAL, "1"), obeyed=6)
+        peer.heartbeat = replace(mine, vote=Vote(6, LOCAL, "1"), obeyed=6)
     it.seconds(2)
     assert it.core.view().master == LOCAL
 
@@ -150,7 +150,7 @@ def end(it: Managed, verb: str) -> list[str]:
     it.ask_master(verb)  # type: ignore[arg-type]
     it.seconds(1)
     for peer in it.peers.values():
-        peer.beat = replace(peer.beat, state=SupvisorsState[it.supvisors])
+        peer.heartbeat = replace(peer.heartbeat, state=SupvisorsState[it.supvisors])
     it.seconds(1)
     done = it.obey()
     it.seconds(1)
@@ -185,7 +185,9 @@ def test_who_has_not_heard_of_the_end_is_waited_for_and_then_told() -> None:
     it.obey()
     it.ask_master("shutdown")
     it.seconds(1)
-    it.peers["beta"].beat = replace(it.peers["beta"].beat, state=SupvisorsState.SHUTTING_DOWN)
+    it.peers["beta"].heartbeat = replace(
+        it.peers["beta"].heartbeat, state=SupvisorsState.SHUTTING_DOWN
+    )
     assert it.obey() == ["stop shop:db at alpha"]
     it.seconds(2)
     assert it.pending() == []
@@ -201,7 +203,7 @@ def in_the_end_of(master: str, end: Ending | None) -> Managed:
     it.seconds(1)
     for name, peer in it.peers.items():
         said = end if name == master else None
-        peer.beat = replace(peer.beat, state=SupvisorsState.SHUTTING_DOWN, ending=said)
+        peer.heartbeat = replace(peer.heartbeat, state=SupvisorsState.SHUTTING_DOWN, ending=said)
     it.seconds(1)
     assert it.supvisors == "SHUTTING_DOWN"
     it.forget()
@@ -233,7 +235,7 @@ def test_a_master_that_begins_a_new_epoch_goes_on_with_the_end() -> None:
     it.ask_master("shutdown")
     it.seconds(1)
     beta = it.peers["beta"]
-    beta.beat = replace(beta.beat, obeyed=7)
+    beta.heartbeat = replace(beta.heartbeat, obeyed=7)
     it.seconds(3)
     assert it.core.view().epoch > 7
     it.follow()
@@ -259,7 +261,7 @@ def test_the_master_ends_too_when_the_good_byes_of_the_others_take_its_quorum() 
     assert [order.split()[0] for order in it.pending()] == ["shutdown", "shutdown"]
     it.drop_orders()
     for peer in it.peers.values():
-        peer.beats = False
+        peer.heartbeats = False
         it.turn(peer.ticked(int(it.now * 1000), leaving="supervisord"))
     assert it.core.view().master is None
     assert it.pending() == ["shutdown  at alpha"]

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.messages import RequestVerb
+from supvisors.core.messages import RequestAction
 from supvisors.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
 from supvisors.model import ProcessState as S
 from tests.core.managed import Managed, ranks
@@ -38,7 +38,7 @@ def told(it: Managed, request: int) -> tuple[str, str]:
         ("drain", LOCAL, ["stop shop:web at alpha", "start shop:web at beta"]),
     ],
 )
-def test_what_runs_is_left_and_named(verb: RequestVerb, name: str, orders: list[str]) -> None:
+def test_what_runs_is_left_and_named(verb: RequestAction, name: str, orders: list[str]) -> None:
     it = shop("shop:db")
     request = it.ask_master(verb, name)
     assert it.obey() == orders
@@ -53,7 +53,7 @@ def test_what_runs_is_left_and_named(verb: RequestVerb, name: str, orders: list[
 
 
 @pytest.mark.parametrize("verb", ["restart_process", "rolling_restart"])
-def test_a_restart_of_several_leaves_and_names_it_too(verb: RequestVerb) -> None:
+def test_a_restart_of_several_leaves_and_names_it_too(verb: RequestAction) -> None:
     it = shop("shop:db")
     request = it.ask_master(verb, "shop:db", "shop:web")
     assert it.obey() == ["stop shop:web at alpha", "start shop:web at alpha"]

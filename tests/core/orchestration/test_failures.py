@@ -190,7 +190,7 @@ def test_a_conflict_lasts_until_followers_have_heard_of_it() -> None:
     it = twins(C.SENICIDE)
     it.obey()
     assert it.supvisors == "CONCILIATION"
-    (told,) = {beat.beat.state.name for beat in of(SendHeartbeat, it.seconds(1))}
+    (told,) = {heartbeat.heartbeat.state.name for heartbeat in of(SendHeartbeat, it.seconds(1))}
     assert told == "CONCILIATION"
     it.seconds(1)
     assert it.supvisors == "OPERATION"
@@ -297,7 +297,7 @@ def test_a_run_that_began_and_crashed_unreported_is_repaired(was_known: bool) ->
     beta = it.peers["beta"]
     if was_known:
         it.lose("beta")
-        beta.beats = True
+        beta.heartbeats = True
     for state in (S.STARTING, S.RUNNING, S.EXITED):
         beta.tap.change("shop", "web", state, wall_ns=10**9, expected=state is not S.EXITED)
     if was_known:
@@ -317,11 +317,11 @@ def test_a_repair_whose_order_is_lost_with_the_term_is_made_in_the_next_one() ->
     assert it.pending() == ["start shop:web at beta"]
     it.drop_orders()
     for peer in it.peers.values():  # they have obeyed another master meanwhile
-        peer.beat = replace(peer.beat, obeyed=5)
+        peer.heartbeat = replace(peer.heartbeat, obeyed=5)
     it.seconds(3)
-    vote = of(SendHeartbeat, it.outputs)[-1].beat.vote
+    vote = of(SendHeartbeat, it.outputs)[-1].heartbeat.vote
     assert vote is not None
     assert vote.epoch > 5
     for peer in it.peers.values():
-        peer.beat = replace(peer.beat, vote=vote)
+        peer.heartbeat = replace(peer.heartbeat, vote=vote)
     assert it.live(10) == ["start shop:web at beta"]

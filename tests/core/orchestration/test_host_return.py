@@ -121,7 +121,7 @@ def test_a_host_that_was_only_unplugged_runs_what_it_ran() -> None:
     it = Managed({"shop:web": ON_BETA})
     it.obey()
     it.lose("beta")
-    it.peers["beta"].beats = True
+    it.peers["beta"].heartbeats = True
     it.seconds(1)
     it.turn(it.peers["beta"].fetched())
     it.seconds(5)

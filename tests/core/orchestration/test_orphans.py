@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.inputs import AgentLeaving, SupervisordDied, WitnessReport
+from supvisors.core.inputs import AgentLeaving, ProbeReport, SupervisordDied
 from supvisors.core.outputs import AppendRecord, RunLocal, SendHeartbeat
 from supvisors.model import AddressState, ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
@@ -33,7 +33,7 @@ def site(strategy: F = F.RESTART_PROCESS, *addresses: str, started: bool = True)
 def orphan(it: Managed, address: str = "beta") -> None:
     """Let the supervisord of a host die alone."""
     peer = it.peers[address]
-    peer.beat = replace(peer.beat, orphaned=True, leads=False, vote=None)
+    peer.heartbeat = replace(peer.heartbeat, orphaned=True, leads=False, vote=None)
     it.turn(peer.ticked(1))
 
 
@@ -41,7 +41,7 @@ def come_back(it: Managed, address: str = "beta") -> None:
     """Let another supervisord of that host take over what ran."""
     peer = it.peers[address]
     it.turn(peer.ticked(1, leaving="agent", grace_s=15))
-    peer.beat, peer.boot, peer.tap.boot = replace(peer.beat, orphaned=False), "2", "new"
+    peer.heartbeat, peer.boot, peer.tap.boot = replace(peer.heartbeat, orphaned=False), "2", "new"
     it.seconds(1)
     it.turn(peer.fetched())
     it.seconds(1)
@@ -128,7 +128,7 @@ def test_the_good_bye_of_its_agent_is_no_loss() -> None:
     orphan(it)
     it.tell("shop:web", "beta", S.STOPPING, S.STOPPED)
     peer = it.peers["beta"]
-    peer.beats = False
+    peer.heartbeats = False
     it.turn(peer.ticked(1, leaving="supervisord"))
     it.seconds(10)
     assert (it.state("beta"), it.status("shop:web").state) == (AddressState.SILENT, S.STOPPED)
@@ -149,15 +149,15 @@ def test_an_agent_that_dies_too_leaves_a_lost_host() -> None:
 def test_supervisord_and_agent_that_die_together_are_said_to_have() -> None:
     it = site()
     peer = it.peers["beta"]
-    peer.beat = replace(peer.beat, witness="secret")
+    peer.heartbeat = replace(peer.heartbeat, witness="secret")
     it.seconds(1)
-    peer.beats = False
+    peer.heartbeats = False
     it.seconds(2)
-    it.turn(WitnessReport("beta", "gone"))
+    it.turn(ProbeReport("beta", "gone"))
     it.seconds(1)
     assert it.obey() == ["start shop:web at gamma"]
     assert [w for w in it.core.view().warnings if "died and its agent is unreachable" in w]
-    peer.boot, peer.beats = "2", True
+    peer.boot, peer.heartbeats = "2", True
     it.seconds(1)
     assert not [w for w in it.core.view().warnings if "died" in w]
 
@@ -225,8 +225,8 @@ def test_its_own_agent_says_so_and_does_not_lead() -> None:
     it = stage("beta", "gamma")
     it.turn(SupervisordDied())
     it.seconds(1)
-    beat = of(SendHeartbeat, it.outputs)[-1].beat
-    assert (beat.orphaned, beat.leads) == (True, False)
+    heartbeat = of(SendHeartbeat, it.outputs)[-1].heartbeat
+    assert (heartbeat.orphaned, heartbeat.leads) == (True, False)
     assert it.state(LOCAL) is AddressState.SILENT
     assert it.core.view().master != LOCAL
     it.turn(it.peers["beta"].got(it.peers["beta"].tap.change("shop", "web", S.RUNNING)))
@@ -246,5 +246,5 @@ def test_its_good_bye(with_supervisord: bool, leaving: str) -> None:
     it = stage("beta")
     it.turn(SupervisordDied())
     it.turn(AgentLeaving(with_supervisord))
-    assert of(SendHeartbeat, it.outputs)[-1].beat.leaving == leaving
+    assert of(SendHeartbeat, it.outputs)[-1].heartbeat.leaving == leaving
     assert of(RunLocal, it.outputs) == of(AppendRecord, it.outputs) == []

@@ -56,11 +56,11 @@ def warnings(it: Managed) -> list[str]:
 def test_a_late_host_gets_its_copy() -> None:
     it = Managed({E: EACH}, waits=True)
     gamma = it.peers["gamma"]
-    gamma.beats = False
+    gamma.heartbeats = False
     it.meet()
     it.seconds(16)
     assert it.obey() == ["start e:e at alpha", "start e:e at beta"]
-    gamma.beats = True
+    gamma.heartbeats = True
     it.seconds(1)
     it.turn(gamma.fetched())
     it.seconds(1)
@@ -130,12 +130,12 @@ def test_a_host_that_does_not_obey_yet_is_asked_when_it_does() -> None:
     it.wish("drained", "gamma")
     it.come_back("gamma")
     gamma = it.peers["gamma"]
-    obedient, gamma.beat = gamma.beat, replace(gamma.beat, vote=None)
+    obedient, gamma.heartbeat = gamma.heartbeat, replace(gamma.heartbeat, vote=None)
     it.seconds(1)
     it.wish("auto", "gamma")
     it.seconds(5)
     assert it.obey() == []
-    gamma.beat = obedient
+    gamma.heartbeat = obedient
     it.seconds(2)
     assert it.obey() == ["start e:e at gamma"]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.core.messages import RequestVerb
+from supvisors.core.messages import RequestAction
 from supvisors.core.outputs import CompleteRequest, SendCall
 from supvisors.model import ApplicationState, ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
@@ -77,7 +77,7 @@ def test_a_start_that_fails_is_told_to_who_waits(it: Managed) -> None:
 
 def test_a_strategy_of_the_request_goes_before_the_rules(it: Managed) -> None:
     it.tell("shop:web", LOCAL, S.STOPPING, S.STOPPED)
-    it.core.handle(it.now, it.taps[LOCAL].beat())
+    it.core.handle(it.now, it.taps[LOCAL].heartbeat())
     rules = {n: replace(r, expected_loading=10) for n, r in ranks(db=1, web=1).items()}
     other = Managed(rules)
     other.obey()
@@ -87,7 +87,7 @@ def test_a_strategy_of_the_request_goes_before_the_rules(it: Managed) -> None:
     assert other.obey() == ["start shop:db at alpha", "start shop:web at beta"]
 
 
-REFUSALS: list[tuple[RequestVerb, str, str, str]] = [
+REFUSALS: list[tuple[RequestAction, str, str, str]] = [
     ("start_application", "shop", "ALREADY_STARTED", "is already running"),
     ("start_process", "shop:web", "ALREADY_STARTED", "is already running"),
     ("start_process", "shop:gone", "BAD_NAME", "no host has a process named"),
@@ -97,7 +97,7 @@ REFUSALS: list[tuple[RequestVerb, str, str, str]] = [
 
 
 @pytest.mark.parametrize(("verb", "name", "fault", "text"), REFUSALS)
-def test_what_is_refused(verb: RequestVerb, name: str, fault: str, text: str) -> None:
+def test_what_is_refused(verb: RequestAction, name: str, fault: str, text: str) -> None:
     it = Managed(ranks(db=1, web=2, tool=0))
     it.obey()
     names = (name,) if name else ()
@@ -216,7 +216,9 @@ def test_a_stop_that_fails_leaves_nothing_down_that_was_stopped_beside_it() -> N
 
 
 @pytest.mark.parametrize("verb", ["rolling_restart", "restart_process"])
-def test_a_stop_that_is_done_without_an_answer_is_followed_by_its_start(verb: RequestVerb) -> None:
+def test_a_stop_that_is_done_without_an_answer_is_followed_by_its_start(
+    verb: RequestAction,
+) -> None:
     it = rolling()
     request = it.ask_master(verb, "shop:w2")
     it.obey_unanswered()
@@ -350,7 +352,7 @@ def test_what_was_lost_is_held_down_by_a_stop_and_not_repaired() -> None:
     it.lose("beta")
     assert answered(it, it.ask_master("stop_process", "shop:web")).fault == ""
     assert it.why("shop:web").wanted is not None
-    it.peers["beta"].beats = True
+    it.peers["beta"].heartbeats = True
     it.seconds(10)
     assert it.pending() == []
 
@@ -438,7 +440,7 @@ def test_a_drain_does_not_overlook_a_start_that_is_on_its_way() -> None:
     ],
 )
 def test_a_restart_that_a_stop_crosses_is_no_success(
-    it: Managed, verb: RequestVerb, name: str
+    it: Managed, verb: RequestAction, name: str
 ) -> None:
     """`make chaos` found it: the master heard of a stop 20 ms after the restart had begun."""
     request = it.ask_master(verb, name)

@@ -165,7 +165,7 @@ def test_a_supervisord_that_ends_is_no_reason_to_give_up() -> None:
 
 def test_an_agent_that_said_good_bye_gets_no_start() -> None:
     it = Managed({"shop:web": ProcessRule(addresses=("beta", "gamma"))})
-    it.peers["beta"].beats = False
+    it.peers["beta"].heartbeats = False
     it.turn(it.peers["beta"].ticked(round(it.now * 1000), leaving="agent", grace_s=15))
     it.ask_master("start_process", "shop:web")
     assert it.obey() == ["start shop:web at gamma"]

@@ -162,7 +162,7 @@ def test_program_at_the_restart_limit_is_fatal() -> None:
 def test_nothing_is_starting_or_unschedulable_without_a_master() -> None:
     it = Managed(ranks(db=1, web=2))
     assert it.application("shop").state.name == "STARTING"
-    it.peers["gamma"].beats = False
+    it.peers["gamma"].heartbeats = False
     it.lose("beta")
     view = it.core.view()
     assert view.master is None
@@ -243,7 +243,7 @@ def test_why_warns_that_the_state_of_an_unreachable_host_may_be_outdated() -> No
     it = Managed({DB: ProcessRule(start_sequence=1, addresses=("beta",))})
     it.obey()
     for peer in it.peers.values():
-        peer.beats = False
+        peer.heartbeats = False
     it.seconds(10)
     assert "last known state" in it.why(DB).slots[0].text
 

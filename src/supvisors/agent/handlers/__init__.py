@@ -31,7 +31,7 @@ from supvisors.agent.handlers.context import (
     CommandRejectedError,
     Computation,
     Deferred,
-    ForDoor,
+    ForHttpServer,
     Immediate,
     Strategies,
 )
@@ -44,7 +44,7 @@ __all__ = [
     "CommandRejectedError",
     "Computation",
     "Deferred",
-    "ForDoor",
+    "ForHttpServer",
     "Immediate",
     "Strategies",
     "perform",
@@ -57,7 +57,7 @@ _XMLRPC_NAMES: Final = {"str": "string", "bool": "boolean", "int": "int"}
 def perform(context: CommandContext, name: str, params: Sequence[object]) -> object:
     """Return the result of command `name`, in values that JSON has, or the way to it.
 
-    That way is an `Immediate`, a `Deferred`, a `Computation` or a `ForDoor`.
+    That way is an `Immediate`, a `Deferred`, a `Computation` or a `ForHttpServer`.
 
     Raises:
         CommandRejectedError: there is no such command, or it cannot be done.
@@ -98,7 +98,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "get_conflicts": queries.conflicts,
     "get_plans": queries.plans,
     "get_warnings": queries.warnings,
-    "get_board": queries.board_info,
+    "get_board": queries.summary_info,
     "get_history": queries.history,
     "get_status": queries.status,
     "get_process_facts": explain.process_facts,

@@ -34,7 +34,7 @@ def enable(context: CommandContext, named: str) -> Deferred:
 def disable(context: CommandContext, named: str) -> Deferred:
     """Let nobody start processes until they are enabled; what runs goes on."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
-    control.check_no_door(names)
+    control.check_not_http_server(names)
     enabled = tuple(n for n in names if lookup.wanted(context.view, "process", n) != "disabled")
     if not enabled:
         raise CommandRejectedError(

@@ -55,7 +55,7 @@ class Strategies:
     extra_args: ExtraArgs = ExtraArgs.ALL
 
 
-class Newcomers(Protocol):
+class JoinHandler(Protocol):
     """What the agent does for new addresses; both methods may raise `CommandRejectedError`."""
 
     def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
@@ -126,7 +126,7 @@ class CommandContext:
     strategies: Strategies
     stream: str = ""
     cluster: Mapping[str, object] | None = None
-    newcomers: Newcomers | None = None
+    newcomers: JoinHandler | None = None
     rules_checker: RulesChecker | None = None
     preview_removal: Callable[[Sequence[str]], Sequence[RemovalPreview]] | None = None
     backups: BackupFiles | None = None
@@ -163,7 +163,7 @@ class Deferred:
 
 
 @dataclass(frozen=True, slots=True)
-class ForDoor:
+class ForHttpServer:
     """The result of a command that the door answers, with its checked parameters."""
 
     params: tuple[str, ...]

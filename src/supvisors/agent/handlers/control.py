@@ -13,7 +13,7 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.core import rejections
 from supvisors.core.inputs import DirectCommand, MasterRequest
-from supvisors.core.messages import Request, RequestVerb
+from supvisors.core.messages import Request, RequestAction
 from supvisors.model import AddressState, ConciliationStrategy, ProcessStatus, StartingStrategy
 
 #: The programs that the plugin adds.
@@ -58,7 +58,7 @@ def restart_process(
 
 
 def _start(
-    verb: RequestVerb,
+    verb: RequestAction,
     context: CommandContext,
     strategy: str | int,
     meant: tuple[str, ...],
@@ -267,7 +267,7 @@ def shutdown(context: CommandContext) -> Deferred:
 # --- what they share -----------------------------------------------------------------------
 
 
-def _request(verb: RequestVerb, wait: bool, **wanted: Any) -> Deferred:
+def _request(verb: RequestAction, wait: bool, **wanted: Any) -> Deferred:
     return Deferred(lambda request: MasterRequest(request, Request(verb, **wanted), wait))
 
 
@@ -327,22 +327,22 @@ def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:
     return tuple(name for name in meant if name in startable or _is_present(context, name))
 
 
-def check_no_door(meant: Sequence[str]) -> None:
+def check_not_http_server(meant: Sequence[str]) -> None:
     """Refuse to shut the doors of all hosts with one word: the hooks would fall silent too."""
     if DOOR in meant:
-        cure = (
+        hint = (
             f"name one host, as in 'supvisors stop {DOOR} --address HOST', or remove http_port "
             "from that host's configuration"
         )
         raise CommandRejectedError(
             "FAILED",
-            f"this would stop the HTTP server and notification hooks on every host. Hint: {cure}",
+            f"this would stop the HTTP server and notification hooks on every host. Hint: {hint}",
         )
 
 
 def _check_others(meant: Sequence[str]) -> None:
     """Refuse to stop the agents: none could answer, and nobody would start them again."""
-    check_no_door(meant)
+    check_not_http_server(meant)
     _check_no_agent(meant)
 
 

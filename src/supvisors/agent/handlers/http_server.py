@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from supvisors.agent.handlers import lookup
-from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, ForDoor
+from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, ForHttpServer
 from supvisors.api.roles import CALLER_NAME, Role
 
 
-def open_session(_context: CommandContext, role: str, user: str) -> ForDoor:
+def open_session(_context: CommandContext, role: str, user: str) -> ForHttpServer:
     """Return a link that signs a browser in, once."""
     if role not in list(Role):
         raise CommandRejectedError(
@@ -18,20 +18,20 @@ def open_session(_context: CommandContext, role: str, user: str) -> ForDoor:
             "BAD_ARGUMENTS",
             f"'{user}' is not a valid user name. Hint: use letters, digits and _.@-",
         )
-    return ForDoor((role, user))
+    return ForHttpServer((role, user))
 
 
-def hooks(_context: CommandContext) -> ForDoor:
+def hooks(_context: CommandContext) -> ForHttpServer:
     """Return the hooks with their counts."""
-    return ForDoor(())
+    return ForHttpServer(())
 
 
-def try_hook(_context: CommandContext, name: str) -> ForDoor:
+def try_hook(_context: CommandContext, name: str) -> ForHttpServer:
     """Send a test message through a hook."""
-    return ForDoor((name,))
+    return ForHttpServer((name,))
 
 
-def statistics_history(context: CommandContext, name: str, named: str) -> ForDoor:
+def statistics_history(context: CommandContext, name: str, named: str) -> ForHttpServer:
     """Return ten minutes of statistics of an address, and of one process if one is named."""
     lookup.check_address(context.addresses, name)
-    return ForDoor((name, named and lookup.name_of(lookup.one_process(context, named))))
+    return ForHttpServer((name, named and lookup.name_of(lookup.one_process(context, named))))

@@ -14,7 +14,7 @@ from supvisors.agent.handlers.context import CommandContext, CommandRejectedErro
 from supvisors.agent.handlers.remote import checked
 from supvisors.api.results import CheckBody, RereadBody, UpdateBody, VersionsBody
 from supvisors.core.inputs import RemoteQuery
-from supvisors.core.messages import UpkeepVerb
+from supvisors.core.messages import MaintenanceAction
 
 _DIGEST: Final = re.compile(r"[0-9a-f]{1,64}")
 
@@ -51,7 +51,7 @@ def check(context: CommandContext, name: str) -> Deferred:
 
 
 def _ask(
-    context: CommandContext, address: str, verb: UpkeepVerb, shape: Any, argument: str = ""
+    context: CommandContext, address: str, verb: MaintenanceAction, shape: Any, argument: str = ""
 ) -> Deferred:
     lookup.check_address(context.addresses, address)
     return Deferred(

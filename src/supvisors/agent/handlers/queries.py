@@ -15,7 +15,7 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.copies import copies
-from supvisors.api.control_socket import AgentMetrics, Board, NatsMetrics
+from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
 from supvisors.core.view import Intent, PlanStatus, Wanted
@@ -153,9 +153,9 @@ def _lease(view: ClusterView) -> dict[str, object]:
     return {"lease": {"holder": lease.holder, "token": lease.token, "age_ms": age_ms}}
 
 
-def board(view: ClusterView, stream: str) -> Board:
+def board(view: ClusterView, stream: str) -> ClusterSummary:
     """Return the part of a view that the event interface does not tell."""
-    return Board(
+    return ClusterSummary(
         address=view.local,
         agent=True,
         master=view.master or "",
@@ -171,7 +171,7 @@ def board(view: ClusterView, stream: str) -> Board:
     )
 
 
-def board_info(context: CommandContext) -> object:
+def summary_info(context: CommandContext) -> object:
     """Return the board, with the identity of the event stream that belongs to it."""
     found = msgspec.to_builtins(board(context.view, context.stream))
     del found["agent"]

@@ -49,11 +49,11 @@ def read_output(
     _check_length(length, PIECE_BYTES_MIN)
     before = _FILE.fullmatch(file)
     if before is None or not _OFFSET.fullmatch(str(offset)):
-        cure = (
+        hint = (
             "pass the offset and file from the previous response, or a byte offset without a file"
         )
         raise CommandRejectedError(
-            "BAD_ARGUMENTS", f"invalid offset '{offset}' or file '{file}'. Hint: {cure}"
+            "BAD_ARGUMENTS", f"invalid offset '{offset}' or file '{file}'. Hint: {hint}"
         )
     has_moved = before[2] not in (None, address)
     place = "run" if has_moved else f"{offset} {before[1] or 0}"

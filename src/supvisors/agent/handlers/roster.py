@@ -9,7 +9,7 @@ from supvisors.agent.handlers.context import (
     CommandContext,
     CommandRejectedError,
     Deferred,
-    Newcomers,
+    JoinHandler,
 )
 from supvisors.api.results import RemovalBody
 from supvisors.core.inputs import MasterRequest
@@ -98,6 +98,6 @@ def _order(context: CommandContext, wanted: Request) -> Deferred:
     return Deferred(lambda request: MasterRequest(request, wanted, wait=False))
 
 
-def _newcomers(context: CommandContext) -> Newcomers:
+def _newcomers(context: CommandContext) -> JoinHandler:
     assert context.newcomers is not None, "every agent has them"
     return context.newcomers

@@ -14,7 +14,7 @@ from supvisors.bus import Answered
 ANSWERS_MAX: Final = 64
 
 
-class RelayedOrders:
+class CommandCache:
     """The orders of all members, each by the key that its member has given it."""
 
     def __init__(self) -> None:

@@ -16,10 +16,10 @@ import msgspec
 
 from supvisors.agent.relay.messages import Batch, Follow, encode_item
 from supvisors.agent.relay.mirror import PublishedState
-from supvisors.api.control_socket import Board, as_json
+from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.bus import Answered
 from supvisors.core.outputs import EventOutput
-from supvisors.wire.sync.watermarks import Lives
+from supvisors.wire.sync.watermarks import Incarnations
 
 BATCH_ITEMS: Final = 1000
 #: A follower that is so far behind gets a snapshot, and recalls the events from the journal.
@@ -52,12 +52,12 @@ class _Follower:
     last: bytes = b""
     waiting: Answered | None = None
     asked_s: float = 0.0
-    wants_board: bool = False
-    board: Board | None = None
+    wants_summary: bool = False
+    board: ClusterSummary | None = None
     is_partial: bool = False
 
 
-class SiteFeed:
+class ClusterFeed:
     """The feed of one agent. Made inside the running loop.
 
     Args:
@@ -70,8 +70,8 @@ class SiteFeed:
     def __init__(
         self,
         journal: Callable[[], tuple[str, int] | None],
-        board: Callable[[], Board],
-        lives: Lives,
+        board: Callable[[], ClusterSummary],
+        lives: Incarnations,
         is_partial: Callable[[], bool],
     ) -> None:
         self._is_partial = is_partial
@@ -105,7 +105,7 @@ class SiteFeed:
             self._followers[member] = _Follower(asked.session, count=asked.number)
             self._restart(self._followers[member])
         follower = self._followers[member]
-        follower.asked_s, follower.wants_board = self._loop.time(), asked.board
+        follower.asked_s, follower.wants_summary = self._loop.time(), asked.board
         if asked.number == follower.count - 1:  # the last answer was lost
             answer(follower.last)
         elif asked.number == follower.count:
@@ -158,7 +158,7 @@ class SiteFeed:
             items = [backlog.popleft() for _ in range(min(BATCH_ITEMS, len(backlog)))]
         if not snapshot and not backlog and not self._is_partial():
             follower.is_partial = False
-        board = self._board() if follower.wants_board else None
+        board = self._board() if follower.wants_summary else None
         batch = Batch(
             msgspec.Raw(b"[%b]" % b",".join(items)),
             follower.lives,

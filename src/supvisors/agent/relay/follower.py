@@ -30,12 +30,12 @@ from supvisors.agent.relay.messages import (
     ReplayPage,
     decode,
 )
-from supvisors.agent.relay.mirror import SiteMirror
-from supvisors.api.control_socket import Board, as_json
+from supvisors.agent.relay.mirror import ClusterMirror
+from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.bus import Answered
 from supvisors.core.messages import Past
 from supvisors.core.outputs import EventOutput
-from supvisors.core.view import DirectorHeard
+from supvisors.core.view import ReachableDirector
 from supvisors.journal import PageRead
 from supvisors.model import SupvisorsState
 from supvisors.system.clock import wall_clock_ms
@@ -53,7 +53,7 @@ PREFERRED_TICKS: Final = 1.5
 #: How long the feed is followed after the last client has gone.
 LINGER_S: Final = 30.0
 #: In the place of a director: this host.
-OWN: Final = DirectorHeard("", "", 0, SupvisorsState.INITIALIZATION)
+OWN: Final = ReachableDirector("", "", 0, SupvisorsState.INITIALIZATION)
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,15 +65,15 @@ class RelayHost:
         request: brings JSON to a director by its name, or to this agent itself by ''.
         tell: publishes.
         has_clients: tells whether anybody listens on the event port.
-        wants_board: tells whether a door is there.
+        wants_summary: tells whether a door is there.
         changed: is called after each batch, and when the feed is another one.
     """
 
-    directors: Callable[[], Sequence[DirectorHeard]]
+    directors: Callable[[], Sequence[ReachableDirector]]
     request: Callable[[str, bytes, Answered], None]
     tell: Callable[[EventOutput], None]
     has_clients: Callable[[], bool]
-    wants_board: Callable[[], bool]
+    wants_summary: Callable[[], bool]
     changed: Callable[[], None]
 
 
@@ -103,7 +103,7 @@ class FeedFollower:
         tick_s: float,
         host: RelayHost,
         checkpoints: Checkpoints,
-        mirror: SiteMirror,
+        mirror: ClusterMirror,
         log: Log,
     ) -> None:
         self._checkpoints = checkpoints
@@ -116,10 +116,10 @@ class FeedFollower:
         self._began_s = self._heard_s = self._wanted_s = self._loop.time()
         self._mirror = mirror
         self._wanted = asyncio.Event()
-        self.source: DirectorHeard | None = None
+        self.source: ReachableDirector | None = None
         self.is_ready = False
         self.safe: tuple[str, int] | None = None
-        self.board: Board | None = None
+        self.board: ClusterSummary | None = None
         self._task = start_task(self._run())
 
     def want(self) -> None:
@@ -131,7 +131,7 @@ class FeedFollower:
         """Whether a feed is followed or being chosen."""
         return self._wanted.is_set()
 
-    def director(self) -> DirectorHeard | None:
+    def director(self) -> ReachableDirector | None:
         """Return the director to ask now: the one that is followed, else the best one heard."""
         heard = self._host.directors()
         for name in (each.name for each in heard if each.name not in self._order):  # promoted
@@ -139,7 +139,7 @@ class FeedFollower:
             self._order.insert(place, name)
         followed = self.source.incarnation if self.source is not None else None
 
-        def rank(each: DirectorHeard) -> tuple[bool, bool, bool, int]:
+        def rank(each: ReachableDirector) -> tuple[bool, bool, bool, int]:
             is_other = each.incarnation != followed
             has_no_master = each.state is SupvisorsState.INITIALIZATION
             return each.is_starting, is_other, has_no_master, self._order.index(each.name)
@@ -168,7 +168,7 @@ class FeedFollower:
             since_ms = since_ms if after is None else self._date_ms(source, *after)
             self._host.request(source.name, as_json(ReplayPage(after, since_ms)), take)
 
-    def _date_ms(self, source: DirectorHeard, journal: str, seq: int) -> int:
+    def _date_ms(self, source: ReachableDirector, journal: str, seq: int) -> int:
         """Return from when a cursor of another journal goes on at a source; 0 if unknown."""
         now_ms = wall_clock_ms()
         age_ms = self._checkpoints.age_ms(journal, seq, now_ms)
@@ -200,10 +200,10 @@ class FeedFollower:
             self._wanted.clear()
             self.board = None
 
-    def _turn_from(self, source: DirectorHeard) -> None:
+    def _turn_from(self, source: ReachableDirector) -> None:
         """Let a director that beats and does not answer be the last choice."""
-        beats = any(each.incarnation == source.incarnation for each in self._host.directors())
-        if beats and self._is_wanted():
+        heartbeats = any(each.incarnation == source.incarnation for each in self._host.directors())
+        if heartbeats and self._is_wanted():
             self._order.sort(key=lambda name: name == source.name)
 
     def _is_wanted(self) -> bool:
@@ -211,7 +211,7 @@ class FeedFollower:
             self._wanted_s = self._loop.time()
         return self._loop.time() < self._wanted_s + LINGER_S
 
-    async def _choose(self) -> DirectorHeard:
+    async def _choose(self) -> ReachableDirector:
         while True:
             now, best = self._loop.time(), self.director()
             is_settled = now >= self._began_s + PREFERRED_TICKS * self._tick_s
@@ -221,10 +221,10 @@ class FeedFollower:
                 return OWN
             await asyncio.sleep(LOOK_S / 5)
 
-    async def _follow(self, source: DirectorHeard, *, catches_up: bool) -> None:
+    async def _follow(self, source: ReachableDirector, *, catches_up: bool) -> None:
         session = secrets.token_hex(8)
         for number in itertools.count():
-            asked = Follow(session, number, self._host.wants_board())
+            asked = Follow(session, number, self._host.wants_summary())
             batch = await self._ask(source, asked, Batch)
             if batch.lives is not None:
                 await self._catch_up(source, batch.lives, catches_up or self.is_ready)
@@ -251,7 +251,10 @@ class FeedFollower:
             self._host.tell(output)
 
     async def _catch_up(
-        self, source: DirectorHeard, lives: Mapping[str, Sequence[tuple[str, int]]], recalls: bool
+        self,
+        source: ReachableDirector,
+        lives: Mapping[str, Sequence[tuple[str, int]]],
+        recalls: bool,
     ) -> None:
         """Tell the events between the last feed and this one."""
         known = self._mirror.marks.lives()
@@ -265,7 +268,7 @@ class FeedFollower:
                 self._tell(FeedItem(source=(address, boot, last)))
 
     async def _recall(
-        self, source: DirectorHeard, address: str, boot: str, after: int, last: int
+        self, source: ReachableDirector, address: str, boot: str, after: int, last: int
     ) -> None:
         while after < last:
             past = await self._ask(source, RecallEvents(address, boot, after), Past)
@@ -275,7 +278,9 @@ class FeedFollower:
                 self._tell(FeedItem(event=event.body, source=origin, facts=event.facts))
             after = events[-1].number if events else last
 
-    async def _ask(self, source: DirectorHeard, asked: RelayCall, kind: type[Message]) -> Message:
+    async def _ask(
+        self, source: ReachableDirector, asked: RelayCall, kind: type[Message]
+    ) -> Message:
         """Return the answer to a request, which may be made several times.
 
         Raises:
@@ -297,7 +302,7 @@ class FeedFollower:
                 return decode(answer.result(), kind)
         raise _FeedLostError("the director does not respond")
 
-    def _check(self, source: DirectorHeard) -> None:
+    def _check(self, source: ReachableDirector) -> None:
         heard = self._host.directors()
         if heard:
             self._heard_s = self._loop.time()

@@ -19,12 +19,12 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay.follower import FeedFollower
 from supvisors.agent.relay.messages import AwaitCommand, RunCommand, decode
 from supvisors.agent.relay.service import OWN_COMMANDS, UNKNOWN_OUTCOME
-from supvisors.api.control_socket import UNAVAILABLE, Board, DeskAnswer, as_json
+from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered
 from supvisors.bus.codec import ASK_BYTES_MAX
 from supvisors.core.operators.waiting import LIMIT_S
-from supvisors.core.view import DirectorHeard
+from supvisors.core.view import ReachableDirector
 
 #: Below the time that supervisord gives a call.
 QUESTION_TIMEOUT_S: Final = 8.0
@@ -58,7 +58,7 @@ class MemberServices:
 
     address: str
     request: Callable[[str, bytes, Answered], None]
-    directors: Callable[[], Sequence[DirectorHeard]]
+    directors: Callable[[], Sequence[ReachableDirector]]
     run: Callable[[Invocation], None]
     runs_here: Callable[[str], bool]
     own_facts: Callable[[], tuple[Sequence[str], Sequence[str], dict[str, object]]]
@@ -71,7 +71,7 @@ class _Forwarded:
     """A command that a director has not answered yet."""
 
     call: Invocation
-    director: DirectorHeard
+    director: ReachableDirector
     sent_s: float
 
 
@@ -131,7 +131,7 @@ class MemberCommands:
             else:
                 self.run(each.call)
 
-    def board(self) -> Board | None:
+    def board(self) -> ClusterSummary | None:
         """Return the board of the director that is followed, as that of this host; else None."""
         board = self._follower.board
         if board is None:
@@ -149,7 +149,7 @@ class MemberCommands:
             return self._services.runs_here(str(call.params[0]))
         return address == self._services.address
 
-    def _forward(self, call: Invocation, director: DirectorHeard, *, acts: bool) -> None:
+    def _forward(self, call: Invocation, director: ReachableDirector, *, acts: bool) -> None:
         params: list[Any] = list(call.params)
         key = secrets.token_hex(8)
         asked = RunCommand(call.method, params, call.by, director.sent_ms, key if acts else "")
@@ -165,7 +165,7 @@ class MemberCommands:
         self._services.request(director.name, request, partial(self._answered, key))
 
     def _answered(self, key: str, data: bytes) -> None:
-        answer = decode(data, DeskAnswer)
+        answer = decode(data, ControlResponse)
         forwarded = self._forwarded.pop(key, None)
         if forwarded is None:
             return

@@ -9,7 +9,7 @@ from typing import Annotated, Final, TypeVar
 
 import msgspec
 
-from supvisors.api.control_socket import Board, as_json
+from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.model import (
     AddressStatus,
@@ -62,7 +62,7 @@ class ReplayPage(msgspec.Struct, frozen=True, tag="replay"):
 
 
 class RunCommand(msgspec.Struct, frozen=True, tag="command"):
-    """Asks for a command; the answer is a `DeskAnswer`.
+    """Asks for a command; the answer is a `ControlResponse`.
 
     Attributes:
         heard_ms: date of the director's last beat by its own clock, so that no order is done late.
@@ -124,7 +124,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
     lives: dict[str, list[tuple[str, int]]] | None = None
     ends_snapshot: bool = False
     journal: tuple[str, int] | None = None
-    board: Board | None = None
+    board: ClusterSummary | None = None
     is_partial: bool = False
 
 

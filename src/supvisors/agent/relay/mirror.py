@@ -23,7 +23,7 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsStatus,
 )
-from supvisors.wire.sync.watermarks import HighWatermarks, Lives
+from supvisors.wire.sync.watermarks import HighWatermarks, Incarnations
 
 
 class PublishedState:
@@ -37,7 +37,7 @@ class PublishedState:
         marks: how far the events of each address go.
     """
 
-    def __init__(self, lives: Lives | None = None) -> None:
+    def __init__(self, lives: Incarnations | None = None) -> None:
         self.statuses: dict[StatusKey, Publish] = {}
         self.marks = HighWatermarks(lives)
 
@@ -55,7 +55,7 @@ class PublishedState:
         return True
 
 
-class SiteMirror:
+class ClusterMirror:
     """The published state of a member, whichever feed it follows.
 
     Args:

@@ -15,10 +15,10 @@ from supvisors.agent.relay.checkpoints import Checkpoints
 from supvisors.agent.relay.follower import FeedFollower, RelayHost
 from supvisors.agent.relay.last_known import completed
 from supvisors.agent.relay.member import MemberCommands, MemberServices
-from supvisors.agent.relay.mirror import SiteMirror
+from supvisors.agent.relay.mirror import ClusterMirror
 from supvisors.agent.relay.service import RelayService, RelayServices
-from supvisors.agent.router import Outlet, OutletServices
-from supvisors.api.control_socket import Board, NatsMetrics
+from supvisors.agent.router import Router, RouterServices
+from supvisors.api.control_socket import ClusterSummary, NatsMetrics
 from supvisors.bus import Answered
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
@@ -39,7 +39,7 @@ from supvisors.system.position_file import PositionFile
 STREAM_MARK: Final = "stream.mark"
 
 
-class RelayOutlet(Outlet):
+class RelayRouter(Router):
     """All that clients and operators get from one agent. Made inside the running loop.
 
     Args:
@@ -49,7 +49,7 @@ class RelayOutlet(Outlet):
     def __init__(
         self,
         settings: Settings,
-        services: OutletServices,
+        services: RouterServices,
         peers: PeerBus,
         store: EventStore | None,
         log: Log,
@@ -76,7 +76,7 @@ class RelayOutlet(Outlet):
         self._known_saver = RegisterSaver(settings.state_dir, LAST_KNOWN, log)
         saved = self._known_saver.load() if settings.is_member else ()
         self._has_saved_known = bool(saved)
-        self._mirror = SiteMirror(self._address, services.rules, saved[0] if saved else None)
+        self._mirror = ClusterMirror(self._address, services.rules, saved[0] if saved else None)
         if settings.is_member:
             self._be_member(log)
         if store is not None:
@@ -147,7 +147,7 @@ class RelayOutlet(Outlet):
         if self._member is None:
             self._relay.serve(peer, request, answer)
 
-    def board(self) -> Board:
+    def board(self) -> ClusterSummary:
         """Return the board for the door."""
         return (self._member.board() if self._member else None) or self._services.board()
 

@@ -19,8 +19,8 @@ import msgspec
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import BOARD_SHARE, order_facts
-from supvisors.agent.relay.command_cache import RelayedOrders
-from supvisors.agent.relay.feed import KEEP_ALIVE_S, SiteFeed
+from supvisors.agent.relay.command_cache import CommandCache
+from supvisors.agent.relay.feed import KEEP_ALIVE_S, ClusterFeed
 from supvisors.agent.relay.messages import (
     AwaitCommand,
     Follow,
@@ -31,8 +31,8 @@ from supvisors.agent.relay.messages import (
     RunCommand,
     decode,
 )
-from supvisors.agent.throttle import Lane
-from supvisors.api.control_socket import UNAVAILABLE, Board, DeskAnswer, as_json
+from supvisors.agent.throttle import Throttle
+from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered
@@ -84,7 +84,7 @@ class RelayServices:
 
     events: EventService
     run: Callable[[Invocation], None]
-    board: Callable[[], Board]
+    board: Callable[[], ClusterSummary]
     note: Callable[[LogEntry], None]
     is_partial: Callable[[], bool]
     standing: Callable[[str], Standing]
@@ -107,17 +107,17 @@ class RelayService:
         self._address, self._consoles, self._services = address, consoles, services
         self._order_ms = ORDER_TICKS * tick_s * 1000 + ORDER_MS
         told = services.events.told.items()
-        self._feed = SiteFeed(
+        self._feed = ClusterFeed(
             lambda: services.events.own_position,
             self._recent_board,
             {host: lives for host, lives in told if host == address or not services.is_member},
             services.is_partial,
         )
-        self._feeds, self._questions, self._orders = Lane(FEED_SHARE), Lane(), Lane()
-        self._taken = RelayedOrders()
+        self._feeds, self._questions, self._orders = Throttle(FEED_SHARE), Throttle(), Throttle()
+        self._taken = CommandCache()
         self._waiting: Counter[str] = Counter()
         self._refused: set[str] = set()
-        self._board, self._board_due_s = Board(), 0.0
+        self._board, self._board_due_s = ClusterSummary(), 0.0
 
     def take(self, output: EventOutput) -> None:
         """Take what the core has for its clients."""
@@ -182,7 +182,7 @@ class RelayService:
         for lane in (self._feeds, self._questions, self._orders):
             lane.clear()
 
-    def _lane_of(self, member: str, asked: RelayCall) -> Lane:
+    def _lane_of(self, member: str, asked: RelayCall) -> Throttle:
         if not isinstance(asked, RunCommand):
             return self._feeds
         acts = asked.method in ROUTED and ROUTED[asked.method].acts
@@ -242,7 +242,7 @@ class RelayService:
                 self._services.note(LogEntry("command received from a member", order_facts(call)))
             self._services.run(call)
 
-    def _recent_board(self) -> Board:
+    def _recent_board(self) -> ClusterSummary:
         """Return the board; the same object while nothing has changed."""
         if time.monotonic() >= self._board_due_s:
             began_s = time.thread_time()
@@ -272,4 +272,4 @@ def _reply(answer: Answered, *, result: object = None, fault: str = "", text: st
                 "director host (one that is listed in the 'directors' option)"
             ),
         )
-    answer(as_json(DeskAnswer(0, msgspec.Raw(data), fault, text)))
+    answer(as_json(ControlResponse(0, msgspec.Raw(data), fault, text)))

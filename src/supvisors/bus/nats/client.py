@@ -17,8 +17,8 @@ from typing import Any, Final
 from nats import errors
 from nats.aio.subscription import Subscription
 
-from supvisors.bus.nats.overrides import HubMessage, PatchedClient, Take
-from supvisors.bus.nats.server_errors import HubTroubles, why_deaf, why_no_connection
+from supvisors.bus.nats.overrides import NatsMessage, PatchedClient, Take
+from supvisors.bus.nats.server_errors import NatsWarnings, why_deaf, why_no_connection
 
 CONNECT_TIMEOUT_S: Final = 2
 CLOSE_TIMEOUT_S: Final = 0.5
@@ -33,7 +33,7 @@ _NO_RESPONDERS: Final = b"NATS/1.0 503"
 
 
 @dataclass(frozen=True, slots=True)
-class HubOptions:
+class NatsOptions:
     """The servers, and how this agent proves who it is.
 
     Attributes:
@@ -53,7 +53,7 @@ class HubOptions:
     inactivity_s: float = 5.0
 
 
-class HubClient:
+class NatsClient:
     """A connection that is opened once. Requires a running event loop.
 
     Args:
@@ -67,7 +67,7 @@ class HubClient:
         quiet_looks: the owner increments it at each check, and every message resets it.
     """
 
-    def __init__(self, take: Take, wake: Callable[[], None], troubles: HubTroubles) -> None:
+    def __init__(self, take: Take, wake: Callable[[], None], troubles: NatsWarnings) -> None:
         self._take = take
         self._wake = wake
         self._troubles = troubles
@@ -75,7 +75,7 @@ class HubClient:
         self._inbox = ""
         self._is_presenting_certificate = False
         self._request_numbers = itertools.count()
-        self._responses: dict[str, asyncio.Future[HubMessage | None]] = {}
+        self._responses: dict[str, asyncio.Future[NatsMessage | None]] = {}
         self.nats = PatchedClient(self._deliver, self._error)
         self.ending = ""
         self.is_lame_duck = False
@@ -93,7 +93,7 @@ class HubClient:
         """The URLs of the other servers that this server has announced."""
         return [server.geturl() for server in self.nats.discovered_servers]
 
-    async def open(self, url: str, options: HubOptions, name: str, inbox: str = "") -> None:
+    async def open(self, url: str, options: NatsOptions, name: str, inbox: str = "") -> None:
         """Connect and authenticate, or set `ending`.
 
         Args:
@@ -183,7 +183,7 @@ class HubClient:
             async with asyncio.timeout(CLOSE_TIMEOUT_S):
                 await self.nats.close()
 
-    def _deliver(self, message: HubMessage) -> None:
+    def _deliver(self, message: NatsMessage) -> None:
         self.quiet_looks = 0
         if self._inbox and message.subject.startswith(self._inbox):
             response = self._responses.get(message.subject)

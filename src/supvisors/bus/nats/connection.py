@@ -26,14 +26,14 @@ from supvisors.bus.nats.client import (
     NO_RESPONSE,
     PENDING_BYTES_MAX,
     QUIET_LOOKS,
-    HubClient,
-    HubOptions,
+    NatsClient,
+    NatsOptions,
 )
 from supvisors.bus.nats.member_connection import MemberConnection, Subscriber
-from supvisors.bus.nats.overrides import HubMessage
-from supvisors.bus.nats.server_errors import HubTroubles
+from supvisors.bus.nats.overrides import NatsMessage
+from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.bus.nats.server_pool import ServerPool
-from supvisors.core.inputs import HubLink
+from supvisors.core.inputs import NatsLink
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task
 
@@ -55,7 +55,7 @@ USUAL_BYTES_MAX: Final = 1024 * 1024
 _CLOSED: Final = "the agent is exiting"
 _LAME_DUCK: Final = "the server is shutting down (lame-duck mode)"
 
-__all__ = ["HubConnection", "HubIdentity", "HubOptions"]
+__all__ = ["NatsConnection", "NatsIdentity", "NatsOptions"]
 
 
 class _Claim(msgspec.Struct, frozen=True):
@@ -68,7 +68,7 @@ class _Claim(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True, slots=True)
-class HubIdentity:
+class NatsIdentity:
     """The agent on the hub.
 
     Attributes:
@@ -84,7 +84,7 @@ class HubIdentity:
     place: Callable[[], str] = str
 
 
-class HubConnection:
+class NatsConnection:
     """The connection of one agent. Made inside the running loop.
 
     Args:
@@ -100,11 +100,11 @@ class HubConnection:
 
     def __init__(
         self,
-        options: HubOptions,
-        identity: HubIdentity,
+        options: NatsOptions,
+        identity: NatsIdentity,
         subscriber: Subscriber,
         member_subscriber: Subscriber | None,
-        changed: Callable[[HubLink], None],
+        changed: Callable[[NatsLink], None],
         dropped: Callable[[str], None],
         log: Log,
     ) -> None:
@@ -121,7 +121,7 @@ class HubConnection:
         self._url = ""
         #: the server that has accepted a connection while ours is in lame-duck mode
         self._successor = ""
-        self._client: HubClient | None = None
+        self._client: NatsClient | None = None
         self._outbox: deque[tuple[str, bytes, dict[str, str] | None]] = deque()
         self._work = asyncio.Event()
         self._claimed_s = self._rival_s = -CLAIM_PERIOD_S
@@ -130,7 +130,7 @@ class HubConnection:
         self._connected_s = 0.0
         self._failures: dict[str, str] = {}
         self.server = ""
-        self.troubles = HubTroubles(log)
+        self.troubles = NatsWarnings(log)
         self._task = start_task(self._run())
         self._looking = self._loop.call_later(options.inactivity_s / LOOKS, self._look)
 
@@ -236,7 +236,7 @@ class HubConnection:
         while True:
             self._url = self._servers.choose(self._successor)
             self._successor = ""
-            client = HubClient(self._take, self._work.set, self.troubles)
+            client = NatsClient(self._take, self._work.set, self.troubles)
             try:
                 await client.open(
                     self._url, self._options, self._identity.name, self._identity.inbox
@@ -254,7 +254,7 @@ class HubConnection:
                 pause_s = ROUND_S if self._servers.is_exhausted else RETRY_S
                 await asyncio.sleep(random.uniform(0, pause_s))
 
-    async def _serve(self, client: HubClient) -> None:
+    async def _serve(self, client: NatsClient) -> None:
         """Send the queued messages until the connection must be closed."""
         if self._is_closed:  # the library swallows a cancellation in places
             return
@@ -282,7 +282,7 @@ class HubConnection:
             await asyncio.sleep(0)  # else the ping of `flush` overtakes what was published
             await client.nats.flush(1)
 
-    async def _send(self, client: HubClient) -> None:
+    async def _send(self, client: NatsClient) -> None:
         if self._needs_subscriptions:
             self._needs_subscriptions = False
             await client.subscribe_only([*self._subscriber.subjects(), self._identity.claim])
@@ -310,24 +310,24 @@ class HubConnection:
         elif why_lost:
             facts = [("server", self.server), ("why", why_lost)]
             self._log.write("warn", "lost the NATS connection for the members' messages", facts)
-            self._report(HubLink(False, why_lost))
+            self._report(NatsLink(False, why_lost))
         else:
-            self._report(HubLink(True, self.server))
+            self._report(NatsLink(True, self.server))
 
-    def _report(self, link: HubLink) -> None:
+    def _report(self, link: NatsLink) -> None:
         """Report every new connection, but the loss of both connections only once."""
         was_up = self._is_reported_up
         self._is_reported_up = link.is_up
         if link.is_up or was_up:
             self._changed(link)
 
-    async def _leave_lame_duck(self, client: HubClient) -> None:
+    async def _leave_lame_duck(self, client: NatsClient) -> None:
         """End the connection once another server is available; ours works until it exits."""
         while not client.ending:
             await asyncio.sleep(random.uniform(0, LAME_DUCK_S))
             self._servers.announce(self._url, client.announced)
             for url in [each for each in self._servers if each != self._url]:
-                probe = HubClient(lambda _: None, lambda: None, self.troubles)
+                probe = NatsClient(lambda _: None, lambda: None, self.troubles)
                 try:
                     await probe.open(url, self._options, self._identity.name)
                     if not probe.ending and not client.ending:
@@ -337,7 +337,7 @@ class HubConnection:
                 finally:
                     await probe.abort()
 
-    async def _disconnect(self, client: HubClient) -> None:
+    async def _disconnect(self, client: NatsClient) -> None:
         members = self._members
         if self._client is not None:
             self._servers.announce(self._url, client.announced)
@@ -358,7 +358,7 @@ class HubConnection:
         if self.server:
             self.server, self._down_s = "", self._loop.time()
             if not self._is_closed:
-                self._report(HubLink(False, why))
+                self._report(NatsLink(False, why))
 
     @property
     def _is_usable(self) -> bool:
@@ -377,9 +377,9 @@ class HubConnection:
         self._servers.connected(self._url)
         self._failures.clear()
         self._log.write("info", "connected to a NATS server", [("server", self.server)])
-        self._report(HubLink(True, self.server))
+        self._report(NatsLink(True, self.server))
 
-    def _take(self, message: HubMessage) -> None:
+    def _take(self, message: NatsMessage) -> None:
         if message.subject == self._identity.claim:
             self._hear_claim(message)
         else:
@@ -422,7 +422,7 @@ class HubConnection:
     def _age_ms(self) -> int:
         return round((self._loop.time() - self._began_s) * 1000)
 
-    def _hear_claim(self, message: HubMessage) -> None:
+    def _hear_claim(self, message: NatsMessage) -> None:
         try:
             claim = msgspec.json.decode(message.data, type=_Claim)
         except (msgspec.MsgspecError, UnicodeError, RecursionError):

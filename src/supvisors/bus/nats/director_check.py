@@ -7,15 +7,15 @@ from typing import Final
 
 from nats import errors
 
-from supvisors.bus.nats.client import HubClient, HubOptions
-from supvisors.bus.nats.server_errors import HubTroubles
+from supvisors.bus.nats.client import NatsClient, NatsOptions
+from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.bus.nats.subjects import Subjects, token_of
 from supvisors.system.log import Log
 
 TIMEOUT_S: Final = 3.0
 
 
-async def why_not_permitted(options: HubOptions, name: str, log: Log) -> str:
+async def why_not_permitted(options: NatsOptions, name: str, log: Log) -> str:
     """Return why this host could not work as a director, or '' if it could.
 
     Each server has its own list of users, so each is asked. A server that is down is skipped.
@@ -34,12 +34,12 @@ async def why_not_permitted(options: HubOptions, name: str, log: Log) -> str:
     return ""
 
 
-async def _is_permitted(options: HubOptions, url: str, name: str, log: Log) -> bool | None:
+async def _is_permitted(options: NatsOptions, url: str, name: str, log: Log) -> bool | None:
     """Return whether a server allows a subscription that only directors have; None if it is down.
 
     The check has its own connection, because a denied subscription ends that of the agent.
     """
-    client = HubClient(lambda _message: None, lambda: None, HubTroubles(log))
+    client = NatsClient(lambda _message: None, lambda: None, NatsWarnings(log))
     try:
         async with asyncio.timeout(TIMEOUT_S):
             await client.open(url, options, name)

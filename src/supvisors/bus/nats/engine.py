@@ -10,14 +10,14 @@ from collections.abc import Coroutine, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from supvisors.bus import HubFact, Interest, LocalAgent
+from supvisors.bus import Interest, LocalAgent, NatsFact
 from supvisors.bus.engine import NatsHealth
-from supvisors.bus.nats.connection import HubOptions
+from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.jetstream import CHECK_PERIOD_S, DurableStream, LeaseStore
 from supvisors.bus.nats.subjects import Subjects
 from supvisors.bus.nats.table_stream import TableStream
 from supvisors.bus.nats.transport import NatsTransport
-from supvisors.core.inputs import HubLink, TableStreamLost
+from supvisors.core.inputs import NatsLink, TableStreamLost
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import LeaseOutput, TableStreamOutput
 from supvisors.system.log import Log
@@ -46,16 +46,16 @@ class NatsEngine:
 
     def __init__(
         self,
-        options: HubOptions,
+        options: NatsOptions,
         address: str,
         peers: Sequence[str],
         directors: Sequence[str],
         agent: LocalAgent,
         log: Log,
     ) -> None:
-        self._options, self._address, self._take = options, address, agent.take_hub
+        self._options, self._address, self._take = options, address, agent.handle_nats
         self.bus = NatsTransport(
-            options, address, peers, directors, replace(agent, take_hub=self._changed), log
+            options, address, peers, directors, replace(agent, handle_nats=self._changed), log
         )
         self._connection, subjects = self.bus.connection, Subjects(options.site)
         self.events = DurableStream(self._connection, subjects)
@@ -64,7 +64,7 @@ class NatsEngine:
         self._table = TableStream(self._connection, subjects)
         self._checked_s = 0.0
         self._disconnect_count = 0
-        self._tasks: set[asyncio.Task[HubFact | None]] = set()
+        self._tasks: set[asyncio.Task[NatsFact | None]] = set()
 
     @property
     def server(self) -> str:
@@ -83,7 +83,7 @@ class NatsEngine:
             self._checked_s = now_s
             self._start(self._check_table())
 
-    async def _check_table(self) -> HubFact | None:
+    async def _check_table(self) -> NatsFact | None:
         return TableStreamLost() if await self._table.is_lost() else None
 
     def change(self, entries: Sequence[RosterEntry]) -> None:
@@ -101,7 +101,7 @@ class NatsEngine:
         """Begin to read or write the assignment table."""
         self._start(self._table.perform(operation))
 
-    def _start(self, operation: Coroutine[Any, Any, HubFact | None]) -> None:
+    def _start(self, operation: Coroutine[Any, Any, NatsFact | None]) -> None:
         task = asyncio.get_running_loop().create_task(operation)
         self._tasks.add(task)
         task.add_done_callback(self._performed)
@@ -134,14 +134,14 @@ class NatsEngine:
             self._store.close()
         self.bus.close()
 
-    def _changed(self, link: HubFact) -> None:
-        if isinstance(link, HubLink) and not link.is_up:
+    def _changed(self, link: NatsFact) -> None:
+        if isinstance(link, NatsLink) and not link.is_up:
             self._disconnect_count += 1
         if self._store is not None:
             self._store.check_soon()
         self._take(link)
 
-    def _performed(self, task: asyncio.Task[HubFact | None]) -> None:
+    def _performed(self, task: asyncio.Task[NatsFact | None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (result := task.result()) is not None:
             self._take(result)

@@ -24,7 +24,7 @@ import msgspec
 from nats import errors
 
 from supvisors.bus import StoreError
-from supvisors.bus.nats.connection import HubConnection
+from supvisors.bus.nats.connection import NatsConnection
 from supvisors.bus.nats.subjects import Subjects, api, token_of
 from supvisors.core.inputs import LeaseResult
 from supvisors.core.messages import LeaseValue
@@ -120,7 +120,7 @@ class JetStreamError(StoreError):
 
 
 async def ask(
-    connection: HubConnection,
+    connection: NatsConnection,
     subject: str,
     body: object,
     headers: dict[str, str] | None = None,
@@ -145,7 +145,7 @@ async def ask(
 
 
 async def get_message(
-    connection: HubConnection, stream: str, **which: object
+    connection: NatsConnection, stream: str, **which: object
 ) -> StoredMessage | None:
     """Return one message, as the leader of its stream has it; None when there is none."""
     try:
@@ -160,7 +160,7 @@ async def get_message(
 class DurableStream:
     """The process events of all hosts; see `journal/outbox.py`. Its methods raise `StoreError`."""
 
-    def __init__(self, connection: HubConnection, subjects: Subjects) -> None:
+    def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:
         self._connection, self._subjects = connection, subjects
 
     async def append(self, source: tuple[str, str, int], data: bytes) -> None:
@@ -186,7 +186,7 @@ class DurableStream:
 class LeaseStore:
     """The key of the lease, and the care for both streams. Made inside the running loop."""
 
-    def __init__(self, connection: HubConnection, subjects: Subjects) -> None:
+    def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:
         self._connection, self._subjects = connection, subjects
         #: the subject of the key, as the bucket has it; '' before that was seen
         self._key = ""
@@ -304,10 +304,10 @@ class LeaseStore:
                 f"the NATS server {name} has no current copy of the master lease (the entry that "
                 "names the master)"
             )
-            cure = "start that server, fix its network, or replace it with a new server"
+            hint = "start that server, fix its network, or replace it with a new server"
             self._connection.troubles.say(
                 "gone",
-                f"{line}, so the cluster may not survive another server failure. Hint: {cure}",
+                f"{line}, so the cluster may not survive another server failure. Hint: {hint}",
             )
         else:
             self._connection.troubles.end("gone")

@@ -15,9 +15,9 @@ from typing import Final
 
 from nats import errors
 
-from supvisors.bus.nats.client import NO_RESPONSE, QUIET_LOOKS, HubClient, HubOptions
+from supvisors.bus.nats.client import NO_RESPONSE, QUIET_LOOKS, NatsClient, NatsOptions
 from supvisors.bus.nats.overrides import Take
-from supvisors.bus.nats.server_errors import HubTroubles
+from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.system.tasks import start_task
 
 _BACKLOG_DISCARDED: Final = "the messages of a flood were discarded"
@@ -52,12 +52,12 @@ class MemberConnection:
         self,
         *,
         url: str,
-        options: HubOptions,
+        options: NatsOptions,
         name: str,
         subscriber: Subscriber,
         changed: Callable[[str], None],
         failed: Callable[[str], None],
-        troubles: HubTroubles,
+        troubles: NatsWarnings,
     ) -> None:
         self._url = url
         self._options = options
@@ -67,7 +67,7 @@ class MemberConnection:
         self._failed = failed
         self._troubles = troubles
         self._work = asyncio.Event()
-        self._client = HubClient(subscriber.take, self._work.set, troubles)
+        self._client = NatsClient(subscriber.take, self._work.set, troubles)
         self._is_closed = False
         self._probing: asyncio.Task[None] | None = None
         self._looks_since_response = 0
@@ -129,9 +129,9 @@ class MemberConnection:
                     return
                 self._changed(client.ending)
             await client.abort()
-            self._client = HubClient(self._subscriber.take, self._work.set, self._troubles)
+            self._client = NatsClient(self._subscriber.take, self._work.set, self._troubles)
 
-    async def _serve(self, client: HubClient) -> None:
+    async def _serve(self, client: NatsClient) -> None:
         self._needs_subscriptions = True
         while not client.ending and not self._is_closed:
             self._work.clear()
@@ -142,7 +142,7 @@ class MemberConnection:
                 self._probing = self._probing or start_task(self._probe(client))
                 await self._work.wait()
 
-    async def _probe(self, client: HubClient) -> None:
+    async def _probe(self, client: NatsClient) -> None:
         """Ping the server, which responds after all earlier messages.
 
         The first response shows that the server has accepted the subscriptions.

@@ -41,7 +41,7 @@ def is_worth_logging(record: logging.LogRecord) -> bool:
 logging.getLogger("asyncio").addFilter(is_worth_logging)
 
 
-class HubMessage(NamedTuple):
+class NatsMessage(NamedTuple):
     """A received message. Its reply subject is left out, because the servers do not check it.
 
     Attributes:
@@ -53,7 +53,7 @@ class HubMessage(NamedTuple):
     headers: bytes
 
 
-Take = Callable[[HubMessage], None]
+Take = Callable[[NatsMessage], None]
 
 
 class PatchedClient(Client):
@@ -120,7 +120,7 @@ class _MessageParser(Parser):
                 headers = bytes(unparsed[begin : begin + header_bytes]) if header_bytes else b""
                 body = bytes(unparsed[begin + header_bytes : begin + length])
                 del unparsed[: begin + length + len(_END)]
-                self._take(HubMessage(subject, body, headers))
+                self._take(NatsMessage(subject, body, headers))
             elif line.startswith(_DENIED):
                 del unparsed[:begin]
                 await self._denied(errors.Error(line.decode(errors="replace")))

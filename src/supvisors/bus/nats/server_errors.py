@@ -24,7 +24,7 @@ _USERS_CURE: Final = (
     "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload the "
     "servers"
 )
-TROUBLES_MAX: Final = 8
+WARNINGS_MAX: Final = 8
 #: The errors that only their words tell apart.
 _BY_WORDS: Final = {
     "authorization|authentication": (
@@ -146,7 +146,7 @@ def why_deaf(error: Exception) -> str:
     return _denial(error, "subscription")
 
 
-class HubTroubles:
+class NatsWarnings:
     """The troubles of one agent with its hub."""
 
     def __init__(self, log: Log) -> None:
@@ -167,7 +167,7 @@ class HubTroubles:
     def say(self, kind: str, line: str) -> None:
         """Show a line in the place of the last one of its kind."""
         shown = len(self.lines()) - ("more" in self._said)
-        if kind not in self._said and shown >= TROUBLES_MAX:
+        if kind not in self._said and shown >= WARNINGS_MAX:
             kind, line = (
                 "more",
                 ("further NATS problems are not shown. Hint: fix the listed ones first"),

@@ -17,7 +17,7 @@ import time
 from typing import Final
 
 from supvisors.bus import StoreError
-from supvisors.bus.nats.connection import HubConnection
+from supvisors.bus.nats.connection import NatsConnection
 from supvisors.bus.nats.jetstream import (
     CREATE_TIMEOUT_S,
     NO_STREAM,
@@ -47,7 +47,7 @@ _PART: Final = struct.Struct(">II")
 class TableStream:
     """Reads and writes the stream. Every failure is returned as an outcome."""
 
-    def __init__(self, connection: HubConnection, subjects: Subjects) -> None:
+    def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:
         self._connection = connection
         self._subjects = subjects
         self._name = subjects.table_stream

@@ -17,14 +17,14 @@ from typing import Final
 
 from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.codec import ANSWER_BYTES_MAX, ASK_BYTES_MAX, STREAM_BYTES_MAX, Codec
-from supvisors.bus.nats.connection import HubConnection, HubIdentity, HubOptions
+from supvisors.bus.nats.connection import NatsConnection, NatsIdentity, NatsOptions
 from supvisors.bus.nats.member_connection import Subscriber
-from supvisors.bus.nats.overrides import HubMessage
+from supvisors.bus.nats.overrides import NatsMessage
 from supvisors.bus.nats.subjects import Subjects, name_of, token_of
 from supvisors.bus.network_transport import Broadcast, NetworkTransport
 from supvisors.bus.session import UNKNOWN
 from supvisors.bus.validation import ADDRESS_NAME
-from supvisors.core.inputs import HubLink
+from supvisors.core.inputs import NatsLink
 from supvisors.core.messages import Heartbeat
 from supvisors.system.log import Log
 
@@ -67,7 +67,7 @@ class NatsTransport(NetworkTransport):
 
     def __init__(
         self,
-        options: HubOptions,
+        options: NatsOptions,
         address: str,
         peers: Sequence[str],
         directors: Sequence[str],
@@ -91,11 +91,11 @@ class NatsTransport(NetworkTransport):
         members = None
         if not is_member:
             members = Subscriber(self._member_subjects, self._take_from_member, self._read_pause_s)
-        identity = HubIdentity(
+        identity = NatsIdentity(
             address, agent.incarnation, subjects.claim(own), subjects.inbox(own), self._place
         )
         dropped = partial(self._session.drop, UNKNOWN)
-        self.connection = HubConnection(
+        self.connection = NatsConnection(
             options, identity, main, members, self._changed, dropped, log
         )
 
@@ -108,15 +108,15 @@ class NatsTransport(NetworkTransport):
         machine = self._agent.names.machine
         return f"{machine.ip} {machine.port} {machine.hardware}" if machine is not None else ""
 
-    def tick(self, beat: Heartbeat) -> None:
-        super().tick(beat)
+    def tick(self, heartbeat: Heartbeat) -> None:
+        super().tick(heartbeat)
         if self._agent.interest is Interest.MEMBER:
             if self._ticks_since_connected % HELLO_TICKS == 0:
                 self._publish(self._subjects.say(self._own, HELLO), b"")
             self._ticks_since_connected += 1
         now = self._loop.time()
         has_choice = bool(self.connection.server) and self.connection.server_count > 1
-        if beat.leads or not self._directors or not has_choice:
+        if heartbeat.leads or not self._directors or not has_choice:
             self._director_s = now
         elif now > self._ticked_s + self._least_patience_s:  # this agent did not run
             self._director_s = now
@@ -234,17 +234,17 @@ class NatsTransport(NetworkTransport):
 
     # --- in --------------------------------------------------------------------------------
 
-    def _changed(self, link: HubLink) -> None:
+    def _changed(self, link: NatsLink) -> None:
         if not link.is_up:
             self._partial.clear()
         self._ticks_since_connected = 0
         self._director_s = self._loop.time()
-        self._agent.take_hub(link)
+        self._agent.handle_nats(link)
 
-    def _take_from_director(self, message: HubMessage) -> None:
+    def _take_from_director(self, message: NatsMessage) -> None:
         self._take(message, *_kind_and_sender(message.subject))
 
-    def _take_from_member(self, message: HubMessage) -> None:
+    def _take_from_member(self, message: NatsMessage) -> None:
         kind, token = _kind_and_sender(message.subject)
         peer = self._names.get(token) or name_of(token)
         if token == self._own or peer in self._directors:  # a wildcard matches their messages too
@@ -257,7 +257,7 @@ class NatsTransport(NetworkTransport):
             self.connection.resubscribe()
         self._take(message, kind, token)
 
-    def _take(self, message: HubMessage, kind: str, token: str) -> None:
+    def _take(self, message: NatsMessage, kind: str, token: str) -> None:
         if kind == "ask":
             self._take_request(message, token)
         elif kind == "ans":
@@ -268,7 +268,7 @@ class NatsTransport(NetworkTransport):
         else:
             self._take_broadcast(message, token)
 
-    def _take_broadcast(self, message: HubMessage, token: str) -> None:
+    def _take_broadcast(self, message: NatsMessage, token: str) -> None:
         if token == self._own or not self._is_wanted(message, STREAM_BYTES_MAX, token):
             return
         peer = self._names.get(token) or self._admit(token)
@@ -284,12 +284,12 @@ class NatsTransport(NetworkTransport):
         self.add(name)
         return name
 
-    def _take_request(self, message: HubMessage, token: str) -> None:
+    def _take_request(self, message: NatsMessage, token: str) -> None:
         if self._is_wanted(message, ASK_BYTES_MAX, token):
             peer = self._names.get(token, UNKNOWN)
             self._asked(peer, message.data, partial(self._reply, peer))
 
-    def _take_answer(self, message: HubMessage, token: str) -> None:
+    def _take_answer(self, message: NatsMessage, token: str) -> None:
         if not self._is_wanted(message, ANSWER_BYTES_MAX, token):
             return
         peer = self._names.get(token, UNKNOWN)
@@ -298,7 +298,7 @@ class NatsTransport(NetworkTransport):
         if data is not None:
             self._answered(peer, data)
 
-    def _is_wanted(self, message: HubMessage, bytes_max: int, token: str) -> bool:
+    def _is_wanted(self, message: NatsMessage, bytes_max: int, token: str) -> bool:
         if message.data.startswith(_OF_A_SERVER):
             self._session.drop(UNKNOWN, "a NATS server response meant for another client")
             return False

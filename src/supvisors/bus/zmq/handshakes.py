@@ -123,9 +123,9 @@ class HandshakeLog:
 
     def tell(self, failure: HandshakeFailure, peer: str, values: Mapping[str, str]) -> None:
         """Tell a trouble with one peer, '' when it is not known who it is."""
-        reason, cure = failure.value
+        reason, hint = failure.value
         facts = [("address", peer)] if peer else []
-        self._write(failure.name, peer, reason, [*facts, ("fix", cure.format(**values))])
+        self._write(failure.name, peer, reason, [*facts, ("fix", hint.format(**values))])
 
     def refuse(self, domain: str, key: str, ip: str, whose: str) -> None:
         """Tell that a key was refused.
@@ -137,16 +137,16 @@ class HandshakeLog:
         self.refused += 1
         facts = [("key", key), ("from", ip), ("port", domain)]
         if whose:
-            cure = (
+            hint = (
                 "a host key cannot be used as a client key, or the reverse. Hint: give each host "
                 "and each client its own key"
             )
             reason = "rejected a key that is not authorised for this port"
-            self._write(domain, key, reason, [*facts, ("belongs_to", whose), ("fix", cure)])
+            self._write(domain, key, reason, [*facts, ("belongs_to", whose), ("fix", hint)])
         else:
-            cure = _ADD.get(domain, _ADD_PEER).format(key=key)
+            hint = _ADD.get(domain, _ADD_PEER).format(key=key)
             reason = "rejected an unknown key"
-            self._write(domain, key, reason, [*facts, ("fix", cure)])
+            self._write(domain, key, reason, [*facts, ("fix", hint)])
 
     def refuse_removed(self, key: str, ip: str) -> None:
         """Log that a removed host has tried to connect."""

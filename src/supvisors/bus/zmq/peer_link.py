@@ -131,7 +131,7 @@ class PeerLink:
             if reader is not None:
                 reader.wake()
 
-    def connect_anew(self) -> None:
+    def reconnect(self) -> None:
         """Take other sockets, with the keys that are in force now."""
         if self._stream is not None:
             self._try(self._connect)
@@ -220,8 +220,8 @@ class PeerLink:
         if self._security is None:
             asks.setsockopt(zmq.ROUTING_ID, self._own.encode())
         else:
-            self._security.client(stream, self._peer.name, self.connect_anew)
-            self._security.client(asks, self._peer.name, self.connect_anew)
+            self._security.client(stream, self._peer.name, self.reconnect)
+            self._security.client(asks, self._peer.name, self.reconnect)
         for reader, port in ((self._stream, self._peer.port), (self._asks, self._peer.ask_port)):
             if self._security is None:
                 self._reconnectors.append(Reconnector(reader, url(self._ip, port)))

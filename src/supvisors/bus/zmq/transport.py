@@ -140,8 +140,8 @@ class ZmqTransport(NetworkTransport):
 
     # --- verbs -----------------------------------------------------------------------------
 
-    def tick(self, beat: Heartbeat) -> None:
-        super().tick(beat)
+    def tick(self, heartbeat: Heartbeat) -> None:
+        super().tick(heartbeat)
         self._wake()
 
     def set_directors(self, names: Sequence[str]) -> None:
@@ -214,7 +214,7 @@ class ZmqTransport(NetworkTransport):
         self._requests.rebind()
         self._reader = SocketReader(self._requests.socket, self._take_frames)
         for link in self._links.values():
-            link.connect_anew()
+            link.reconnect()
 
     def _wake(self) -> None:
         """Look at every socket at every beat.

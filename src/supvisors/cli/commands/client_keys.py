@@ -12,7 +12,7 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import as_command_error, site_of, tell
+from supvisors.cli.conf.key_target import as_command_error, key_target_of, tell
 from supvisors.keys import KeyKind, make_pair_file, public_of_file
 
 client = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
@@ -80,7 +80,7 @@ def add(
 
     Put the key in single quotes, because it contains characters that are special to the shell.
     """
-    site = site_of(conf)
+    site = key_target_of(conf)
     with site.open(makes=True) as store:
         store.add(name, key, KeyKind.CLIENT, replace=replace)
     if site.settings.event_host is None:
@@ -92,7 +92,7 @@ def add(
 @client.command("remove")
 def remove(name: NameArgument, conf: ConfOption = None) -> None:
     """Remove the key of a client, and disconnect the client."""
-    site = site_of(conf)
+    site = key_target_of(conf)
     with site.open() as store:
         store.remove(name, KeyKind.CLIENT)
 
@@ -103,7 +103,7 @@ def list_keys(
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
     """List the authorized clients and their public keys."""
-    site = site_of(conf)
+    site = key_target_of(conf)
     with site.open() as store:
         held = store.others(KeyKind.CLIENT)
     if as_json:

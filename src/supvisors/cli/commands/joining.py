@@ -25,7 +25,7 @@ from supvisors.bus.zmq.reception import DirectorUnreachableError, find_way, knoc
 from supvisors.cli.conf import conf_file, supervisor_conf
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.host_setup import RULES_NAME, HostSetup, files_with, has_factory
-from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
+from supvisors.cli.conf.key_target import KeyTarget, key_target_of, tell
 from supvisors.cli.conf.marked_block import EXAMPLE, INIT, JOIN
 from supvisors.cli.conf.section import examine_rules
 from supvisors.cli.conf.supervisor_conf import ConfReading
@@ -48,7 +48,7 @@ _RESTART_AGENT: Final = "run 'supervisorctl reread' and 'supervisorctl restart s
 _KEPT: Final = "the host list and the keys"
 
 
-def join_site(
+def join_cluster(
     line: str, asked: AddressEntry, conf: str | None, *, example: bool, reload: bool
 ) -> None:
     """Join a cluster with an invitation. Empty fields of `asked` get their defaults.
@@ -263,14 +263,14 @@ def _reload(file: str, pid: int, hosts: set[str]) -> None:
 # --- leaving -------------------------------------------------------------------------------
 
 
-def leave_site(conf: str | None, *, force: bool) -> None:
+def leave_cluster(conf: str | None, *, force: bool) -> None:
     """Remove this host from its cluster, restore its configuration, and forget the other hosts.
 
     Raises:
         CommandError: this host has not left.
     """
     reading = supervisor_conf.read(conf_file.find(conf))
-    site = site_of(conf, _KEPT)
+    site = key_target_of(conf, _KEPT)
     name = site.settings.local.name
     changes = _undo_join(reading)
     if not changes and site.names == [name] and not site.settings.removed:
@@ -339,7 +339,7 @@ def _is_removed(reading: ConfReading, conf: str | None, name: str, *, force: boo
     except CommandError as error:
         if force:
             return False
-        if site_of(conf, _KEPT).settings.is_member:
+        if key_target_of(conf, _KEPT).settings.is_member:
             # The director's hint is to run the command there, which would make the director leave.
             raise CommandError(
                 f"{name} is a member, so a director must remove it from the cluster",
@@ -354,7 +354,7 @@ def _is_removed(reading: ConfReading, conf: str | None, name: str, *, force: boo
     # the agent would else write the roster after it was removed here
     end_s = time.monotonic() + KEPT_TIMEOUT_S
     while time.monotonic() < end_s:
-        settings = site_of(conf, _KEPT).settings
+        settings = key_target_of(conf, _KEPT).settings
         if settings.is_member or name in settings.removed:
             break
         time.sleep(0.1)

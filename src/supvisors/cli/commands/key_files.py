@@ -20,7 +20,7 @@ from supvisors.cli.commands.collected_keys import (
     read_key_file,
 )
 from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
+from supvisors.cli.conf.key_target import KeyTarget, key_target_of, tell
 from supvisors.cli.errors import CommandError
 from supvisors.keys import KeyStore, read_key
 from supvisors.keys.change import KeyRotation
@@ -38,7 +38,7 @@ def export(
     ] = False,
 ) -> None:
     """Print this host's name and public key in the format of 'keys import'."""
-    site = site_of(conf)
+    site = key_target_of(conf)
     with site.open() as store:
         change = KeyRotation(store)
         own = (store.public(), *((change.pair()[0],) if change.is_begun() else ()))
@@ -73,7 +73,7 @@ def take(
     A file without these prefixes can add missing keys, but cannot change known ones. Hosts that the
     file does not name keep their keys. If the file has an error, nothing is imported.
     """
-    site = site_of(conf)
+    site = key_target_of(conf)
     collected = read_key_file(file, site.names, _AGAIN)
     keys = _checked(site, file_label(file), collected)
     with site.open(makes=True) as store:

@@ -17,7 +17,7 @@ from supvisors.cli.commands.key_files import export, take
 from supvisors.cli.commands.nats_keys import nats
 from supvisors.cli.commands.rotate import rotate
 from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import site_of, tell
+from supvisors.cli.conf.key_target import key_target_of, tell
 from supvisors.cli.errors import CommandError
 from supvisors.keys.change import KeyRotation
 
@@ -63,7 +63,7 @@ def _keys(ctx: typer.Context) -> None:
 @keys.command("init")
 def init(conf: ConfOption = None) -> None:
     """Create the key of this host. An existing key is never overwritten."""
-    site = site_of(conf)
+    site = key_target_of(conf)
     with site.open(makes=True) as store:
         public = store.init()
     tell(f"created {site.store.own_path}; to use the key, run: supervisorctl restart supvisors")
@@ -73,7 +73,7 @@ def init(conf: ConfOption = None) -> None:
 @keys.command("show")
 def show(conf: ConfOption = None, as_json: JsonOption = False) -> None:
     """Print the public key of this host."""
-    site = site_of(conf)
+    site = key_target_of(conf)
     with site.open() as store:
         public = store.public()
     print(json.dumps({"address": site.settings.local.name, "key": public}) if as_json else public)
@@ -101,11 +101,11 @@ def add(
 
     Put the key in single quotes, because it contains characters that are special to the shell.
     """
-    site = site_of(conf)
+    site = key_target_of(conf)
     key = sys.stdin.read() if key == "-" else key
     if address == site.settings.local.name:
-        cure = "a host does not need its own public key; run this command on the other hosts"
-        raise CommandError(f"{address} is this host", cure)
+        hint = "a host does not need its own public key; run this command on the other hosts"
+        raise CommandError(f"{address} is this host", hint)
     with site.open(makes=True) as store:
         store.add(address, key, replace=replace)
     if address not in site.names:
@@ -118,7 +118,7 @@ def add(
 @keys.command("remove")
 def remove(address: AddressArgument, conf: ConfOption = None) -> None:
     """Remove the key of a host. The key is rejected immediately."""
-    site = site_of(conf)
+    site = key_target_of(conf)
     with site.open() as store:
         store.remove(address)
 
@@ -126,7 +126,7 @@ def remove(address: AddressArgument, conf: ConfOption = None) -> None:
 @keys.command("list")
 def list_keys(conf: ConfOption = None, as_json: JsonOption = False) -> None:
     """Show the key of each host, and pending keys from an unfinished rotation."""
-    site = site_of(conf)
+    site = key_target_of(conf)
     local = site.settings.local.name
     with site.open() as store:
         held, pending = store.peers(), store.coming()

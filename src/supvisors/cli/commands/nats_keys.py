@@ -126,8 +126,8 @@ def nats(
         return
     path, settings = settings_in(conf)
     if not settings.servers:
-        cure = "set the cluster option, for example: cluster = nats://n1,nats://n2,nats://n3"
-        raise CommandError(f"{path}: [supvisors] cluster lists no NATS servers", cure)
+        hint = "set the cluster option, for example: cluster = nats://n1,nats://n2,nats://n3"
+        raise CommandError(f"{path}: [supvisors] cluster lists no NATS servers", hint)
     if init:
         print(settings.local.name, _own_key(path, settings))
         return
@@ -171,8 +171,8 @@ def _own_key(conf: str, settings: Settings) -> str:
     """Return the public key of this host, creating its seed if necessary."""
     path = settings.cluster_credentials
     if path is None:
-        cure = "set it to a file path, for example: cluster_credentials = %(here)s/nats.nk"
-        raise CommandError(f"{conf}: [supvisors] cluster_credentials is not set", cure)
+        hint = "set it to a file path, for example: cluster_credentials = %(here)s/nats.nk"
+        raise CommandError(f"{conf}: [supvisors] cluster_credentials is not set", hint)
     owner = owner_of(settings) if settings.user is not None else None
     next_step = (
         "collect the line that each host prints, and pass all the lines to 'supvisors keys nats'"
@@ -205,13 +205,13 @@ def _public_key(path: str, owner: Owner | None, option: str, next_step: str) -> 
         problem = "creating or reading a NATS key requires nkeys, which is not installed"
         raise CommandError(problem, extra_hint("nats")) from error
     except ValueError as error:
-        cure = f"the file is never overwritten, so remove it or set {option} to another path"
+        hint = f"the file is never overwritten, so remove it or set {option} to another path"
         raise CommandError(
-            f"{path} does not contain an nkey user seed (NATS secret key)", cure
+            f"{path} does not contain an nkey user seed (NATS secret key)", hint
         ) from error
     except OSError as error:
-        cure = f"set {option} to a file in an existing directory that the file's user can read"
-        raise CommandError(f"cannot create or read {path} ({error.strerror})", cure) from error
+        hint = f"set {option} to a file in an existing directory that the file's user can read"
+        raise CommandError(f"cannot create or read {path} ({error.strerror})", hint) from error
 
 
 def _write(path: str, seed: bytes, owner: Owner | None) -> None:

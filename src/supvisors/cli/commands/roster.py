@@ -188,12 +188,12 @@ def join(
     cluster's keys, options and rules. It adds Supvisors to the Supervisor configuration, in a
     separate file if the configuration includes a directory. 'supvisors cluster leave' undoes this.
     """
-    from supvisors.cli.commands.joining import join_site
+    from supvisors.cli.commands.joining import join_cluster
     from supvisors.config import AddressEntry
 
     asked = AddressEntry(name or "", *parse_place(place))
     invitation = sys.stdin.read() if line == "-" else line
-    join_site(invitation, asked, conf, example=example, reload=reload)
+    join_cluster(invitation, asked, conf, example=example, reload=reload)
 
 
 def leave(
@@ -204,6 +204,6 @@ def leave(
     conf: ConfOption = None,
 ) -> None:
     """Remove this host from its cluster, and undo the changes of 'supvisors cluster join'."""
-    from supvisors.cli.commands.joining import leave_site
+    from supvisors.cli.commands.joining import leave_cluster
 
-    leave_site(conf, force=force)
+    leave_cluster(conf, force=force)

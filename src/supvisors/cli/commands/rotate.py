@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
+from supvisors.cli.conf.key_target import KeyTarget, key_target_of, tell
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError
 from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, ask
 from supvisors.keys.change import KeyRotation
@@ -58,7 +58,7 @@ def rotate(
     The exit status is 0 if the new key is active (or, with --make, has been created), and 1
     otherwise.
     """
-    site = site_of(conf)
+    site = key_target_of(conf)
     unknown = sorted(set(without or ()) - set(site.names))
     if unknown:
         raise CommandError(

@@ -14,7 +14,7 @@ import typer
 
 from supvisors.api.roles import Role
 from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import site_of, tell
+from supvisors.cli.conf.key_target import key_target_of, tell
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.tables import date_text, open_console, print_table
@@ -142,24 +142,24 @@ def _entry(store: TokenStore, name: str) -> dict[str, Any]:
 
 @contextmanager
 def _store(conf: str | None, name: str, *, makes: bool = False) -> Iterator[TokenStore]:
-    target = site_of(conf, "tokens")
+    target = key_target_of(conf, "tokens")
     store = TokenStore(str(target.settings.state_dir))
     with target.open(makes=makes):
         try:
             yield store
         except FileExistsError as error:
-            cure = f"choose another name, or run 'supvisors tokens remove {name}'"
-            raise CommandError(f"a token named {name} already exists", cure) from error
+            hint = f"choose another name, or run 'supvisors tokens remove {name}'"
+            raise CommandError(f"a token named {name} already exists", hint) from error
         except FileNotFoundError as error:
             known = ", ".join(store.names()) or "none"
             raise CommandError(f"no token is named '{name}'; existing tokens: {known}") from error
         except OSError as error:
-            cure = (
+            hint = (
                 "run the command as root or as the agent's user, and check that the disk is "
                 "writable and not full"
             )
             raise CommandError(
-                f"cannot access the token directory {store.directory} ({error.strerror})", cure
+                f"cannot access the token directory {store.directory} ({error.strerror})", hint
             ) from error
         except ValueError as error:
             raise CommandError(f"the token '{name}' is invalid: {error}") from error

@@ -26,7 +26,7 @@ from supvisors.cli.conf.event_port import (
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.server import Server, find_server
 from supvisors.cli.top.agent_client import AgentClient
-from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.controller import Controller
 from supvisors.cli.top.port_reader import PortReader
 from supvisors.config import EVENT_HOST
@@ -69,7 +69,7 @@ def top(
             raise CommandError("'supvisors top' needs a terminal", "use 'supvisors status' instead")
         from supvisors.cli.top.terminal import TopApp
 
-        app = TopApp(Controller(SiteModel(reader, agent)))
+        app = TopApp(Controller(ClusterModel(reader, agent)))
         app.run(mouse=False)
     return app.return_code or 0
 

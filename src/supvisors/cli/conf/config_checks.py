@@ -11,15 +11,15 @@ from enum import StrEnum
 from typing import Final
 
 from supvisors.cli.conf.failover import FailoverGap, failover_gaps
-from supvisors.cli.conf.http_server import examine_door
+from supvisors.cli.conf.http_server import check_http_server
 from supvisors.cli.conf.interpreter import Outcome, check_interpreter
-from supvisors.cli.conf.places import mistake_at, value_of
+from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.ports import examine_ports
 from supvisors.cli.conf.section import examine_section
 from supvisors.cli.conf.start_faults import start_faults
 from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_mistakes
-from supvisors.config import OPTIONS, Mistake, Settings
+from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
+from supvisors.config import OPTIONS, ConfigProblem, Settings
 from supvisors.config.http import HTTP_OPTIONS
 from supvisors.model import Topology
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
@@ -59,7 +59,7 @@ class Finding:
     """One thing to say about a configuration."""
 
     severity: Severity
-    mistake: Mistake
+    mistake: ConfigProblem
 
 
 @dataclass(frozen=True)
@@ -85,10 +85,10 @@ class ConfFindings:
 def examine(reading: ConfReading) -> ConfFindings:
     """Return all that there is to say about a configuration."""
     faults = [
-        mistake for complaint in reading.complaints for mistake in as_mistakes(complaint, reading)
+        mistake for complaint in reading.complaints for mistake in as_problems(complaint, reading)
     ]
     warnings = [*_supervisors_warnings(reading), *_unreadable_files(reading)]
-    infos: list[Mistake] = []
+    infos: list[ConfigProblem] = []
     settings = None
     gaps: list[FailoverGap] = []
     if reading.parser is not None:
@@ -107,7 +107,7 @@ def examine(reading: ConfReading) -> ConfFindings:
         port_faults, port_warnings = examine_ports(
             reading, section.event_port, settings.local if settings and has_peers else None
         )
-        door_faults, door_warnings = examine_door(reading, settings)
+        door_faults, door_warnings = check_http_server(reading, settings)
         faults += [*section.faults, *port_faults, *door_faults]
         warnings += [*section.warnings, *port_warnings, *door_warnings]
     interpreter = check_interpreter(reading)
@@ -131,12 +131,12 @@ def examine(reading: ConfReading) -> ConfFindings:
 # --- what Supervisor would pass over -------------------------------------------------------
 
 
-def _supervisors_warnings(reading: ConfReading) -> Iterator[Mistake]:
+def _supervisors_warnings(reading: ConfReading) -> Iterator[ConfigProblem]:
     for words in reading.warnings:
         if words.startswith(f"{SECTION}: "):
             continue  # the plugin's own, which is a fault here
         if "No file matches via include" in words:
-            yield mistake_at(
+            yield problem_at(
                 reading,
                 "include",
                 "files",
@@ -145,7 +145,7 @@ def _supervisors_warnings(reading: ConfReading) -> Iterator[Mistake]:
                 value_of(reading, "include", "files"),
             )
         else:
-            yield Mistake(
+            yield ConfigProblem(
                 reading.file,
                 None,
                 "",
@@ -156,11 +156,11 @@ def _supervisors_warnings(reading: ConfReading) -> Iterator[Mistake]:
             )
 
 
-def _unreadable_files(reading: ConfReading) -> Iterator[Mistake]:
+def _unreadable_files(reading: ConfReading) -> Iterator[ConfigProblem]:
     for file in reading.files[1:]:
         if not (os.path.isfile(file) and os.access(file, os.R_OK)):
             problem = "this included file cannot be read, so Supervisor silently ignores it"
-            yield Mistake(
+            yield ConfigProblem(
                 file, None, "", "", problem, "Allow supervisord's user to read the file", ""
             )
 
@@ -168,9 +168,9 @@ def _unreadable_files(reading: ConfReading) -> Iterator[Mistake]:
 # --- what the plugin needs -----------------------------------------------------------------
 
 
-def _plugin_faults(reading: ConfReading) -> Iterator[Mistake]:
+def _plugin_faults(reading: ConfReading) -> Iterator[ConfigProblem]:
     if not reading.parser.has_section(RPC_SECTION):
-        yield Mistake(
+        yield ConfigProblem(
             reading.file,
             None,
             "",
@@ -181,15 +181,15 @@ def _plugin_faults(reading: ConfReading) -> Iterator[Mistake]:
         )
     elif (value := value_of(reading, RPC_SECTION, FACTORY_OPTION)) != FACTORY:
         problem = "this value does not load the Supvisors plugin"
-        yield mistake_at(
+        yield problem_at(
             reading, RPC_SECTION, FACTORY_OPTION, problem, f"Use {FACTORY_LINE}", value
         )
     text = value_of(reading, RPC_SECTION, access.OPTION)
     if problem := access.mistake_in(text):
-        cure = access.CURE[0].upper() + access.CURE[1:]
-        yield mistake_at(reading, RPC_SECTION, access.OPTION, problem, cure, text)
+        hint = access.CURE[0].upper() + access.CURE[1:]
+        yield problem_at(reading, RPC_SECTION, access.OPTION, problem, hint, text)
     if not reading.server_count:
-        yield Mistake(
+        yield ConfigProblem(
             reading.file,
             None,
             "",
@@ -201,30 +201,30 @@ def _plugin_faults(reading: ConfReading) -> Iterator[Mistake]:
         )
 
 
-def _plugin_warnings(reading: ConfReading) -> Iterator[Mistake]:
+def _plugin_warnings(reading: ConfReading) -> Iterator[ConfigProblem]:
     known = {option.name for option in (*OPTIONS, *HTTP_OPTIONS)}
     for section in reading.parser.sections():
         if section.startswith("rpcinterface:") and section != RPC_SECTION:
             problem = "this section loads the Supvisors plugin, but is not named supvisors"
             if value_of(reading, section, FACTORY_OPTION) == FACTORY:
-                yield mistake_at(
+                yield problem_at(
                     reading, section, "", problem, f"Rename the section to [{RPC_SECTION}]"
                 )
     if not reading.parser.has_section(RPC_SECTION):
         return
     for option in reading.parser.options(RPC_SECTION):
         if option not in (FACTORY_OPTION, access.OPTION):
-            cure = f"Move it to [{SECTION}]" if option in known else "Remove it"
+            hint = f"Move it to [{SECTION}]" if option in known else "Remove it"
             value = value_of(reading, RPC_SECTION, option)
-            yield mistake_at(
-                reading, RPC_SECTION, option, "this option is ignored in this section", cure, value
+            yield problem_at(
+                reading, RPC_SECTION, option, "this option is ignored in this section", hint, value
             )
 
 
-def _open_servers(reading: ConfReading) -> Iterator[Mistake]:
+def _open_servers(reading: ConfReading) -> Iterator[ConfigProblem]:
     for server in reading.servers:
         if server["family"] != socket.AF_UNIX and not server["username"]:
-            yield mistake_at(
+            yield problem_at(
                 reading,
                 server["section"],
                 "port",
@@ -236,18 +236,18 @@ def _open_servers(reading: ConfReading) -> Iterator[Mistake]:
             )
 
 
-def _misspelt_sections(reading: ConfReading) -> Iterator[Mistake]:
+def _misspelt_sections(reading: ConfReading) -> Iterator[ConfigProblem]:
     for section in reading.parser.sections():
         if section == SECTION or section in SUPERVISOR_SECTIONS or ":" in section:
             continue
         likeness = difflib.SequenceMatcher(None, section.lower(), SECTION).ratio()
         if likeness >= LIKENESS:
-            cure = f"If you meant [{SECTION}], correct the name"
-            yield mistake_at(reading, section, "", "this unknown section is ignored", cure)
+            hint = f"If you meant [{SECTION}], correct the name"
+            yield problem_at(reading, section, "", "this unknown section is ignored", hint)
 
 
-def _without_keys(reading: ConfReading) -> Iterator[Mistake]:
-    yield mistake_at(
+def _without_keys(reading: ConfReading) -> Iterator[ConfigProblem]:
+    yield problem_at(
         reading,
         SECTION,
         "address_list",
@@ -258,9 +258,9 @@ def _without_keys(reading: ConfReading) -> Iterator[Mistake]:
     )
 
 
-def _open_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mistake]:
+def _open_site(reading: ConfReading, settings: Settings | None) -> Iterator[ConfigProblem]:
     if settings is not None and settings.is_open:
-        yield mistake_at(
+        yield problem_at(
             reading,
             SECTION,
             "directors",
@@ -271,10 +271,10 @@ def _open_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mist
         )
 
 
-def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mistake]:
+def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[ConfigProblem]:
     is_mesh = settings is not None and settings.topology is Topology.MESH
     if settings is not None and is_mesh and (count := len(settings.addresses)) >= LARGE_SITE:
-        yield mistake_at(
+        yield problem_at(
             reading,
             SECTION,
             "address_list",
@@ -286,9 +286,9 @@ def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mis
         )
 
 
-def _own_program(reading: ConfReading) -> Iterator[Mistake]:
+def _own_program(reading: ConfReading) -> Iterator[ConfigProblem]:
     if reading.has_own_program:
-        yield mistake_at(
+        yield problem_at(
             reading,
             PROGRAM_SECTION,
             "",

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.conf import conf_file, supervisor_conf
-from supvisors.cli.conf.supervisor_errors import as_mistakes
+from supvisors.cli.conf.supervisor_errors import as_problems
 from supvisors.cli.errors import CommandError
 from supvisors.client import Curve
 from supvisors.config import OPTIONS, Option
@@ -52,7 +52,7 @@ def port_of(conf: str | None) -> int:
         return default
     reading = supervisor_conf.read(file)
     if reading.parser is None:
-        complaint = as_mistakes(reading.complaints[0], reading)[0]
+        complaint = as_problems(reading.complaints[0], reading)[0]
         if conf is not None:
             raise CommandError(str(complaint))
         tell(f"{complaint} Listening on the default port, {default}.")
@@ -61,7 +61,7 @@ def port_of(conf: str | None) -> int:
     try:
         port: int = option.kind.read(text.strip())
     except ValueError as error:
-        raise CommandError(f"{file}: {option.name} = {text!r}: {error}", option.cure) from error
+        raise CommandError(f"{file}: {option.name} = {text!r}: {error}", option.hint) from error
     return port
 
 
@@ -80,20 +80,20 @@ def curve_of(server_key: str | None, file: str | None) -> Curve | None:
     try:
         return Curve.load(server_key, file)
     except PermissionError as error:
-        cure = (
+        hint = (
             f"the key file must be accessible only to you: run 'chmod 600 {file}', and create a "
             "new key if other users could read this one"
         )
-        raise CommandError(f"{file}: {error.strerror}", cure) from error
+        raise CommandError(f"{file}: {error.strerror}", hint) from error
     except OSError as error:
         problem = f"{file}: {error.strerror}"
         raise CommandError(
             problem, "create a key file with 'supvisors keys client make FILE'"
         ) from error
     except ValueError as error:
-        cure = "use the key that 'supvisors keys show' prints on that host as --server-key"
+        hint = "use the key that 'supvisors keys show' prints on that host as --server-key"
         raise CommandError(
-            f"cannot use the key file {file} with the server key {server_key!r}: {error}", cure
+            f"cannot use the key file {file} with the server key {server_key!r}: {error}", hint
         ) from error
 
 

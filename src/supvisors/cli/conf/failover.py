@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from supvisors.cli.conf.places import mistake_at
+from supvisors.cli.conf.places import problem_at
 from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.config import Mistake, Settings
+from supvisors.config import ConfigProblem, Settings
 from supvisors.model import (
     AddressMarker,
     ProcessRule,
@@ -23,7 +23,7 @@ from supvisors.model import (
     own_index,
 )
 from supvisors.plugin.config_hook import SECTION
-from supvisors.rules import SiteRules
+from supvisors.rules import ClusterRules
 from supvisors.rules.book import ManagedApplication
 from supvisors.rules.table import PERCENT_MAX
 
@@ -58,7 +58,7 @@ class FailoverGap:
 
     processes: tuple[str, ...]
     reason: Reason
-    note: Mistake
+    note: ConfigProblem
 
 
 @dataclass(frozen=True)
@@ -76,7 +76,9 @@ class _Cause:
         return f"{names} {verb} not fail over, because {self.problem}"
 
 
-def failover_gaps(reading: ConfReading, settings: Settings, rules: SiteRules) -> list[FailoverGap]:
+def failover_gaps(
+    reading: ConfReading, settings: Settings, rules: ClusterRules
+) -> list[FailoverGap]:
     """Return the reasons that concern the whole cluster, then those of each application."""
     hosts = None if settings.rule_names is None else [entry.name for entry in settings.addresses]
     autostarted = {group for _, group in reading.autostarted}
@@ -89,7 +91,7 @@ def failover_gaps(reading: ConfReading, settings: Settings, rules: SiteRules) ->
     gaps = []
     if services and (found := _cluster_cause(settings, hosts)):
         option, cause = found
-        note = mistake_at(reading, SECTION, option, cause.describe(services), cause.fix)
+        note = problem_at(reading, SECTION, option, cause.describe(services), cause.fix)
         gaps.append(FailoverGap(tuple(services), cause.reason, note))
     capacity = _Capacity(hosts or (), (load for each in applications for load in each.loads()))
     for application in applications:
@@ -206,7 +208,7 @@ class _Application:
         for cause, names in by_cause.items():
             namespecs = tuple(f"{self.name}:{name}" for name in names)
             line = (self._programs[names[0]] or self._managed).line
-            note = Mistake(file, line, "", "", cause.describe(namespecs), cause.fix, "")
+            note = ConfigProblem(file, line, "", "", cause.describe(namespecs), cause.fix, "")
             yield FailoverGap(namespecs, cause.reason, note)
 
     def _causes(self, name: str, capacity: _Capacity) -> Iterator[_Cause]:

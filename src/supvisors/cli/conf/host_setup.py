@@ -36,10 +36,10 @@ from supvisors.cli.conf.ports import examine_ports
 from supvisors.cli.conf.section import settings_of
 from supvisors.cli.conf.start_faults import start_faults
 from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_mistakes
+from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.cli.demo import example_app
 from supvisors.cli.errors import CommandError
-from supvisors.config import AddressEntry, ConfigError, Mistake, locate_in_files
+from supvisors.config import AddressEntry, ConfigError, ConfigProblem, locate_in_files
 from supvisors.config.addresslist import is_name
 from supvisors.config.settings import UNNAMED
 from supvisors.keys import KeyStore
@@ -126,7 +126,7 @@ class HostSetup:
         if found.mistake is not None:
             raise CommandError(
                 "no file was changed, because the check of supervisord's Python installation "
-                f"failed: {found.mistake.problem}. {found.mistake.cure}. After that, run this "
+                f"failed: {found.mistake.problem}. {found.mistake.hint}. After that, run this "
                 "command again"
             )
         faults = list(start_faults(self._planned, found.interpreter))
@@ -326,7 +326,7 @@ class HostSetup:
     def _read(self, added: bytes, problem: str = "") -> ConfReading:
         text = (self._base if self.is_new else "") + added.decode()
         reading = supervisor_conf.read(self.file, added=text)
-        mistakes = [m for complaint in reading.complaints for m in as_mistakes(complaint, reading)]
+        mistakes = [m for complaint in reading.complaints for m in as_problems(complaint, reading)]
         _reject(mistakes, problem or "Supervisor could not load the new configuration")
         return reading
 
@@ -388,7 +388,7 @@ def files_with(reading: ConfReading, block: MarkedBlock) -> list[str]:
     return [f for f in reading.files if os.path.isfile(f) and block.is_in(content_of(f))]
 
 
-def _reject(mistakes: Sequence[Mistake], problem: str) -> None:
+def _reject(mistakes: Sequence[ConfigProblem], problem: str) -> None:
     if mistakes:
         raise CommandError(f"{problem}, so no file was changed: {' '.join(map(str, mistakes))}")
 

@@ -9,18 +9,18 @@ import errno
 from collections.abc import Iterator
 
 from supvisors.cli.conf.owner import acting_as, owner_of
-from supvisors.cli.conf.places import mistake_at, value_of
+from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.ports import port_taken
 from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.config import ConfigError, Mistake, Settings
+from supvisors.config import ConfigError, ConfigProblem, Settings
 from supvisors.config.table import HTTP_PREFIX
 from supvisors.plugin.config_hook import HOOK_PREFIX, SECTION
 from supvisors.web import startup
 
 
-def examine_door(
+def check_http_server(
     reading: ConfReading, settings: Settings | None
-) -> tuple[list[Mistake], list[Mistake]]:
+) -> tuple[list[ConfigProblem], list[ConfigProblem]]:
     """Return faults and warnings.
 
     Args:
@@ -47,28 +47,28 @@ def examine_door(
     return faults, warnings
 
 
-def _without_effect(reading: ConfReading, settings: Settings | None) -> Iterator[Mistake]:
+def _without_effect(reading: ConfReading, settings: Settings | None) -> Iterator[ConfigProblem]:
     options = [name for name in reading.collected.options if name.startswith(HTTP_PREFIX)]
     hooks = [name for name in reading.door if name != SECTION]
     if "http_port" not in options:
-        problem, cure = (
+        problem, hint = (
             "this has no effect because the Supvisors HTTP server is not enabled",
             f"Set http_port in [{SECTION}]",
         )
         for section, option in [*((SECTION, o) for o in options), *((h, "") for h in hooks)]:
-            yield mistake_at(
-                reading, section, option, problem, cure, value_of(reading, section, option)
+            yield problem_at(
+                reading, section, option, problem, hint, value_of(reading, section, option)
             )
     elif hooks and settings is not None and not (settings.state_dir and settings.journal_max_mb):
         problem = (
             "the event journal is disabled, so notification hooks miss events that occur while the "
             "HTTP server is down"
         )
-        yield mistake_at(
+        yield problem_at(
             reading, hooks[0], "", problem, "Set state_dir, and set journal_max_mb to more than 0"
         )
     for section in reading.parser.sections():
         kind = section.partition(":")[0].lower()
         if kind.startswith("sup") and "hook" in kind and section not in hooks:
-            cure = f"If this is a hook, rename the section to [{HOOK_PREFIX}NAME]"
-            yield mistake_at(reading, section, "", "this unknown section is ignored", cure)
+            hint = f"If this is a hook, rename the section to [{HOOK_PREFIX}NAME]"
+            yield problem_at(reading, section, "", "this unknown section is ignored", hint)

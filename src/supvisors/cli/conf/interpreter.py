@@ -27,7 +27,7 @@ from supvisors.cli.conf.interpreter_search import (
     find_interpreter,
 )
 from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.config import Mistake
+from supvisors.config import ConfigProblem
 from supvisors.plugin.config_hook import TAP_VARIABLE
 from supvisors.shared import pid_table_files
 from supvisors.shared.installation import classic_conflict, source_arguments
@@ -102,7 +102,7 @@ class InterpreterCheck:
 
     outcome: Outcome
     interpreter: Interpreter | None
-    mistake: Mistake | None = None
+    mistake: ConfigProblem | None = None
 
 
 @dataclass(frozen=True)
@@ -137,8 +137,8 @@ def check_interpreter(reading: ConfReading) -> InterpreterCheck:
     """
     interpreter = None
 
-    def result(outcome: Outcome, problem: str, cure: str) -> InterpreterCheck:
-        mistake = Mistake(reading.file, None, "", "", problem, cure, "")
+    def result(outcome: Outcome, problem: str, hint: str) -> InterpreterCheck:
+        mistake = ConfigProblem(reading.file, None, "", "", problem, hint, "")
         return InterpreterCheck(outcome, interpreter, mistake)
 
     if conflict := classic_conflict():

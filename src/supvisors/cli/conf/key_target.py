@@ -63,7 +63,7 @@ def settings_in(conf: str | None) -> tuple[str, Settings]:
     return reading.file, settings
 
 
-def site_of(conf: str | None, kept: str = "keys") -> KeyTarget:
+def key_target_of(conf: str | None, kept: str = "keys") -> KeyTarget:
     """Return the settings and the store of the configuration that the user means.
 
     Args:

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.config import Mistake, locate_in_files
+from supvisors.config import ConfigProblem, locate_in_files
 
 
-def mistake_at(
-    reading: ConfReading, section: str, option: str, problem: str, cure: str, value: str = ""
-) -> Mistake:
+def problem_at(
+    reading: ConfReading, section: str, option: str, problem: str, hint: str, value: str = ""
+) -> ConfigProblem:
     """Return a mistake at the place where an option, or a section without one, is written."""
     file, line = locate_in_files(*reading.files, section=section)(option)
-    return Mistake(file, line, option, value, problem, cure, section)
+    return ConfigProblem(file, line, option, value, problem, hint, section)
 
 
 def value_of(reading: ConfReading, section: str, option: str) -> str:

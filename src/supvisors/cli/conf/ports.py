@@ -15,9 +15,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from supvisors.cli.conf.places import mistake_at, value_of
+from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.config import BUS_PORT_OFFSETS, EVENT_HOST, AddressEntry, Mistake
+from supvisors.config import BUS_PORT_OFFSETS, EVENT_HOST, AddressEntry, ConfigProblem
 from supvisors.shared.files import read_end
 from supvisors.shared.liveness_probe import listening
 
@@ -31,15 +31,15 @@ PID_BYTES_MAX: Final = 20
 
 def examine_ports(
     reading: ConfReading, event_port: int | None, local: AddressEntry | None = None
-) -> tuple[list[Mistake], list[Mistake]]:
+) -> tuple[list[ConfigProblem], list[ConfigProblem]]:
     """Return faults and warnings: what can never be opened, and what is taken at this moment.
 
     Args:
         event_port: None when it is not known.
         local: the entry of this host, None when it is not known or has no peers.
     """
-    faults: list[Mistake] = []
-    warnings: list[Mistake] = []
+    faults: list[ConfigProblem] = []
+    warnings: list[ConfigProblem] = []
     for server in reading.servers:
         if server["family"] == socket.AF_UNIX:
             faults += _socket_file(reading, server)
@@ -55,8 +55,8 @@ def examine_ports(
                 "supervisord will not start because it cannot listen on this address "
                 f"({error.strerror})"
             )
-            cure = "Use an IPv4 address of this host, for example: port = 127.0.0.1:9001"
-            faults.append(mistake_at(reading, section, "port", problem, cure, value))
+            hint = "Use an IPv4 address of this host, for example: port = 127.0.0.1:9001"
+            faults.append(problem_at(reading, section, "port", problem, hint, value))
     if event_port is not None:
         error = _error_of(EVENT_HOST, event_port)
         if error is not None and error.errno == errno.EADDRINUSE:
@@ -64,7 +64,7 @@ def examine_ports(
     return faults, [*warnings, *(_peers_ports(reading, local) if local is not None else ())]
 
 
-def _peers_ports(reading: ConfReading, local: AddressEntry) -> Iterator[Mistake]:
+def _peers_ports(reading: ConfReading, local: AddressEntry) -> Iterator[ConfigProblem]:
     """Yield a warning about each port that peers use and that is taken."""
     assert local.port is not None, f"settings leave {local} without a port"
     host = "127.0.0.1" if local.host == "localhost" else local.host
@@ -91,25 +91,25 @@ def _error_of(host: str, port: int) -> OSError | None:
     return None
 
 
-def _socket_file(reading: ConfReading, server: Mapping[str, Any]) -> Iterator[Mistake]:
+def _socket_file(reading: ConfReading, server: Mapping[str, Any]) -> Iterator[ConfigProblem]:
     file = server["file"]
     directory = os.path.dirname(file)
     if not os.path.isdir(directory):
         problem = (
             f"supervisord will not start because the socket's directory {directory} does not exist"
         )
-        cure = "Create the directory, or correct the path"
+        hint = "Create the directory, or correct the path"
     elif len(os.fsencode(file)) > SOCKET_NAME_BYTES_MAX:
         problem = "supervisord will not start because the path is too long for a socket"
-        cure = f"Use a path of at most {SOCKET_NAME_BYTES_MAX} bytes"
+        hint = f"Use a path of at most {SOCKET_NAME_BYTES_MAX} bytes"
     else:
         return
-    yield mistake_at(reading, server["section"], "file", problem, cure, file)
+    yield problem_at(reading, server["section"], "file", problem, hint, file)
 
 
 def port_taken(
     reading: ConfReading, section: str, option: str, host: str, port: int
-) -> Iterator[Mistake]:
+) -> Iterator[ConfigProblem]:
     """Yield a warning about a port that is in use, unless it is as it should be."""
     where = f"{host}:{port}"
     is_own = _is_own(reading.pidfile, port)
@@ -117,15 +117,15 @@ def port_taken(
         problem = (
             f"{where} is currently in use, and you lack the permission to see by which process"
         )
-        cure = "Choose another port, unless the port is in use by this supervisord itself"
+        hint = "Choose another port, unless the port is in use by this supervisord itself"
     elif not is_own:
         problem = f"another process is listening on {where}"
-        cure = (
+        hint = (
             f"Choose another port, or stop that process (find it with 'ss -ltnp sport = :{port}')"
         )
     else:
         return
-    yield mistake_at(reading, section, option, problem, cure, value_of(reading, section, option))
+    yield problem_at(reading, section, option, problem, hint, value_of(reading, section, option))
 
 
 def is_held_by_another(pid: int, host: str, port: int) -> bool:

@@ -12,16 +12,16 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.cli.conf.places import mistake_at, value_of
+from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.self_fence import self_fence_errors
 from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.config import ConfigError, Mistake, Settings, locate_in_files, parse_settings
+from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
 from supvisors.plugin.config_hook import SECTION, user_problem
-from supvisors.rules import SiteRules, against, load_rules
+from supvisors.rules import ClusterRules, against, load_rules
 from supvisors.shared.releases import stable_path
 from supvisors.shared.state_dir import other_owner
 from supvisors.storage import directory_check
-from supvisors.storage.credentials import hub_faults
+from supvisors.storage.credentials import nats_problems
 from supvisors.storage.roster_file import (
     first_roster,
     overruled,
@@ -50,10 +50,10 @@ class SectionFindings:
 
     settings: Settings | None
     event_port: int | None
-    faults: tuple[Mistake, ...]
-    warnings: tuple[Mistake, ...]
+    faults: tuple[ConfigProblem, ...]
+    warnings: tuple[ConfigProblem, ...]
     lacks_keys: bool = False
-    rules: SiteRules | None = None
+    rules: ClusterRules | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,14 +64,14 @@ class RulesFindings:
         rules: None when there is a mistake.
     """
 
-    rules: SiteRules | None
-    faults: tuple[Mistake, ...]
-    warnings: tuple[Mistake, ...]
+    rules: ClusterRules | None
+    faults: tuple[ConfigProblem, ...]
+    warnings: tuple[ConfigProblem, ...]
 
 
 def examine_section(reading: ConfReading) -> SectionFindings:
     """Return all that there is to say, whatever is wrong."""
-    faults: list[Mistake] = []
+    faults: list[ConfigProblem] = []
     wrong: set[str] = set()
     settings: Settings | None = None
     try:
@@ -95,15 +95,15 @@ def examine_section(reading: ConfReading) -> SectionFindings:
     # a supervisord that runs as root raises the hard limit to its `minfds`
     limit = max(hard_limit(), reading.minfds)
     has_keys = state_dir.keys is not None or bool(state_dir.faults)
-    count, has_hub = len(sound.known), bool(sound.servers)
-    faults += too_many_addresses(count, limit, where, has_keys=has_keys, has_hub=has_hub)
-    faults += hub_faults(sound, where) if has_hub else ()
+    count, uses_nats = len(sound.known), bool(sound.servers)
+    faults += too_many_addresses(count, limit, where, has_keys=has_keys, uses_nats=uses_nats)
+    faults += nats_problems(sound, where) if uses_nats else ()
     return SectionFindings(
         settings,
         None if "event_port" in wrong else sound.event_port,
         (*faults, *log_faults, *state_dir.faults, *_other_owner(reading, sound), *ruled.faults),
         (*told_besides, *state_dir.warnings, *_moving_state_dir(reading, sound), *ruled.warnings),
-        count > 1 and not has_keys and not has_hub,
+        count > 1 and not has_keys and not uses_nats,
         ruled.rules,
     )
 
@@ -135,7 +135,7 @@ def _names(reading: ConfReading, sound: Settings, wrong: Set[str]) -> list[str] 
     return sound.rule_names
 
 
-def settings_of(reading: ConfReading) -> tuple[Settings, tuple[Mistake, ...]]:
+def settings_of(reading: ConfReading) -> tuple[Settings, tuple[ConfigProblem, ...]]:
     """Return the settings of a configuration, and what the operator should be warned of.
 
     Raises:
@@ -144,7 +144,7 @@ def settings_of(reading: ConfReading) -> tuple[Settings, tuple[Mistake, ...]]:
     return _parse(reading, frozenset())
 
 
-def _parse(reading: ConfReading, left_out: Set[str]) -> tuple[Settings, tuple[Mistake, ...]]:
+def _parse(reading: ConfReading, left_out: Set[str]) -> tuple[Settings, tuple[ConfigProblem, ...]]:
     """Return the settings, with the defaults of some options."""
     collected = reading.collected
     problems = dict(collected.problems)
@@ -180,12 +180,12 @@ def _sound_part(reading: ConfReading, error: ConfigError) -> tuple[Settings | No
     return None, wrong
 
 
-def _other_owner(reading: ConfReading, settings: Settings) -> Iterator[Mistake]:
+def _other_owner(reading: ConfReading, settings: Settings) -> Iterator[ConfigProblem]:
     if settings.state_dir and (found := other_owner(settings.state_dir, reading.instance)):
-        yield mistake_at(reading, SECTION, "state_dir", *found, settings.state_dir)
+        yield problem_at(reading, SECTION, "state_dir", *found, settings.state_dir)
 
 
-def _moving_state_dir(reading: ConfReading, settings: Settings) -> Iterator[Mistake]:
+def _moving_state_dir(reading: ConfReading, settings: Settings) -> Iterator[ConfigProblem]:
     """Yield a warning if moving a symbolic link would give the agent an empty `state_dir`."""
     if settings.state_dir is None:
         return
@@ -204,14 +204,14 @@ def _moving_state_dir(reading: ConfReading, settings: Settings) -> Iterator[Mist
             "changes"
         )
         fix = "Set state_dir to a directory that stays the same across deployments"
-        yield mistake_at(reading, SECTION, "state_dir", problem, fix, settings.state_dir)
+        yield problem_at(reading, SECTION, "state_dir", problem, fix, settings.state_dir)
 
 
-def _missing_log_directory(reading: ConfReading, settings: Settings) -> Iterator[Mistake]:
+def _missing_log_directory(reading: ConfReading, settings: Settings) -> Iterator[ConfigProblem]:
     if settings.logfile and not os.path.isdir(os.path.dirname(settings.logfile)):
         problem = f"the directory {os.path.dirname(settings.logfile)} does not exist"
-        cure = "Create the directory, or correct the path"
-        yield mistake_at(reading, SECTION, "logfile", problem, cure, settings.logfile)
+        hint = "Create the directory, or correct the path"
+        yield problem_at(reading, SECTION, "logfile", problem, hint, settings.logfile)
 
 
 def _ruled(
@@ -240,7 +240,9 @@ def _ruled(
     return RulesFindings(None if errors else rules, errors, warnings)
 
 
-def _autostarted_without_lease(reading: ConfReading, rules: SiteRules) -> Iterator[Mistake]:
+def _autostarted_without_lease(
+    reading: ConfReading, rules: ClusterRules
+) -> Iterator[ConfigProblem]:
     for (section, group), names in reading.autostarted.items():
         if any(rules.process(group, name).self_fence for name in names):
             value = value_of(reading, section, "autostart")
@@ -249,10 +251,10 @@ def _autostarted_without_lease(reading: ConfReading, rules: SiteRules) -> Iterat
                 "before it has received them"
             )
             option = "autostart" if value else ""
-            yield mistake_at(reading, section, option, problem, "Set autostart = false", value)
+            yield problem_at(reading, section, option, problem, "Set autostart = false", value)
 
 
-def _autostarted(reading: ConfReading, rules: SiteRules) -> Iterator[Mistake]:
+def _autostarted(reading: ConfReading, rules: ClusterRules) -> Iterator[ConfigProblem]:
     for section, group in reading.autostarted:
         if rules.is_managed(group):
             value = value_of(reading, section, "autostart")
@@ -261,4 +263,4 @@ def _autostarted(reading: ConfReading, rules: SiteRules) -> Iterator[Mistake]:
                 "itself, on every host and regardless of the start sequence"
             )
             option = "autostart" if value else ""
-            yield mistake_at(reading, section, option, problem, "Set autostart = false", value)
+            yield problem_at(reading, section, option, problem, "Set autostart = false", value)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from supvisors.config import Mistake, Settings
+from supvisors.config import ConfigProblem, Settings
 from supvisors.model import Topology
-from supvisors.rules import SiteRules
+from supvisors.rules import ClusterRules
 from supvisors.rules.diagnostics import Diagnostics, join
 
 #: From the detection of a master's failure to the first renewal by its successor.
@@ -24,7 +24,7 @@ def self_fence_min_s(settings: Settings) -> int:
     return 2 * (detection_s + ELECTION_TICKS * settings.tick_period_s)
 
 
-def self_fence_errors(rules: SiteRules, settings: Settings) -> tuple[Mistake, ...]:
+def self_fence_errors(rules: ClusterRules, settings: Settings) -> tuple[ConfigProblem, ...]:
     """Return an error for each `self_fence` that is too short, and one for a low quorum."""
     found = Diagnostics(rules.file)
     elements = list(_elements(rules))
@@ -50,7 +50,7 @@ def self_fence_errors(rules: SiteRules, settings: Settings) -> tuple[Mistake, ..
     return tuple(found.mistakes)
 
 
-def _elements(rules: SiteRules) -> Iterator[tuple[int, str, int]]:
+def _elements(rules: ClusterRules) -> Iterator[tuple[int, str, int]]:
     """Yield the line, the path and the time of each rule that has a `self_fence` of its own."""
     for application in rules.applications.values():
         inherited = application.rule.self_fence

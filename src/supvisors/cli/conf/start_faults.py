@@ -12,19 +12,19 @@ from supervisor.datatypes import name_to_uid
 
 from supvisors.cli.conf.interpreter_search import Interpreter, lost_file, user_of, uses_file
 from supvisors.cli.conf.owner import Owner, acting_as
-from supvisors.cli.conf.places import mistake_at, value_of
+from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.ports import is_held_by_another
 from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.config import Mistake
+from supvisors.config import ConfigProblem
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES
 
 
-def start_faults(reading: ConfReading, interpreter: Interpreter | None) -> Iterator[Mistake]:
+def start_faults(reading: ConfReading, interpreter: Interpreter | None) -> Iterator[ConfigProblem]:
     """Yield the faults that depend on supervisord's user, directory, environment and ports."""
     if interpreter is None:
         return
     if interpreter.pid and (given := lost_file(interpreter.pid)):
-        yield Mistake(
+        yield ConfigProblem(
             reading.file,
             None,
             "",
@@ -47,15 +47,15 @@ def start_faults(reading: ConfReading, interpreter: Interpreter | None) -> Itera
                     f"supervisord would exit on a start or reload, because its user (uid "
                     f"{user.uid}) cannot create a socket in {directory}"
                 )
-                cure = f"In [{section}], set file to a path in a directory that this user can write"
-                yield mistake_at(reading, section, "file", problem, cure, server["file"])
+                hint = f"In [{section}], set file to a path in a directory that this user can write"
+                yield problem_at(reading, section, "file", problem, hint, server["file"])
         elif pid and is_held_by_another(pid, server["host"], server["port"]):
             problem = "supervisord would exit on a reload, because another process uses this port"
             value = value_of(reading, section, "port")
-            yield mistake_at(reading, section, "port", problem, "Choose another port", value)
+            yield problem_at(reading, section, "port", problem, "Choose another port", value)
 
 
-def _missing_variables(reading: ConfReading, interpreter: Interpreter) -> Iterator[Mistake]:
+def _missing_variables(reading: ConfReading, interpreter: Interpreter) -> Iterator[ConfigProblem]:
     """Yield a fault for each use of a variable that this shell has, but supervisord has not."""
     defined = re.findall(r"(\w+)\s*=", value_of(reading, "supervisord", "environment"))
     # Where supervisord's environment cannot be read, ours stands in, without Python's variables.
@@ -68,8 +68,8 @@ def _missing_variables(reading: ConfReading, interpreter: Interpreter) -> Iterat
                     f"{name} is set in your shell, but not for {interpreter.description}, so it "
                     "cannot expand this value and a reload would fail"
                 )
-                cure = f"Restart supervisord with {name} set, or write the value itself"
-                yield mistake_at(reading, section, option, problem, cure, value)
+                hint = f"Restart supervisord with {name} set, or write the value itself"
+                yield problem_at(reading, section, option, problem, hint, value)
 
 
 def _configured_user(reading: ConfReading) -> Owner | None:

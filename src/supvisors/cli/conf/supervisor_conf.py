@@ -26,11 +26,11 @@ from supervisor.options import (
 )
 
 from supvisors.plugin.config_hook import (
-    DOOR_SECTION,
+    HTTP_SECTION,
     PROGRAM_SECTION,
     ExpandedOptions,
     collect,
-    collect_for_door,
+    collect_http_options,
     temporary_directory,
 )
 from supvisors.shared import pid_table_files
@@ -212,14 +212,16 @@ class _Reader(ServerOptions):  # type: ignore[misc]
     def door(self) -> dict[str, dict[str, Any]]:
         if self.parser is None:
             return {}
-        return collect_for_door(self.parser, self.configfile, self.here, self.environ_expansions)
+        return collect_http_options(
+            self.parser, self.configfile, self.here, self.environ_expansions
+        )
 
     def processes(self) -> dict[str, tuple[str, ...]]:
         groups = getattr(self.configroot.supervisord, "process_group_configs", ())
         return {
             group.name: tuple(process.name for process in group.process_configs)
             for group in groups
-            if f"program:{group.name}" not in (PROGRAM_SECTION, DOOR_SECTION)
+            if f"program:{group.name}" not in (PROGRAM_SECTION, HTTP_SECTION)
         }
 
     def _go_on(self) -> None:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from supvisors.cli.conf.supervisor_conf import ConfReading, SupervisorComplaint
-from supvisors.config import Mistake, locate_in_files
+from supvisors.config import ConfigProblem, locate_in_files
 from supvisors.plugin.config_hook import FACTORY
 from supvisors.shared.expansion import ExpansionError, expand, without_environment
 
@@ -24,7 +24,7 @@ CTL_LINE: Final = f"{CTL_OPTION} = supvisors.supervisorctl:make_supvisors_contro
 
 
 @dataclass(frozen=True)
-class Cure:
+class Hint:
     """What to do about words of Supervisor.
 
     Attributes:
@@ -39,43 +39,43 @@ class Cure:
 
 #: The first one that fits holds.
 CURES: Final = (
-    Cure(r"supvisors.* cannot be resolved within \[ctl", f"Use {CTL_LINE}", CTL_OPTION),
-    Cure(f"does not specify a {CTL_OPTION}", f"Add {CTL_LINE}, or remove the section", CTL_OPTION),
-    Cure("supvisors.* cannot be resolved", f"Use {FACTORY_OPTION} = {FACTORY}", FACTORY_OPTION),
-    Cure(
+    Hint(r"supvisors.* cannot be resolved within \[ctl", f"Use {CTL_LINE}", CTL_OPTION),
+    Hint(f"does not specify a {CTL_OPTION}", f"Add {CTL_LINE}, or remove the section", CTL_OPTION),
+    Hint("supvisors.* cannot be resolved", f"Use {FACTORY_OPTION} = {FACTORY}", FACTORY_OPTION),
+    Hint(
         "cannot be resolved",
         "Correct the spelling, or install the module in Supervisor's Python environment",
     ),
-    Cure("Invalid module name", "Use the form package.module:function", FACTORY_OPTION),  # in 4.2
-    Cure("does not specify a command", "Add a line such as: command = /usr/bin/program", "command"),
-    Cure(f"does not specify a {FACTORY_OPTION}", "Add this option to the section", FACTORY_OPTION),
-    Cure("process_num", "Set process_name = %(program_name)s_%(process_num)02d", "process_name"),
-    Cure("invalid literal for int", "Use a whole number; a size may end in KB, MB or GB"),
-    Cure("not a valid boolean", "Use true or false"),
-    Cure("'autorestart'", "Use true, false or unexpected"),
-    Cure("logging level", "Use critical, error, warn, info, debug, trace or blather"),
-    Cure("directory", "Create the directory, or correct the path"),
-    Cure("Invalid user", "Use a user that exists on this host, or create this user"),
-    Cure("Invalid name", "Remove spaces, colons and slashes from the name"),
-    Cure("signal", "Use the name of a signal, such as TERM"),
-    Cure("exit codes", "Use numbers from 0 to 255, separated by commas"),
-    Cure("key/value", 'Use pairs such as NAME="value", separated by commas', "environment"),
-    Cure("octal|chmod", "Use an octal number, such as 0700"),
-    Cure("sockchown", "Use the form user:group", "chown"),
-    Cure("port number|port value", "Use an address and port, such as 127.0.0.1:9001", "port"),
-    Cure("no file value", "Add a line such as: file = %(here)s/supervisor.sock", "file"),
-    Cure("incomplete authentication", "Set both username and password, or neither"),
-    Cure("names unknown", "Add the missing section, or remove its name from the list", "programs"),
-    Cure('"events" line', "Add a line such as: events = PROCESS_STATE", "events"),
-    Cure(
+    Hint("Invalid module name", "Use the form package.module:function", FACTORY_OPTION),  # in 4.2
+    Hint("does not specify a command", "Add a line such as: command = /usr/bin/program", "command"),
+    Hint(f"does not specify a {FACTORY_OPTION}", "Add this option to the section", FACTORY_OPTION),
+    Hint("process_num", "Set process_name = %(program_name)s_%(process_num)02d", "process_name"),
+    Hint("invalid literal for int", "Use a whole number; a size may end in KB, MB or GB"),
+    Hint("not a valid boolean", "Use true or false"),
+    Hint("'autorestart'", "Use true, false or unexpected"),
+    Hint("logging level", "Use critical, error, warn, info, debug, trace or blather"),
+    Hint("directory", "Create the directory, or correct the path"),
+    Hint("Invalid user", "Use a user that exists on this host, or create this user"),
+    Hint("Invalid name", "Remove spaces, colons and slashes from the name"),
+    Hint("signal", "Use the name of a signal, such as TERM"),
+    Hint("exit codes", "Use numbers from 0 to 255, separated by commas"),
+    Hint("key/value", 'Use pairs such as NAME="value", separated by commas', "environment"),
+    Hint("octal|chmod", "Use an octal number, such as 0700"),
+    Hint("sockchown", "Use the form user:group", "chown"),
+    Hint("port number|port value", "Use an address and port, such as 127.0.0.1:9001", "port"),
+    Hint("no file value", "Add a line such as: file = %(here)s/supervisor.sock", "file"),
+    Hint("incomplete authentication", "Set both username and password, or neither"),
+    Hint("names unknown", "Add the missing section, or remove its name from the list", "programs"),
+    Hint('"events" line', "Add a line such as: events = PROCESS_STATE", "events"),
+    Hint(
         "Unknown event type",
         "Use one of the event types listed in Supervisor's documentation",
         "events",
     ),
-    Cure("not include supervisord section", "Add a line: [supervisord]"),
-    Cure("no files setting", "Add a line such as: files = conf.d/*.conf", "files"),
-    Cure("codec can't decode", "Save the file as UTF-8"),
-    Cure("", "Correct this error; it prevents supervisord from starting"),
+    Hint("not include supervisord section", "Add a line: [supervisord]"),
+    Hint("no files setting", "Add a line such as: files = conf.d/*.conf", "files"),
+    Hint("codec can't decode", "Save the file as UTF-8"),
+    Hint("", "Correct this error; it prevents supervisord from starting"),
 )
 
 _QUOTED = re.compile(r"""(['"])(.+?)\1""")
@@ -87,7 +87,7 @@ _SECRET_OPTIONS = ("environment", "password")
 _Error = TypeVar("_Error", bound=Exception)
 
 
-def as_mistakes(complaint: SupervisorComplaint, reading: ConfReading) -> list[Mistake]:
+def as_problems(complaint: SupervisorComplaint, reading: ConfReading) -> list[ConfigProblem]:
     """Return a complaint of Supervisor as lines for the operator, mostly one."""
     parsing = _cause(complaint.error, configparser.ParsingError)
     if parsing is not None:
@@ -97,15 +97,15 @@ def as_mistakes(complaint: SupervisorComplaint, reading: ConfReading) -> list[Mi
         section, option = _unexpanded_option(expansion, complaint, reading)
     else:
         words = without_environment(" ".join(map(str, complaint.error.args)))
-        cure = next(cure for cure in CURES if re.search(cure.words, words))
-        fix = cure.text
-        section, option = _blamed(words, cure, _sections(words, complaint, reading), reading)
+        hint = next(hint for hint in CURES if re.search(hint.words, words))
+        fix = hint.text
+        section, option = _blamed(words, hint, _sections(words, complaint, reading), reading)
     where = locate_in_files(*reading.files, section=section)
     file, line = where(option)
     if line is None:
         file, line = where("")  # the option is missing there
     value = "" if option in _SECRET_OPTIONS else dict(_items(section, reading)).get(option, "")
-    return [Mistake(file, line, option, value, words.rstrip(" ."), fix, section)]
+    return [ConfigProblem(file, line, option, value, words.rstrip(" ."), fix, section)]
 
 
 def _cause(error: BaseException | None, kind: type[_Error]) -> _Error | None:
@@ -126,13 +126,13 @@ def _unexpanded_option(
     return "", error.option
 
 
-def _unreadable_lines(error: configparser.ParsingError) -> list[Mistake]:
+def _unreadable_lines(error: configparser.ParsingError) -> list[ConfigProblem]:
     if isinstance(error, configparser.MissingSectionHeaderError):
         problem = f"the line {error.line.strip()!r} comes before the first section header"
-        cure = "Add a section header such as [supervisord] above it"
-        return [Mistake(error.source, error.lineno, "", "", problem, cure, "")]
+        hint = "Add a section header such as [supervisord] above it"
+        return [ConfigProblem(error.source, error.lineno, "", "", problem, hint, "")]
     return [
-        Mistake(
+        ConfigProblem(
             error.source,
             number,
             "",
@@ -162,9 +162,9 @@ def _sections(words: str, complaint: SupervisorComplaint, reading: ConfReading) 
     return [name for name in known if name in named] or known
 
 
-def _blamed(words: str, cure: Cure, sections: list[str], reading: ConfReading) -> tuple[str, str]:
+def _blamed(words: str, hint: Hint, sections: list[str], reading: ConfReading) -> tuple[str, str]:
     """Return section and option that the words are about, '' for what they do not tell."""
-    option = cure.option
+    option = hint.option
     if len(sections) == 1 and option:
         return sections[0], option
     for is_meant in (_is_value, _is_name):

@@ -19,7 +19,7 @@ from supvisors.cli.remote.invoke import confirm
 from supvisors.cli.remote.names import as_namespec
 
 AGENT: Final = "supvisors:supvisors"
-Verb = Literal["start", "stop", "restart"]
+RpcAction = Literal["start", "stop", "restart"]
 Ask = Callable[..., Any]
 _DONE: Final = {"start": "started", "stop": "stopped", "restart": "restarted"}
 
@@ -34,7 +34,7 @@ def is_own_agent(name: str) -> bool:
     return as_namespec(name) in (AGENT, "supvisors:*")
 
 
-def carry_out(verb: Verb, conf: str | None, *, wait: bool, as_json: bool) -> None:
+def carry_out(verb: RpcAction, conf: str | None, *, wait: bool, as_json: bool) -> None:
     """Start or stop the agent of this host.
 
     Raises:

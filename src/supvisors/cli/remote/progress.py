@@ -56,8 +56,8 @@ def carry_out(
                 if console is not None:
                     show(_look(server, concerns))
     except KeyboardInterrupt:
-        cure = "'supvisors plans' shows the progress"
-        raise CommandError("stopped waiting, but the operation continues", cure) from None
+        hint = "'supvisors plans' shows the progress"
+        raise CommandError("stopped waiting, but the operation continues", hint) from None
     return answer.result()
 
 

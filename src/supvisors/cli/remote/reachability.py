@@ -71,7 +71,7 @@ class EventPortProbe:
         self._looking.start()
 
     def _look(self) -> None:
-        self._why = why_unheard(*self._where)
+        self._why = why_unreachable(*self._where)
         if self._why and not self.is_there:
             tell(self._why)
 
@@ -93,7 +93,7 @@ class EventPortProbe:
         return FAILURE if self._why else SUCCESS
 
 
-def why_unheard(host: str, port: int, curve: Curve | None) -> str:
+def why_unreachable(host: str, port: int, curve: Curve | None) -> str:
     """Return why a client hears nobody, and what to do; '' when it would be let in."""
     where = _place(host, port)
     try:
@@ -103,8 +103,8 @@ def why_unheard(host: str, port: int, curve: Curve | None) -> str:
     except ConnectionRefusedError:
         return f"nothing is listening on {where}. Hint: {_cure_of_silence(host)}"
     except OSError as error:
-        cure = "check that the host is up, and check the network and the firewall"
-        return f"{where} cannot be reached ({_words(error)}). Hint: {cure}"
+        hint = "check that the host is up, and check the network and the firewall"
+        return f"{where} cannot be reached ({_words(error)}). Hint: {hint}"
     with there:
         heard = _overhear(there, curve)
     if _READY in heard:

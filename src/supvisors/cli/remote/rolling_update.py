@@ -36,7 +36,7 @@ class _Host:
         refusal: what came in place of the answer to the order, '' for an answer.
         waits_for: why it is not done yet.
         quiet_since_s: since when nothing is waited for, on `time.monotonic`.
-        heard_s: when it answered last, on the same clock.
+        received_s: when it answered last, on the same clock.
     """
 
     reading: Mapping[str, Any]
@@ -45,7 +45,7 @@ class _Host:
     refusal: str = ""
     waits_for: str = ""
     quiet_since_s: float | None = None
-    heard_s: float = field(default_factory=time.monotonic)
+    received_s: float = field(default_factory=time.monotonic)
 
     def outcome(self, said: Any, busy: set[str] | None, healthy_time_s: float) -> str | None:
         """Return the failure, '' when it is done, None while it goes on.
@@ -56,7 +56,7 @@ class _Host:
         """
         if isinstance(said, CommandError):
             return self._unreachable(said)
-        self.heard_s = time.monotonic()
+        self.received_s = time.monotonic()
         if said["digest"] != self.reading["digest"]:
             lost = f"its supervisord was reloaded or updated by another command: {_LOOK_AGAIN}"
             return self.refusal or lost
@@ -82,7 +82,7 @@ class _Host:
         """Return the failure of a watched group, '' if all are healthy, or None to poll again."""
         if isinstance(said, CommandError):
             return self._unreachable(said)
-        self.heard_s = time.monotonic()
+        self.received_s = time.monotonic()
         failure, unproven = self._group_health(said, healthy_time_s)
         planned = [name for name in sorted(self.watched) if busy is None or name in busy]
         self.waits_for = unproven or ", ".join(planned)
@@ -91,7 +91,7 @@ class _Host:
     def _unreachable(self, error: CommandError) -> str | None:
         self.waits_for = f"a response ({error})"
         self.quiet_since_s = None
-        is_lost = time.monotonic() > self.heard_s + SILENCE_S
+        is_lost = time.monotonic() > self.received_s + SILENCE_S
         return f"{error}; the result on this host is unknown. {_LOOK_AGAIN}" if is_lost else None
 
     def _group_health(self, said: Any, healthy_time_s: float) -> tuple[str, str]:
@@ -192,7 +192,7 @@ def _check_health(
     deadline_s = time.monotonic() + timeout_s + healthy_time_s
     names = [name for name, host in hosts.items() if host.watched]
     for name in names:
-        hosts[name].heard_s = time.monotonic()
+        hosts[name].received_s = time.monotonic()
     while names:
         busy = _planned(where)
         outcomes = {
@@ -215,7 +215,7 @@ def _update(
     )
     for name, said in begun.items():
         host = hosts[name]
-        host.heard_s = time.monotonic()
+        host.received_s = time.monotonic()
         host.watched |= _new_groups(host.reading)
         host.crashes |= dict.fromkeys(_new_groups(host.reading), 0)
         if isinstance(said, CommandError):  # it may have begun all the same

@@ -142,7 +142,7 @@ def _parse_past_faults(file: str) -> Any:
 
     reading = supervisor_conf.read(file)
     if reading.parser is None:
-        raise CommandError(str(supervisor_errors.as_mistakes(reading.complaints[0], reading)[0]))
+        raise CommandError(str(supervisor_errors.as_problems(reading.complaints[0], reading)[0]))
     return reading.parser
 
 
@@ -183,8 +183,8 @@ def ask(
         raise _refused(error, server, transport) from error
     except TimeoutError as error:
         problem = f"supervisord at {server.url} did not respond within {timeout_s:g} s"
-        cure = "check whether it hangs or is suspended (state T in 'ps')"
-        raise CommandError(problem, cure) from error
+        hint = "check whether it hangs or is suspended (state T in 'ps')"
+        raise CommandError(problem, hint) from error
     except OSError as error:
         raise unreachable(error, server) from error
     except (ValueError, HTTPException, ExpatError) as error:
@@ -273,8 +273,8 @@ def _refused(error: ProtocolError, server: Server, transport: _Transport) -> Com
     problem = f"{server.url} responded with HTTP status {error.errcode} {error.errmsg}"
     if transport.reached_supervisord():
         return CommandError(f"supervisord at {problem}", "check its log")
-    cure = f"correct serverurl in {server.file}, or check the log of supervisord"
-    return CommandError(f"the server at {problem}", cure)
+    hint = f"correct serverurl in {server.file}, or check the log of supervisord"
+    return CommandError(f"the server at {problem}", hint)
 
 
 def _unreadable(error: Exception, server: Server, transport: _Transport) -> CommandError:
@@ -291,8 +291,8 @@ def unreachable(error: OSError, server: Server) -> CommandError:
     """Return what is said when a server cannot be connected to."""
     why = error.strerror or str(error)
     if isinstance(error, PermissionError):
-        cure = "run as the user of supervisord, or set chmod and chown in [unix_http_server]"
-        return CommandError(f"cannot open {server.url} ({why})", cure)
+        hint = "run as the user of supervisord, or set chmod and chown in [unix_http_server]"
+        return CommandError(f"cannot open {server.url} ({why})", hint)
     if isinstance(error, socket.gaierror):
         problem = f"the host name in {server.url} does not resolve ({why})"
         return CommandError(problem, f"add it to DNS or /etc/hosts, or correct {server.file}")

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from supvisors.cli.conf.event_port import tell
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.reachability import EventPortProbe
-from supvisors.cli.show.missed import tell_missed
+from supvisors.cli.show.missed import report_missed
 from supvisors.cli.show.streaming import entered, streaming
 from supvisors.client import Curve, Event, EventStream, Gap, Missed, Status, connect
 from supvisors.client.stream import StreamEvent
@@ -91,7 +91,7 @@ def _show(notification: StreamEvent, emit: Emit) -> int:
         case Gap(header, first, last):
             tell(f"'{header}' messages {first} to {last} were lost")
         case Missed():
-            tell_missed(notification)
+            report_missed(notification)
         case Status() | Event():
             emit(notification)
             return 1

@@ -12,7 +12,7 @@ from typing import Final
 from supvisors.cli.conf.event_port import tell
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import WireError
-from supvisors.wire.dialect2 import BeatMessage, Live
+from supvisors.wire.dialect2 import HeartbeatMessage, Live
 from supvisors.wire.dialect2_decode import decode
 from supvisors.wire.requests import BEAT, TOPICS
 from supvisors.wire.sync.outputs import Missed
@@ -22,7 +22,7 @@ _PLAIN: Final = PROCESS_EVENT_HEADER.encode()
 _TOPICS: Final = (TOPICS[PROCESS_EVENT_HEADER], BEAT)
 
 
-def tell_missed(missed: Missed) -> None:
+def report_missed(missed: Missed) -> None:
     """Say which process events are lost, on standard error."""
     if missed.first == missed.last:
         tell(f"process event {missed.first} from {missed.address} was lost")
@@ -64,7 +64,7 @@ class MissedEvents:
         match message:
             case Live(meta=meta) if meta.id is not None:
                 self._reach(*meta.id, is_heard=True)
-            case BeatMessage(positions) if positions.sources:
+            case HeartbeatMessage(positions) if positions.sources:
                 # It comes behind all events that it knows of.
                 for address, (boot, last) in sorted(positions.sources.items()):
                     self._reach(address, boot, last, is_heard=False)
@@ -76,4 +76,4 @@ class MissedEvents:
         if numbers is not None:
             missed = Missed(address, boot, *numbers)
             if self._is_wanted(missed):
-                tell_missed(missed)
+                report_missed(missed)

@@ -11,7 +11,7 @@ import threading
 from concurrent.futures import Future
 from typing import Any, Final
 
-from supvisors.api.results import BoardBody, HappeningBody
+from supvisors.api.results import HistoryEntryBody, SummaryBody
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import is_process
 from supvisors.cli.remote.server import WAIT_TIMEOUT_S, Server, ask
@@ -36,7 +36,7 @@ _ON_HOST: Final = {
     "keep": "keep_copy",
 }
 _NOT_YET: Final = "the agent has not responded yet"
-_NO_BOARD: Final = BoardBody(
+_NO_BOARD: Final = SummaryBody(
     address="", stream="", rules="", master="", quorum=False,
     plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[],
 )  # fmt: skip
@@ -61,7 +61,7 @@ class AgentClient:
     def __init__(self, server: Server | str, reader: PortReader, *, is_read_only: bool) -> None:
         self._server, self._reader, self._is_read_only = server, reader, is_read_only
         self.board = _NO_BOARD
-        self.history: queue.SimpleQueue[list[HappeningBody]] = queue.SimpleQueue()
+        self.history: queue.SimpleQueue[list[HistoryEntryBody]] = queue.SimpleQueue()
         self._problem = server if isinstance(server, str) else ""
         self._due_s, self._history_s = math.inf, now_s() - HISTORY_S
         self._poller = Poller(self._poll)
@@ -142,8 +142,8 @@ class AgentClient:
         return pause_s
 
 
-def _board_of(server: Server, stream: str) -> BoardBody:
-    board: BoardBody = ask(server, "get_board")
+def _board_of(server: Server, stream: str) -> SummaryBody:
+    board: SummaryBody = ask(server, "get_board")
     if board["stream"] != stream:
         raise CommandError(OTHER_AGENT)
     return board

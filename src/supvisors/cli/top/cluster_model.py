@@ -77,12 +77,12 @@ class SortedProcesses:
             self.on_host[address] += step
 
 
-class SiteModel:
+class ClusterModel:
     """The site at one instant, which only `update` moves on.
 
     Attributes:
         notice: the last gap or restart of the agent, until it is dismissed.
-        board_problem: why the board is old or missing, '' when it is fresh.
+        summary_problem: why the board is old or missing, '' when it is fresh.
         silent: the hosts that tell nothing.
         warnings: by their first word, which is the name of what they are about.
         wanted: by kind and name, the intents of operators.
@@ -110,7 +110,7 @@ class SiteModel:
         while not self.agent.history.empty():
             self.timeline.add_history(self.agent.history.get())
         self.freshness: str = self.reader.freshness()
-        self.board_problem, self.board = self.agent.problem, self.agent.board
+        self.summary_problem, self.board = self.agent.problem, self.agent.board
         hosts = self.cluster.addresses.values()
         self.silent = {h.address_name for h in hosts if h.state is not AddressState.RUNNING}
         self.warnings = {text.partition(" ")[0]: text for text in self.board["warnings"]}

@@ -10,7 +10,7 @@ from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.panels import DetailPanel, KeysPanel, Panel, TailPanel, WhyPanel
 from supvisors.cli.top.tables import Subject
 from supvisors.cli.top.views import RowFilter, views_of
@@ -55,7 +55,7 @@ class Controller:
         hint: why the last key did nothing.
     """
 
-    def __init__(self, site: SiteModel) -> None:
+    def __init__(self, site: ClusterModel) -> None:
         self.site, self.views = site, views_of(site)
         self.view = self.views["o"]
         self.panel: Panel | None = None

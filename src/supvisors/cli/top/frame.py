@@ -11,7 +11,7 @@ from typing import Final
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.remote.names import plan_concerns
 from supvisors.cli.show.console import BAD, BUSY, GOOD, QUIET
-from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.controller import Confirmation, Controller, GivenOrder
 from supvisors.cli.top.panels import Panel, TailPanel
 from supvisors.cli.top.text import (
@@ -55,12 +55,12 @@ def frame(controller: Controller, width: int, height: int) -> list[Line]:
     return [fit(line, width) for line in (*top, *body, *bottom)][-height:]
 
 
-def _header(site: SiteModel, width: int) -> Line:
+def _header(site: ClusterModel, width: int) -> Line:
     hosts, status, board = len(site.cluster.addresses), site.cluster.supvisors, site.board
     master = (f"★ {board['master']}", BOLD) if board["master"] else ("no master", BAD)
     parts = [
         state_span(status.state) if status is not None else ("? UNKNOWN", BUSY),
-        ("★ ?", QUIET) if site.board_problem else master,
+        ("★ ?", QUIET) if site.summary_problem else master,
         (f"{hosts - len(site.silent)}/{hosts} hosts", BAD if site.silent else ""),
     ]
     left = tuple((f"{text}  ", style if site.is_live else QUIET) for text, style in parts)
@@ -133,16 +133,16 @@ def _messages(controller: Controller, width: int) -> Iterator[Line]:
         spans.append((f"and {len(orders) - ORDERS_SHOWN_MAX} earlier command(s)", QUIET))
     if not site.is_live:
         spans.append((site.reader.hint, ""))
-    elif site.board["address"] and site.board_problem:
+    elif site.board["address"] and site.summary_problem:
         spans.append(
-            (f"▲ master, plans and warnings may be out of date: {site.board_problem}", BUSY)
+            (f"▲ master, plans and warnings may be out of date: {site.summary_problem}", BUSY)
         )
     spans.append((site.notice and f"▲ {site.notice}", BUSY))
     for text, style in spans:
         yield from wrap(text, width, style) if text else ()
 
 
-def _outcome(site: SiteModel, order: GivenOrder) -> Span:
+def _outcome(site: ClusterModel, order: GivenOrder) -> Span:
     where = _where(order.verb, order.host)
     what = f"{order.verb} of {order.name}{where}"
     if not order.outcome.done():
@@ -157,7 +157,7 @@ def _where(verb: str, host: str) -> str:
     return f" {'to' if verb == 'move' else 'on'} {host}" if host else ""
 
 
-def _question(site: SiteModel, asked: Confirmation, width: int) -> Iterator[Line]:
+def _question(site: ClusterModel, asked: Confirmation, width: int) -> Iterator[Line]:
     kind, name = asked.subject
     then = "It stays stopped until an operator starts it." if asked.verb == "stop" else ""
     if asked.verb == "keep":

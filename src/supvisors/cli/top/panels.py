@@ -18,7 +18,7 @@ from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import is_named, plan_concerns
 from supvisors.cli.show.console import BUSY, QUIET
 from supvisors.cli.top.agent_client import PAUSE_MIN_S, AgentClient, pause_after
-from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.log_buffer import LogBuffer, note_span
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import STALE_S, now_s
@@ -105,7 +105,7 @@ class KeysPanel(Panel):
 class DetailPanel(Panel):
     """All that events and board tell of one subject, uncut."""
 
-    def __init__(self, site: SiteModel, subject: Subject) -> None:
+    def __init__(self, site: ClusterModel, subject: Subject) -> None:
         self._site, (self._kind, self._name) = site, subject
         super().__init__("Details" if self._kind == "text" else f"Details of {self._name}", subject)
 

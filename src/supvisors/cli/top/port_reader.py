@@ -13,7 +13,7 @@ from typing import Final
 import zmq
 from zmq.utils.monitor import recv_monitor_message
 
-from supvisors.cli.remote.reachability import HINT_DELAY_S, why_unheard
+from supvisors.cli.remote.reachability import HINT_DELAY_S, why_unreachable
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.text import age_text
 from supvisors.client.eventsocket import Curve, connected, endpoint_of, set_topic
@@ -137,5 +137,5 @@ class PortReader:
 
     def _probe(self) -> float:
         is_heard = self.stream and not self.is_cut
-        self.hint = "" if is_heard else why_unheard(self.host, self._port, self._curve)
+        self.hint = "" if is_heard else why_unreachable(self.host, self._port, self._curve)
         return HINT_DELAY_S

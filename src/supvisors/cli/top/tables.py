@@ -13,7 +13,7 @@ from typing import ClassVar, Final, Generic, TypeVar
 
 from supvisors.api.results import PlanBody
 from supvisors.cli.show.console import BAD, BUSY, QUIET
-from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.text import (
     LAST_KNOWN,
     Line,
@@ -46,9 +46,9 @@ class ViewTable(ABC, Generic[Row]):
     columns: ClassVar[tuple[Column, ...]]
     when_empty: ClassVar[str] = "None"
     #: Its rows come from the board, wholly or in part.
-    needs_board: ClassVar[bool] = False
+    needs_summary: ClassVar[bool] = False
 
-    def __init__(self, site: SiteModel) -> None:
+    def __init__(self, site: ClusterModel) -> None:
         self.site = site
 
     @abstractmethod
@@ -75,8 +75,8 @@ class ViewTable(ABC, Generic[Row]):
 
     def empty_text(self) -> str:
         """Return what stands in the place of no rows; it claims no more than is known."""
-        if self.needs_board and self.site.board_problem:
-            return f"Not available: {self.site.board_problem}"
+        if self.needs_summary and self.site.summary_problem:
+            return f"Not available: {self.site.summary_problem}"
         return self.when_empty if self.site.is_live else f"{self.when_empty} ({LAST_KNOWN})"
 
     def _laid_out(self, cells: Line, width: int) -> Line:
@@ -207,7 +207,7 @@ class ConflictRows(ProcessRows):
     title = "Conflicts"
     columns = (NAME, STATE, ("Hosts", 30, 60), ("Since", 0, 0))
     when_empty = "No conflicts"
-    needs_board = True
+    needs_summary = True
 
     def rows(self) -> Sequence[str]:
         return sorted(self.site.board["conflicts"], key=natural_key)
@@ -225,7 +225,7 @@ class PlanRows(ViewTable[str]):
     title = "Plans"
     columns = (("Plan", 20, 40), ("In progress", 22, 50), ("Waiting", 9, 10), ("Reason", 0, 0))
     when_empty = "No starts or stops in progress"
-    needs_board = True
+    needs_summary = True
 
     def rows(self) -> Sequence[str]:
         return [plan["plan_id"] for plan in self.site.board["plans"]]
@@ -318,7 +318,7 @@ class ProblemRows(ViewTable[Subject]):
     def empty_text(self) -> str:
         if not self.site.is_live:
             return "The current state is unknown; there were no problems at the last update"
-        if self.site.board_problem:
+        if self.site.summary_problem:
             return "No failures reported; warnings are not available"
         return "No problems"
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Final
 
-from supvisors.api.results import HappeningBody
+from supvisors.api.results import HistoryEntryBody
 from supvisors.cli.show.console import BAD, BUSY
 from supvisors.cli.top.text import Span, state_span
 from supvisors.model import ProcessFacts, ProcessState, namespec
@@ -57,7 +57,7 @@ class Timeline:
             TimelineEntry(event.t, name, state, why, has_failed(body.state, body.expected))
         )
 
-    def add_history(self, batch: Sequence[HappeningBody]) -> None:
+    def add_history(self, batch: Sequence[HistoryEntryBody]) -> None:
         """Take the entries that the batch before did not have."""
         for entry in batch:
             if tuple(entry.values()) not in self._last_batch:

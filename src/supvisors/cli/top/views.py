@@ -13,7 +13,7 @@ from typing import Any
 
 from supvisors.cli.show.console import BAD, QUIET
 from supvisors.cli.top import tables
-from supvisors.cli.top.cluster_model import SiteModel
+from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.tables import Row, Subject, ViewTable
 from supvisors.cli.top.text import BOLD, CHOSEN, Line, fit, plain, width_of
 
@@ -122,7 +122,7 @@ class TimelineView(TableView):
 class Overview(ScreenView):
     """Four tables that share one screen. A row is the number of its table, and its row there."""
 
-    def __init__(self, site: SiteModel) -> None:
+    def __init__(self, site: ClusterModel) -> None:
         super().__init__("Overview")
         self._tables: list[ViewTable[Any]] = [
             tables.ProblemRows(site),
@@ -173,7 +173,7 @@ class Overview(ScreenView):
         return window
 
 
-def views_of(site: SiteModel) -> dict[str, ScreenView]:
+def views_of(site: ClusterModel) -> dict[str, ScreenView]:
     """Return the views in their order, by the key that follows `g`."""
     return {
         "o": Overview(site),
@@ -208,7 +208,7 @@ def _row_line(table: ViewTable[Row], row: Row, width: int, is_selected: bool) ->
     line = table.line(row, width - 2)
     if is_selected:
         return tuple((text, CHOSEN) for text, _ in fit((("▸ ", ""), *line), width))
-    is_old = not table.site.is_live or (table.needs_board and table.site.board_problem)
+    is_old = not table.site.is_live or (table.needs_summary and table.site.summary_problem)
     return (("  ", ""), *((text, QUIET if is_old else style) for text, style in line))
 
 

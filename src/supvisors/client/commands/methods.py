@@ -45,13 +45,13 @@ class CommandMethods:
         """Return the current warnings."""
         return cast(list[str], await self._call("get_warnings"))
 
-    async def get_board(self) -> results.BoardBody:
+    async def get_board(self) -> results.SummaryBody:
         """Return the master, start/stop plans, operator requests, conflicts and warnings."""
-        return cast(results.BoardBody, await self._call("get_board"))
+        return cast(results.SummaryBody, await self._call("get_board"))
 
-    async def get_history(self, seconds: int) -> list[results.HappeningBody]:
+    async def get_history(self, seconds: int) -> list[results.HistoryEntryBody]:
         """Return the history of host states, elections, starts, stops and commands."""
-        return cast(list[results.HappeningBody], await self._call("get_history", seconds))
+        return cast(list[results.HistoryEntryBody], await self._call("get_history", seconds))
 
     async def conciliate(self, *, strategy: str = "") -> None:
         """Resolve all conflicts."""

@@ -122,10 +122,12 @@ class Absences:
         return self._peers_by_checksum.get(self.checksum, 0)
 
     def compare(self, peer: Address, checksum: int) -> None:
-        """Take the checksum of a peer's new beat; `peer.beat` is still the one before."""
+        """Take the checksum of a peer's new beat; `peer.heartbeat` is still the one before."""
         groups = self._peers_by_checksum
-        if peer.beat is not None and (others := groups.pop(peer.beat.absences_sum) & ~peer.bit):
-            groups[peer.beat.absences_sum] = others
+        if peer.heartbeat is not None and (
+            others := groups.pop(peer.heartbeat.absences_sum) & ~peer.bit
+        ):
+            groups[peer.heartbeat.absences_sum] = others
         groups[checksum] = groups.get(checksum, 0) | peer.bit
 
     def merge(self, registers: Iterable[Absence]) -> None:

@@ -20,7 +20,7 @@ from supvisors.core.cluster.identity import NameHolders, OwnName
 from supvisors.core.cluster.last_reports import LastReports
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.lease import Lease
-from supvisors.core.cluster.liveness_probes import Witnesses
+from supvisors.core.cluster.liveness_probes import LivenessProbes
 from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.roster import Roster
@@ -74,7 +74,7 @@ class Coordinator:
         self.roster, self.topology = roster, mastership.topology
         self.system_state = SystemState(shared.outbox)
         self.absences = Absences(shared)
-        self.witnesses = Witnesses(
+        self.witnesses = LivenessProbes(
             shared, limits.tick_period_s, limits.inactivity_s, self._machine_of
         )
         self.directors = directors = Directors(
@@ -141,7 +141,7 @@ class Coordinator:
         self.heartbeats = HeartbeatSender(shared.addresses, shared.outbox)
 
     def _machine_of(self, peer: Address) -> Machine | None:
-        heard = peer.beat.machine if peer.beat is not None else None
+        heard = peer.heartbeat.machine if peer.heartbeat is not None else None
         return heard or self.holders.holder(peer)
 
     def load_table(self, saved: SavedTable | None) -> None:
@@ -198,9 +198,9 @@ class Coordinator:
         if isinstance(fact, RemovalReported):
             # If other directors accept this host, the sender has missed that it was added again.
             is_notice = self.directors.may(peer.name) and not self._is_accepted
-        elif isinstance(fact, HeartbeatReceived) and fact.beat.leads:
-            is_notice = name in fact.beat.removed
-            if any(fence.fenced and fence.address == name for fence in fact.beat.fences):
+        elif isinstance(fact, HeartbeatReceived) and fact.heartbeat.leads:
+            is_notice = name in fact.heartbeat.removed
+            if any(fence.fenced and fence.address == name for fence in fact.heartbeat.fences):
                 self.roster.is_reported_removed = False  # its only sign of having been added
         else:
             return False
@@ -288,5 +288,5 @@ class Coordinator:
         if master is self._local:
             if self._local.state is AddressState.RUNNING and self.membership.assembled:
                 self.system_state.move(StateTrigger.ASSEMBLED)
-        elif master is not None and master.beat is not None:
-            self.system_state.follow(master.beat.state)
+        elif master is not None and master.heartbeat is not None:
+            self.system_state.follow(master.heartbeat.state)

@@ -22,8 +22,8 @@ RECENT_S: Final = 60.0
 AHEAD_MS: Final = 2_000
 BEHIND_MS: Final = 10_000
 #: What a peer may have us say of its own troubles.
-TROUBLES_MAX: Final = 10
-TROUBLE_LENGTH_MAX: Final = 500
+WARNINGS_MAX: Final = 10
+WARNING_LENGTH_MAX: Final = 500
 #: From these numbers of seconds on a time is told in another unit: seconds in it, and its name.
 _UNITS: Final = ((172_800, 86_400, "days"), (7_200, 3_600, "h"), (120, 60, "min"), (0, 1, "s"))
 
@@ -69,7 +69,7 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
         if peer.state is AddressState.RUNNING:
             yield from _about(peer, membership, names, _comparable(peer, coordinator, digests), now)
         elif peer.state is AddressState.SILENT and peer.name in agents and not peer.is_orphaned:
-            yield _about_agent(agents[peer.name], peer.liveness.heard_s, now)
+            yield _about_agent(agents[peer.name], peer.liveness.received_s, now)
         elif not (peer.is_orphaned or peer.liveness.is_forsaken):  # of those `Orphans` tells
             yield from _about_missing(peer, membership, absences, now)
     for name, why_not in coordinator.enrolment.rejected.items():
@@ -137,10 +137,10 @@ def why_no_master(coordinator: Coordinator) -> str:
 def _comparable(peer: Address, coordinator: Coordinator, ours: Digests) -> Digests:
     """Return our digests; as the peer's that of the addresses, where lists differ by design."""
     knows_less = coordinator.directors.is_member or not coordinator.membership.judges & peer.bit
-    if peer.beat is None:
+    if peer.heartbeat is None:
         return ours
-    theirs = peer.beat.digests
-    if coordinator.roster.is_changing(peer.beat):  # the default of the quorum changes with it
+    theirs = peer.heartbeat.digests
+    if coordinator.roster.is_changing(peer.heartbeat):  # the default of the quorum changes with it
         ours = (
             ours if coordinator.directors.has_members else replace(ours, settings=theirs.settings)
         )
@@ -152,7 +152,7 @@ def _comparable(peer: Address, coordinator: Coordinator, ours: Digests) -> Diges
 def _about(
     peer: Address, membership: Membership, running: set[str], digests: Digests, now: float
 ) -> Iterator[str]:
-    unheard_s, relay = now - peer.liveness.heard_s, peer.liveness.relay
+    unheard_s, relay = now - peer.liveness.received_s, peer.liveness.relay
     if relay is not None:
         left_s = membership.believed_until_s(peer) - now
         end = (
@@ -166,7 +166,7 @@ def _about(
             f"can reach it and forwards its state{end}. Hint: check the network from {peer.name} "
             "to this host"
         )
-    elif peer.beat is not None and peer.beat.leaving == "agent":
+    elif peer.heartbeat is not None and peer.heartbeat.leaving == "agent":
         yield (
             f"the agent on {peer.name} exited {lasting(unheard_s)} ago and has not come back yet. "
             "Hint: unless it is being restarted, run 'supervisorctl start supvisors' on that host"
@@ -183,11 +183,11 @@ def _about(
             f"the clock of {peer.name} is {abs(ahead_ms) / 1000:.0f} s {side} this host's clock. "
             "Hint: synchronise both clocks with the same time server"
         )
-    if peer.beat is not None:
-        yield from _differences(peer.name, peer.beat.digests, digests)
-        for trouble in peer.beat.troubles[:TROUBLES_MAX]:
-            yield f"at {peer.name}: {trouble[:TROUBLE_LENGTH_MAX]}"
-        for fence in peer.beat.fences:
+    if peer.heartbeat is not None:
+        yield from _differences(peer.name, peer.heartbeat.digests, digests)
+        for trouble in peer.heartbeat.troubles[:WARNINGS_MAX]:
+            yield f"at {peer.name}: {trouble[:WARNING_LENGTH_MAX]}"
+        for fence in peer.heartbeat.fences:
             if fence.fenced and fence.address in running:
                 yield (
                     f"{peer.name} has fenced {fence.address}, which this host sees as RUNNING. "
@@ -200,8 +200,8 @@ def _about_missing(
 ) -> Iterator[str]:
     """Yield why an address is not RUNNING; nothing when an operator has said that it is off."""
     name = peer.name
-    unheard = f"no heartbeat for {lasting(now - peer.liveness.heard_s)}"
-    if peer.liveness.heard_s == NEVER:
+    unheard = f"no heartbeat for {lasting(now - peer.liveness.received_s)}"
+    if peer.liveness.received_s == NEVER:
         unheard = (
             "no heartbeat since this host's agent started "
             f"{lasting(now - peer.liveness.unknown_s)} ago"
@@ -239,9 +239,11 @@ def _about_missing(
             )
 
 
-def _about_agent(away: Away, heard_s: float, now: float) -> str:
+def _about_agent(away: Away, received_s: float, now: float) -> str:
     """Return what to do about an agent that is not heard while its witness answers."""
-    heard = f"were last reported {now - heard_s:.0f} s ago" if heard_s > NEVER else "are unknown"
+    heard = (
+        f"were last reported {now - received_s:.0f} s ago" if received_s > NEVER else "are unknown"
+    )
     match away.agent:
         case "orphaned":
             return (
@@ -250,18 +252,18 @@ def _about_agent(away: Away, heard_s: float, now: float) -> str:
                 "Hint: start supervisord on that host, and check the network to that host"
             )
         case "stopped":
-            how, cure = "stopped by an operator", "run 'supervisorctl start supvisors' on that host"
+            how, hint = "stopped by an operator", "run 'supervisorctl start supvisors' on that host"
         case "refused":
             how = f"failed to start: {away.why}"
-            cure = "fix the error on that host, then run 'supervisorctl start supvisors'"
+            hint = "fix the error on that host, then run 'supervisorctl start supvisors'"
         case "dies":
             how = f"it keeps crashing: {away.why}"
-            cure = "run 'supervisorctl tail supvisors' on that host to see why"
+            hint = "run 'supervisorctl tail supvisors' on that host to see why"
         case _:
-            how, cure = "running but unreachable", "check the network to that host"
+            how, hint = "running but unreachable", "check the network to that host"
     return (
         f"the agent on {away.address} is down ({how}), but its supervisord is alive. The host's "
-        f"process states {heard}. Hint: {cure}"
+        f"process states {heard}. Hint: {hint}"
     )
 
 

@@ -109,8 +109,8 @@ class DirectorChanges:
     def take_roster(self, response: SnapshotReceived) -> None:
         """As a promoted member, take the roster that a director needs, and then the record."""
         roster = response.peer_list.roster
-        beat = self._addresses[response.address].beat
-        record = beat.directors if beat is not None else None
+        heartbeat = self._addresses[response.address].heartbeat
+        record = heartbeat.directors if heartbeat is not None else None
         is_complete = any(entry.stamp and entry.name == self._local.name for entry in roster)
         if is_complete and record is not None and record.stamp > self._directors.stamp:
             self._outbox.emit(RosterChanged(roster, roster))
@@ -133,14 +133,16 @@ class DirectorChanges:
     def _compare(self, peers: Mask) -> None:
         stamp = self._directors.stamp
         for peer in self._addresses.of(peers):
-            if (beat := peer.beat) is not None:
-                is_ahead = beat.directors is not None and beat.directors.stamp > stamp
-                self._behind = with_member(self._behind, peer.bit, beat.directors_stamp < stamp)
+            if (heartbeat := peer.heartbeat) is not None:
+                is_ahead = heartbeat.directors is not None and heartbeat.directors.stamp > stamp
+                self._behind = with_member(
+                    self._behind, peer.bit, heartbeat.directors_stamp < stamp
+                )
                 self._ahead = with_member(self._ahead, peer.bit, is_ahead)
-                self._members = with_member(self._members, peer.bit, beat.is_member)
+                self._members = with_member(self._members, peer.bit, heartbeat.is_member)
 
     def _learn_from(self, peer: Address) -> None:
-        record = peer.beat.directors if peer.beat is not None else None
+        record = peer.heartbeat.directors if peer.heartbeat is not None else None
         if record is None or not self._is_trusted(peer):
             return
         if not self._directors.is_member or self._local.name not in record.names:

@@ -129,9 +129,9 @@ class Directors:
                 address=address, record=HostLost() | HostRecovered() | DesiredState()
             ):
                 return input_ if self.may(address) else Wake()
-            case HeartbeatReceived(address=address, beat=beat) if not self.may(address):
-                if _tells_of_others(address, beat):
-                    return replace(input_, beat=_of_itself(address, beat))
+            case HeartbeatReceived(address=address, heartbeat=heartbeat) if not self.may(address):
+                if _tells_of_others(address, heartbeat):
+                    return replace(input_, heartbeat=_of_itself(address, heartbeat))
             case SnapshotReceived(address=address, peer_list=said) if not self.may(address):
                 said = replace(said, lost=(), silent=(), left_out=None, roster=())
                 said = replace(said, desired=(), locations=(), timestamp=0, rules=None)
@@ -146,18 +146,24 @@ class Directors:
         return teller in (address, self._local) or self.may(teller)
 
 
-def _tells_of_others(address: str, beat: Heartbeat) -> bool:
+def _tells_of_others(address: str, heartbeat: Heartbeat) -> bool:
     """Tell whether `_of_itself` would change a beat: its copies cost more than all else of it."""
-    if beat.leads or beat.fences or beat.away or beat.unknown or beat.ending is not None:
+    if (
+        heartbeat.leads
+        or heartbeat.fences
+        or heartbeat.away
+        or heartbeat.unknown
+        or heartbeat.ending is not None
+    ):
         return True
-    if beat.peers is not None and (beat.peers.silent or beat.peers.unknown):
+    if heartbeat.peers is not None and (heartbeat.peers.silent or heartbeat.peers.unknown):
         return True
-    return bool(beat.absences) and any(each.address != address for each in beat.absences)
+    return bool(heartbeat.absences) and any(each.address != address for each in heartbeat.absences)
 
 
-def _of_itself(address: str, beat: Heartbeat) -> Heartbeat:
+def _of_itself(address: str, heartbeat: Heartbeat) -> Heartbeat:
     """Return what a beat says of its own address."""
-    absences = tuple(each for each in beat.absences if each.address == address)
-    peers = replace(beat.peers, silent="", unknown="") if beat.peers is not None else None
-    said = replace(beat, leads=False, fences=(), away=(), unknown=(), ending=None)
+    absences = tuple(each for each in heartbeat.absences if each.address == address)
+    peers = replace(heartbeat.peers, silent="", unknown="") if heartbeat.peers is not None else None
+    said = replace(heartbeat, leads=False, fences=(), away=(), unknown=(), ending=None)
     return replace(said, absences=absences, peers=peers)

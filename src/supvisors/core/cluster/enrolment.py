@@ -15,7 +15,7 @@ from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.host_loss import HostLosses
 from supvisors.core.cluster.host_names import skeleton, why_invalid
-from supvisors.core.cluster.liveness_probes import Witnesses
+from supvisors.core.cluster.liveness_probes import LivenessProbes
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import ENTRIES_MAX, Roster
 from supvisors.core.messages import FIRST_STAMP, Heartbeat, Request, RosterEntry
@@ -65,7 +65,7 @@ class Enrolment:
         membership: Membership,
         absences: Absences,
         losses: HostLosses,
-        witnesses: Witnesses,
+        witnesses: LivenessProbes,
     ) -> None:
         self._addresses, self._processes = shared.addresses, shared.processes
         self._reports = shared.reports
@@ -114,12 +114,12 @@ class Enrolment:
 
     # --- members that come by their credentials --------------------------------------------
 
-    def note_applicant(self, name: str, beat: Heartbeat) -> bool:
+    def note_applicant(self, name: str, heartbeat: Heartbeat) -> bool:
         """Remember a member that the hub has let in; return whether it is one that may join."""
-        if self._roster.get(name) is not None or beat.endpoint is None:
+        if self._roster.get(name) is not None or heartbeat.endpoint is None:
             return False
         if len(self._applicants) < ENTRIES_MAX:
-            self._applicants[name] = beat.endpoint
+            self._applicants[name] = heartbeat.endpoint
         return True
 
     def note_endpoints(self, hosts: Mask) -> None:
@@ -129,7 +129,7 @@ class Enrolment:
         """
         for peer in self._addresses.of(hosts & self._addresses.others):
             entry = self._roster.get(peer.name)
-            endpoint = peer.beat.endpoint if peer.beat is not None else None
+            endpoint = peer.heartbeat.endpoint if peer.heartbeat is not None else None
             if entry is None or endpoint is None or entry.stamp <= FIRST_STAMP or entry.key:
                 continue
             if endpoint != (entry.host, entry.port):

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from supvisors.core.cluster.host_loss import HostLosses
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.lease import Lease
-from supvisors.core.cluster.liveness_probes import Witnesses
+from supvisors.core.cluster.liveness_probes import LivenessProbes
 from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
 from supvisors.core.messages import Away
@@ -35,7 +35,7 @@ class FailureDetector:
         membership: Membership,
         leadership: Leadership,
         losses: HostLosses,
-        witnesses: Witnesses,
+        witnesses: LivenessProbes,
         lease: Lease | None = None,
     ) -> None:
         self._clock, self._local, self._limits = shared.clock, shared.addresses.local, limits
@@ -88,8 +88,8 @@ class FailureDetector:
             return False
         if self._lease is None or peer.state in SHUT_OUT or peer.has_left:
             return True
-        if suspected is None or suspected[1] != peer.liveness.heard_s:
-            suspected = self._clock.now, peer.liveness.heard_s
+        if suspected is None or suspected[1] != peer.liveness.received_s:
+            suspected = self._clock.now, peer.liveness.received_s
             self._lease.renew_soon()
         if self._lease.renewed_s >= suspected[0]:
             return True
@@ -128,7 +128,7 @@ class FailureDetector:
         if address is self._local or self.is_lost(address):
             return False
         stream = address.stream
-        is_loaded = stream.loaded_incarnation == address.incarnation and not stream.has_hole
+        is_loaded = stream.loaded_incarnation == address.incarnation and not stream.has_gap
         is_late = self._membership.late & address.bit and address.liveness.relay is None
         return bool(is_late) or not (address.is_followed and is_loaded)
 
@@ -176,15 +176,17 @@ class FailureDetector:
     def _answers_to_others(self) -> dict[str, Away]:
         """Return the answers that usable followers have, by address; the first follower counts."""
         followers = self._addresses.of(self._membership.usable & self._membership.answering)
-        beats = [follower.beat for follower in reversed(followers) if follower.beat is not None]
-        return {away.address: away for beat in beats for away in beat.away}
+        heartbeats = [
+            follower.heartbeat for follower in reversed(followers) if follower.heartbeat is not None
+        ]
+        return {away.address: away for heartbeat in heartbeats for away in heartbeat.away}
 
     def known_away(self) -> tuple[Away, ...]:
         """Return the same as the master says it, or by our own word where nobody else leads."""
         master = self._leadership.master
         if master is None or master is self._local:
             return tuple(self.away(names_all=False))
-        return master.beat.away if master.beat is not None else ()
+        return master.heartbeat.away if master.heartbeat is not None else ()
 
     def _is_to_attend(self) -> bool:
         """Tell whether this agent asks witnesses: the master does, and who comes after it."""

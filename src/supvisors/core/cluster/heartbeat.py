@@ -46,39 +46,43 @@ class HeartbeatSender:
         count = len(self._addresses)
         return min(1.0, count / SMALL_SITE) * SPACING_S + SPACING_PER_ADDRESS_S * count
 
-    def tick(self, now: float, beat: Heartbeat) -> bool:
+    def tick(self, now: float, heartbeat: Heartbeat) -> bool:
         """Say it at a tick of the local address; return whether it was said."""
         if not self._is_alone:
-            self._say(now, beat)
+            self._say(now, heartbeat)
         return not self._is_alone
 
     def is_waiting(self, now: float) -> bool:
         """Tell whether a change waits for its time already, so that another one adds nothing."""
         return self.due_s is not None and now < self.due_s
 
-    def send_if_changed(self, now: float, beat: Heartbeat) -> bool:
+    def send_if_changed(self, now: float, heartbeat: Heartbeat) -> bool:
         """Say it if others have to know before the next tick; return whether it was said."""
         if self._last is None:
             return False
-        if beat.repeats(self._last):
+        if heartbeat.repeats(self._last):
             self.due_s = None
         elif now >= self._last_s + self._spacing_s:
-            self._say(now, beat)
+            self._say(now, heartbeat)
             return True
         else:
             self.due_s = self._last_s + self._spacing_s
         return False
 
-    def good_bye(
-        self, now: float, beat: Heartbeat, leaving: Literal["agent", "supervisord"], grace_s: int
+    def leave_notice(
+        self,
+        now: float,
+        heartbeat: Heartbeat,
+        leaving: Literal["agent", "supervisord"],
+        grace_s: int,
     ) -> None:
         """Say that it is the last one."""
         if not self._is_alone:
-            self._say(now, replace(beat, leaving=leaving, grace_s=grace_s))
+            self._say(now, replace(heartbeat, leaving=leaving, grace_s=grace_s))
         self._last = self.due_s = None
 
     @property
-    def said_state(self) -> SupvisorsState | None:
+    def sent_state(self) -> SupvisorsState | None:
         """The Supvisors state that peers were told last, None before the first beat."""
         return self._last.state if self._last is not None else None
 
@@ -92,6 +96,6 @@ class HeartbeatSender:
         """The number that the next beat has."""
         return self._last.number + 1 if self._last is not None else 1
 
-    def _say(self, now: float, beat: Heartbeat) -> None:
-        self._last, self._last_s, self.due_s = beat, now, None
-        self._outbox.emit(SendHeartbeat(beat))
+    def _say(self, now: float, heartbeat: Heartbeat) -> None:
+        self._last, self._last_s, self.due_s = heartbeat, now, None
+        self._outbox.emit(SendHeartbeat(heartbeat))

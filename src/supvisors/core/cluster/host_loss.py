@@ -199,7 +199,7 @@ class HostLosses:
             return self._loss_of(peer, wall_ns)
         claimants = self._addresses.of(self._claimants[peer] & self._membership.usable)
         said = [p.claims.lost[peer.name] for p in claimants if peer.name in p.claims.lost]
-        return max(said, key=lambda lost: (lost.beat, lost.at_ns), default=None)
+        return max(said, key=lambda lost: (lost.heartbeat, lost.at_ns), default=None)
 
     # --- hosts that may live without their agents ------------------------------------------
 
@@ -218,7 +218,7 @@ class HostLosses:
         for peer in self._addresses.of(self._addresses.mask(told) & self.unlisted):
             last = told[peer.name]
             self._adopted |= peer.bit
-            if peer.beat is None:
+            if peer.heartbeat is None:
                 self._membership.introduce(peer, last.boot, last.witness)
             self._outbox.note(
                 "a host's agent is down; using the process states that other hosts report for it",
@@ -228,7 +228,7 @@ class HostLosses:
             self._publisher.loading(peer)
 
     def _loss_of(self, peer: Address, wall_ns: int) -> HostLost:
-        number = peer.beat.number if peer.beat is not None else 0
+        number = peer.heartbeat.number if peer.heartbeat is not None else 0
         infos = self._processes.infos_of(peer)
         left = peer.has_left
         return HostLost(peer.name, peer.incarnation, number, wall_ns, infos, left, peer.secret)
@@ -263,6 +263,6 @@ def _ran(lost: HostLost) -> str:
 
 def _knows_better(peer: Address, lost: HostLost) -> bool:
     """Tell whether this agent heard the host after the master did."""
-    if peer.state in _GONE or peer.state is AddressState.UNKNOWN or peer.beat is None:
+    if peer.state in _GONE or peer.state is AddressState.UNKNOWN or peer.heartbeat is None:
         return False
-    return peer.incarnation != lost.boot or peer.beat.number > lost.beat
+    return peer.incarnation != lost.boot or peer.heartbeat.number > lost.heartbeat

@@ -23,7 +23,7 @@ from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.messages import NameClaim, NameDecision, NameVerdict
-from supvisors.core.outputs import AttendedWitness, ProbeHolders, SendNameMessage
+from supvisors.core.outputs import ProbeHolders, ProbeTarget, SendNameMessage
 from supvisors.core.records import HostRecord, Machine
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
@@ -90,7 +90,7 @@ class NameHolders:
         self._table = table
         self._claims: dict[str, dict[str, _Claim]] = {}
         self._responded_s: dict[str, float] = {}
-        self._probed: tuple[AttendedWitness, ...] = ()
+        self._probed: tuple[ProbeTarget, ...] = ()
 
     def holder(self, address: Address) -> Machine | None:
         """Return the machine that holds a name, or None if any machine may take it.
@@ -98,7 +98,7 @@ class NameHolders:
         The table decides. The latest heartbeat has a newer IP address, and applies where the table
         has no record, as on a member.
         """
-        heard = address.beat.machine if address.beat is not None else None
+        heard = address.heartbeat.machine if address.heartbeat is not None else None
         record = self._record(address.name)
         if record is not None and record.machine is not None and not record.is_released:
             is_current = heard is not None and heard.is_same_host(record.machine)
@@ -149,7 +149,7 @@ class NameHolders:
                 self._claims[name] = {}
             elif self._update_claims(address, holder):
                 secret = self._secret(address, holder)
-                probed.append(AttendedWitness(name, secret, True, holder.ip, holder.port))
+                probed.append(ProbeTarget(name, secret, True, holder.ip, holder.port))
             if not self._claims[name]:
                 del self._claims[name]
         if tuple(probed) != self._probed:
@@ -231,9 +231,9 @@ class NameHolders:
     def _count_tick(self, address: Address, claim: _Claim) -> None:
         seen_s = self._responded_s.get(address.name, NEVER)
         if _is_heard_from(address, claim.machine):
-            claim.received_s = max(claim.received_s, address.liveness.heard_s)
+            claim.received_s = max(claim.received_s, address.liveness.received_s)
         else:
-            seen_s = max(seen_s, address.liveness.heard_s)
+            seen_s = max(seen_s, address.liveness.received_s)
         if not self._is_active(claim):  # the holder is not probed, so its silence means nothing
             claim.silent_ticks = 0
         elif seen_s > claim.holder_seen_s:
@@ -438,7 +438,7 @@ class OwnName:
 
 def _is_heard_from(address: Address, machine: Machine) -> bool:
     """Return whether the latest accepted heartbeat of a host came from this machine."""
-    heard = address.beat.machine if address.beat is not None else None
+    heard = address.heartbeat.machine if address.heartbeat is not None else None
     return heard is not None and heard.run == machine.run
 
 

@@ -80,13 +80,13 @@ class Leadership:
     def hear(self, peers: Mask) -> None:
         """Take the votes of these directors from their last beats."""
         for peer in self._addresses.of(peers):
-            if peer.beat is None:
+            if peer.heartbeat is None:
                 continue
             self._ballots.cast(peer, _voter(peer))
-            self._directors_obeyed = max(self._directors_obeyed, peer.beat.obeyed)
-            if peer.beat.vote is not None:
-                self._epoch = max(self._epoch, peer.beat.vote.epoch)
-            is_alike = peer.beat.digests.addresses == self._roster.digests.addresses
+            self._directors_obeyed = max(self._directors_obeyed, peer.heartbeat.obeyed)
+            if peer.heartbeat.vote is not None:
+                self._epoch = max(self._epoch, peer.heartbeat.vote.epoch)
+            is_alike = peer.heartbeat.digests.addresses == self._roster.digests.addresses
             self._unlike = with_member(self._unlike, peer.bit, not is_alike)
 
     def hear_obeyed(self, changed: Mask, directors: Mask, usable: Mask) -> None:
@@ -103,8 +103,8 @@ class Leadership:
             changed |= self._believed
             self._believed, self._believed_among = 0, usable & directors
         for peer in self._addresses.of(changed & ~directors & ~self._believed):
-            if peer.beat is not None and peer.beat.obeyed > self.highest_epoch:
-                self._floor, self._believed = peer.beat.obeyed, self._believed | peer.bit
+            if peer.heartbeat is not None and peer.heartbeat.obeyed > self.highest_epoch:
+                self._floor, self._believed = peer.heartbeat.obeyed, self._believed | peer.bit
 
     @property
     def highest_epoch(self) -> int:
@@ -266,7 +266,7 @@ class Leadership:
                 "for another candidate, and the two candidates have no working connection. Hint: "
                 "check the network"
             )
-        if any(peer.beat is not None and peer.beat.follows for peer in self._addresses):
+        if any(peer.heartbeat is not None and peer.heartbeat.follows for peer in self._addresses):
             return (
                 f"no master: the other hosts follow {voted} as their master, but this host cannot "
                 "reach it. Hint: check "
@@ -293,8 +293,8 @@ class Leadership:
     def _votes_otherwise(self, peer: Address) -> bool:
         return (
             peer.state is AddressState.RUNNING
-            and peer.beat is not None
-            and peer.beat.vote != self.vote
+            and peer.heartbeat is not None
+            and peer.heartbeat.vote != self.vote
         )
 
     def _note_vote(self, vote: Vote | None) -> None:
@@ -314,15 +314,15 @@ def _is_of_one(before: Vote | None, vote: Vote | None) -> bool:
 
 
 def _voter(peer: Address) -> Voter:
-    beat = peer.beat
-    assert beat is not None, f"{peer.name} is usable and was never heard"
+    heartbeat = peer.heartbeat
+    assert heartbeat is not None, f"{peer.name} is usable and was never heard"
     return Voter(
         peer.name,
         peer.incarnation,
-        beat.vote,
-        beat.leads,
-        beat.obeyed,
-        beat.follows,
+        heartbeat.vote,
+        heartbeat.leads,
+        heartbeat.obeyed,
+        heartbeat.follows,
         peer.report.heard_count,
-        not beat.lacks_quorum,
+        not heartbeat.lacks_quorum,
     )

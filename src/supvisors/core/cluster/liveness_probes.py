@@ -14,8 +14,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.core.inputs import WitnessReport
-from supvisors.core.outputs import AttendedWitness, AttendWitnesses
+from supvisors.core.inputs import ProbeReport
+from supvisors.core.outputs import MonitorProbes, ProbeTarget
 from supvisors.core.records import Machine
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
@@ -42,10 +42,10 @@ class _Witness:
     asked_s: float | None = None
     lives_s: float = NEVER
     gone_s: float = NEVER
-    last: WitnessReport | None = None
+    last: ProbeReport | None = None
 
 
-class Witnesses:
+class LivenessProbes:
     """The witnesses that one agent knows.
 
     Args:
@@ -69,7 +69,7 @@ class Witnesses:
         self._machine_of = machine_of
         self._inactivity_s = inactivity_s
         self._known: dict[str, _Witness] = {}
-        self._held: dict[int, AttendedWitness] = {}
+        self._held: dict[int, ProbeTarget] = {}
         self._is_due = False
         self.answering = 0
 
@@ -94,18 +94,16 @@ class Witnesses:
             self._is_due, changed = is_due, changed | self._addresses.others
         news = [peer for peer in self._addresses.of(changed) if self._hold(peer)]
         if news:
-            self._outbox.emit(
-                AttendWitnesses(tuple(map(self._held.__getitem__, sorted(self._held))))
-            )
+            self._outbox.emit(MonitorProbes(tuple(map(self._held.__getitem__, sorted(self._held)))))
         for peer in self._addresses.of(self.answering):
             if self.answer_of(peer) is None:
                 self.answering &= ~peer.bit
 
-    def _due_for(self, peer: Address) -> AttendedWitness | None:
+    def _due_for(self, peer: Address) -> ProbeTarget | None:
         if self._is_due and peer.secret and peer.state in _ATTENDED and not peer.has_left:
             machine = self._machine_of(peer)
             ip, port = (machine.ip, machine.port) if machine is not None else ("", 0)
-            return AttendedWitness(peer.name, peer.secret, self._is_late(peer), ip, port)
+            return ProbeTarget(peer.name, peer.secret, self._is_late(peer), ip, port)
         return None
 
     def _hold(self, peer: Address) -> bool:
@@ -128,7 +126,7 @@ class Witnesses:
         """Know nothing of the witness of an address that was removed."""
         self._known.pop(peer.name, None)
 
-    def hear(self, told: WitnessReport) -> None:
+    def hear(self, told: ProbeReport) -> None:
         """Take note of what a witness said."""
         witness = self._known.setdefault(told.address, _Witness())
         before, was_gone = witness.last, witness.gone_s > NEVER
@@ -149,13 +147,13 @@ class Witnesses:
                 ("why", told.why or None),
             )
 
-    def answer_of(self, peer: Address) -> WitnessReport | None:
+    def answer_of(self, peer: Address) -> ProbeReport | None:
         """Return the last answer of a supervisord that lives without its agent, else None."""
         witness = self._known.get(peer.name)
         if witness is None or peer.has_left or witness.gone_s > NEVER:
             return None
         is_fresh = (
-            peer.liveness.heard_s < witness.lives_s
+            peer.liveness.received_s < witness.lives_s
             and self._clock.now < witness.lives_s + self._inactivity_s
         )
         return witness.last if is_fresh else None
@@ -163,12 +161,12 @@ class Witnesses:
     def last_sign_s(self, peer: Address) -> float:
         """Return when a host gave its last sign of life here, or since when it is waited for."""
         witness = self._known.get(peer.name, _Witness())
-        return max(witness.lives_s, peer.liveness.heard_s, peer.liveness.unknown_s)
+        return max(witness.lives_s, peer.liveness.received_s, peer.liveness.unknown_s)
 
     def is_dead(self, peer: Address) -> bool:
         """Tell whether a supervisord is known to be gone since its last sign of life."""
         witness = self._known.get(peer.name)
-        return witness is not None and witness.gone_s > peer.liveness.heard_s
+        return witness is not None and witness.gone_s > peer.liveness.received_s
 
     def may_answer(self, peer: Address) -> bool:
         """Tell whether a supervisord lives, for all that is known: it answered, or still may."""
@@ -182,4 +180,4 @@ class Witnesses:
         return self._clock.now < witness.asked_s + ASK_TICKS * self._tick_s
 
     def _is_late(self, peer: Address) -> bool:
-        return self._clock.now >= peer.liveness.heard_s + ASK_TICKS * self._tick_s
+        return self._clock.now >= peer.liveness.received_s + ASK_TICKS * self._tick_s

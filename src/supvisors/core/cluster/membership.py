@@ -17,11 +17,11 @@ from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.deadlines import Deadlines
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.fences import Fences
-from supvisors.core.cluster.liveness_probes import Witnesses
+from supvisors.core.cluster.liveness_probes import LivenessProbes
 from supvisors.core.cluster.peer_reports import member_report, report_of, shares_indexes
 from supvisors.core.cluster.reachability import Reachability
 from supvisors.core.cluster.roster import Roster
-from supvisors.core.inputs import HeartbeatReceived, HubLink
+from supvisors.core.inputs import HeartbeatReceived, NatsLink
 from supvisors.core.messages import Fence, Heartbeat
 from supvisors.core.outputs import CutLink, PersistFences, RestoreLink
 from supvisors.core.shared import Shared
@@ -85,7 +85,7 @@ class Membership(Reachability):
         shared: Shared,
         limits: PeerLimits,
         absences: Absences,
-        witnesses: Witnesses,
+        witnesses: LivenessProbes,
         directors: Directors,
         roster: Roster,
     ) -> None:
@@ -125,7 +125,7 @@ class Membership(Reachability):
             peer.liveness.postpone(pause_s)
             self._review(peer)
 
-    def link(self, hub: HubLink) -> None:
+    def link(self, hub: NatsLink) -> None:
         """Judge nobody while the hub is away, and for a whole limit after it is back."""
         self._held_s = self._clock.now + self._limits.inactivity_s if hub.is_up else _FOREVER_S
         self._mass_s = NEVER
@@ -184,9 +184,11 @@ class Membership(Reachability):
         self.directors = directors
         self.judges = directors
         for peer in self._addresses.of(changed):
-            if peer.beat is not None:  # a heartbeat is read according to its sender's role
-                self._read_report(peer, peer.beat)
-                self.unlike = with_member(self.unlike, peer.bit, self._differs(peer, peer.beat))
+            if peer.heartbeat is not None:  # a heartbeat is read according to its sender's role
+                self._read_report(peer, peer.heartbeat)
+                self.unlike = with_member(
+                    self.unlike, peer.bit, self._differs(peer, peer.heartbeat)
+                )
                 self._review(peer)
 
     def restore_fences(self, fences: tuple[Fence, ...]) -> None:
@@ -202,8 +204,10 @@ class Membership(Reachability):
     def compare_lists(self) -> None:
         """Find the peers anew that have another address list than ours, which has changed."""
         for peer in self._addresses.of(self._addresses.others & self.judges):
-            if peer.beat is not None:
-                self.unlike = with_member(self.unlike, peer.bit, self._differs(peer, peer.beat))
+            if peer.heartbeat is not None:
+                self.unlike = with_member(
+                    self.unlike, peer.bit, self._differs(peer, peer.heartbeat)
+                )
                 self._review(peer)
 
     # --- what happens ----------------------------------------------------------------------
@@ -239,42 +243,44 @@ class Membership(Reachability):
 
         Nearly all beats are of this kind, and each agent hears one of every peer in a second.
         """
-        beat, last, live = received.beat, peer.beat, peer.liveness
+        heartbeat, last, live = received.heartbeat, peer.heartbeat, peer.liveness
         if (
             last is None
             or peer.state is not AddressState.RUNNING
             or received.incarnation != peer.incarnation
             or peer.stream.loaded_incarnation != peer.incarnation
-            or peer.stream.has_hole
+            or peer.stream.has_gap
             or live.relay is not None
-            or beat.number <= last.number
-            or not beat.repeats(last)
+            or heartbeat.number <= last.number
+            or not heartbeat.repeats(last)
         ):
             return False
         peer.date(received.remote_ms, received.local_ms)
-        peer.beat, live.heard_s = beat, self._clock.now
+        peer.heartbeat, live.received_s = heartbeat, self._clock.now
         if not peer.report.unheard & self._local.bit:
-            live.hears_us_s = live.heard_s
+            live.reaches_us_s = live.received_s
         if peer in self._steady:
             self._steady.move_to_end(peer)
         else:
             self._review(peer)
         return True
 
-    def beat(self, peer: Address, received: HeartbeatReceived) -> None:
+    def heartbeat(self, peer: Address, received: HeartbeatReceived) -> None:
         """Hear a peer's beat."""
-        beat = received.beat
-        if self._is_old(peer, received.incarnation, beat) or self._drop_if_shut_out(peer, beat):
+        heartbeat = received.heartbeat
+        if self._is_old(peer, received.incarnation, heartbeat) or self._drop_if_shut_out(
+            peer, heartbeat
+        ):
             return
-        if self._names_us(beat):
+        if self._names_us(heartbeat):
             peer.liveness.is_isolated_mutually = peer.state is not AddressState.ISOLATING
             self.step(peer, AddressTrigger.NAMES_US)
             return
-        self._remember(peer, received, beat)
-        self._merge(peer, beat.fences)
-        self._absences.merge(beat.absences)
+        self._remember(peer, received, heartbeat)
+        self._merge(peer, heartbeat.fences)
+        self._absences.merge(heartbeat.absences)
         if peer.state not in SHUT_OUT:
-            self._greet(peer, beat)
+            self._greet(peer, heartbeat)
         self._review(peer)
 
     def introduce(self, peer: Address, incarnation: str, secret: str) -> None:
@@ -327,7 +333,7 @@ class Membership(Reachability):
         if self.is_held:
             dues[0] = None if self.is_cut_off else self._held_s
         if self._steady:
-            dues.append(next(iter(self._steady)).liveness.heard_s + limits.inactivity_s)
+            dues.append(next(iter(self._steady)).liveness.received_s + limits.inactivity_s)
         self.due_s = min([due_s for due_s in dues if due_s is not None], default=None)
 
     def _wait_for_mass(self) -> None:
@@ -354,13 +360,13 @@ class Membership(Reachability):
                 self.step(peer, AddressTrigger.ABSENT)
             case AddressState.UNKNOWN if self._absences.unawaited & peer.bit:
                 self.step(peer, AddressTrigger.NOT_EXPECTED)
-            case AddressState.UNKNOWN if self._away & peer.bit and peer.beat is None:
+            case AddressState.UNKNOWN if self._away & peer.bit and peer.heartbeat is None:
                 self.step(peer, AddressTrigger.TOLD)
-            case AddressState.CHECKING if now >= live.heard_s + limits.inactivity_s:
+            case AddressState.CHECKING if now >= live.received_s + limits.inactivity_s:
                 self.step(peer, AddressTrigger.INACTIVE)
             case AddressState.CHECKING if now >= live.asked_s + self.list_timeout_s:
                 self.step(peer, AddressTrigger.CHECK_FAILED)
-            case AddressState.RUNNING if now >= live.heard_s + limits.inactivity_s:
+            case AddressState.RUNNING if now >= live.received_s + limits.inactivity_s:
                 self._judge_silence(peer)
             case AddressState.RUNNING if self._witnesses.is_dead(peer) and not peer.is_orphaned:
                 self._judge_death(peer)
@@ -378,27 +384,29 @@ class Membership(Reachability):
 
     # --- one beat --------------------------------------------------------------------------
 
-    def _is_old(self, peer: Address, incarnation: str, beat: Heartbeat) -> bool:
+    def _is_old(self, peer: Address, incarnation: str, heartbeat: Heartbeat) -> bool:
         """Tell whether a beat comes late: after a newer one, or after the good-bye."""
         if incarnation == peer.liveness.gone_incarnation:
             return True
-        last = peer.beat
-        return incarnation == peer.incarnation and last is not None and beat.number <= last.number
+        last = peer.heartbeat
+        return (
+            incarnation == peer.incarnation and last is not None and heartbeat.number <= last.number
+        )
 
-    def _drop_if_shut_out(self, peer: Address, beat: Heartbeat) -> bool:
+    def _drop_if_shut_out(self, peer: Address, heartbeat: Heartbeat) -> bool:
         if peer.state not in SHUT_OUT:
             return False
-        if not peer.liveness.is_isolated_mutually or self._names_us(beat):
+        if not peer.liveness.is_isolated_mutually or self._names_us(heartbeat):
             self.drop(peer.name, "the sender is isolated")
             return True
         peer.liveness.is_isolated_mutually, peer.liveness.unknown_s = False, self._clock.now
         self.step(peer, AddressTrigger.FORGIVES_US)
         return False
 
-    def _names_us(self, beat: Heartbeat) -> bool:
-        return any(fence.fenced and fence.address == self._local.name for fence in beat.fences)
+    def _names_us(self, heartbeat: Heartbeat) -> bool:
+        return any(fence.fenced and fence.address == self._local.name for fence in heartbeat.fences)
 
-    def _remember(self, peer: Address, received: HeartbeatReceived, beat: Heartbeat) -> None:
+    def _remember(self, peer: Address, received: HeartbeatReceived, heartbeat: Heartbeat) -> None:
         now, live = self._clock.now, peer.liveness
         peer.date(received.remote_ms, received.local_ms)
         if received.incarnation != peer.incarnation:
@@ -409,69 +417,81 @@ class Membership(Reachability):
                     ("boot", received.incarnation),
                 )
             live.renewed_s = now if self.is_usable(peer) else NEVER
-            live.hears_us_s = NEVER
+            live.reaches_us_s = NEVER
             if received.incarnation == peer.stream.loaded_incarnation:
                 peer.stream.invalidate()  # late beats of a dead agent made the bus forget its list
-        if beat.orphaned and now >= live.heard_s + self._limits.inactivity_s:
+        if heartbeat.orphaned and now >= live.received_s + self._limits.inactivity_s:
             peer.stream.invalidate()  # its state will not say that its list is needed anew
-        self._absences.compare(peer, beat.absences_sum)
-        peer.incarnation, peer.beat, peer.secret = received.incarnation, beat, beat.witness
-        live.heard_s, live.relay, live.is_forsaken = now, None, False
-        self._read_report(peer, beat)
+        self._absences.compare(peer, heartbeat.absences_sum)
+        peer.incarnation, peer.heartbeat, peer.secret = (
+            received.incarnation,
+            heartbeat,
+            heartbeat.witness,
+        )
+        live.received_s, live.relay, live.is_forsaken = now, None, False
+        self._read_report(peer, heartbeat)
         if not peer.report.unheard & self._local.bit:
-            live.hears_us_s = now
+            live.reaches_us_s = now
         bit = peer.bit
-        self.unlike = with_member(self.unlike, bit, self._differs(peer, beat))
-        self.leaving = with_member(self.leaving, bit, bool(beat.leaving))
-        self.departing = with_member(self.departing, bit, beat.is_departing)
-        self.answering = with_member(self.answering, bit, bool(beat.away) and not beat.leads)
-        self._fencing = with_member(self._fencing, bit, bool(beat.fences))
+        self.unlike = with_member(self.unlike, bit, self._differs(peer, heartbeat))
+        self.leaving = with_member(self.leaving, bit, bool(heartbeat.leaving))
+        self.departing = with_member(self.departing, bit, heartbeat.is_departing)
+        self.answering = with_member(
+            self.answering, bit, bool(heartbeat.away) and not heartbeat.leads
+        )
+        self._fencing = with_member(self._fencing, bit, bool(heartbeat.fences))
 
     def _are_judges(self, peer: Address) -> bool:
         """Tell whether a peer and this address both know the whole site."""
         return self.judges & peer.bit != 0 and not self._roles.is_member
 
-    def _read_report(self, peer: Address, beat: Heartbeat) -> None:
+    def _read_report(self, peer: Address, heartbeat: Heartbeat) -> None:
         ours = self._roster.digests
         if not self._are_judges(peer):
-            report = member_report(peer, beat, self._addresses, self.directors)
-            if shares_indexes(beat, ours):  # it takes itself for a director, and so names no hosts
-                unheard = report_of(peer, beat, self._addresses, ours).unheard
+            report = member_report(peer, heartbeat, self._addresses, self.directors)
+            if shares_indexes(
+                heartbeat, ours
+            ):  # it takes itself for a director, and so names no hosts
+                unheard = report_of(peer, heartbeat, self._addresses, ours).unheard
                 report = PeerReport(unheard & self.directors)
             self._take_report(peer, report)
-        elif not self._roster.is_changing(beat) or shares_indexes(beat, ours) or beat.running:
-            self._take_report(peer, report_of(peer, beat, self._addresses, ours))
+        elif (
+            not self._roster.is_changing(heartbeat)
+            or shares_indexes(heartbeat, ours)
+            or heartbeat.running
+        ):
+            self._take_report(peer, report_of(peer, heartbeat, self._addresses, ours))
         # else its indexes are of another roster, and it names addresses as soon as it hears us
 
-    def _differs(self, peer: Address, beat: Heartbeat) -> bool:
+    def _differs(self, peer: Address, heartbeat: Heartbeat) -> bool:
         """Tell whether a peer needs the long form of our beats."""
         ours = self._roster.digests
         if not self._are_judges(peer):
-            return self._roles.is_member and beat.digests.settings != ours.settings
-        return not shares_indexes(beat, ours) or beat.digests.settings != ours.settings
+            return self._roles.is_member and heartbeat.digests.settings != ours.settings
+        return not shares_indexes(heartbeat, ours) or heartbeat.digests.settings != ours.settings
 
-    def _greet(self, peer: Address, beat: Heartbeat) -> None:
-        if beat.leaving is not None:
-            self._say_good_bye(peer, beat)
+    def _greet(self, peer: Address, heartbeat: Heartbeat) -> None:
+        if heartbeat.leaving is not None:
+            self._say_good_bye(peer, heartbeat)
             return
-        if beat.orphaned:
+        if heartbeat.orphaned:
             self.step(peer, AddressTrigger.ORPHANED)
             return
         if self.step(peer, AddressTrigger.BEAT):
             peer.liveness.checking_s = peer.liveness.asked_s = self._clock.now
             peer.stream.invalidate()
 
-    def _say_good_bye(self, peer: Address, beat: Heartbeat) -> None:
+    def _say_good_bye(self, peer: Address, heartbeat: Heartbeat) -> None:
         self._outbox.note(
             "leave notice received",
             ("address", peer.name),
-            ("leaving", beat.leaving),
-            ("grace_s", beat.grace_s),
+            ("leaving", heartbeat.leaving),
+            ("grace_s", heartbeat.grace_s),
         )
-        if beat.leaving == "agent":
-            peer.liveness.grace_s = self._clock.now + min(beat.grace_s, GRACE_S_MAX)
+        if heartbeat.leaving == "agent":
+            peer.liveness.grace_s = self._clock.now + min(heartbeat.grace_s, GRACE_S_MAX)
             return
-        peer.liveness.gone_incarnation, peer.liveness.heard_s = peer.incarnation, NEVER
+        peer.liveness.gone_incarnation, peer.liveness.received_s = peer.incarnation, NEVER
         self.step(peer, AddressTrigger.LEFT)
 
     # --- fences ----------------------------------------------------------------------------
@@ -495,8 +515,8 @@ class Membership(Reachability):
         A later heartbeat would not apply them, because unchanged heartbeats are not processed.
         """
         for peer in self._addresses.of(self.usable & self._fencing):
-            assert peer.beat is not None, f"{peer.name} is usable but has sent no heartbeat"
-            self._merge(peer, peer.beat.fences)
+            assert peer.heartbeat is not None, f"{peer.name} is usable but has sent no heartbeat"
+            self._merge(peer, peer.heartbeat.fences)
 
     def _believes(self, fence: Fence) -> bool:
         """Tell whether another agent's fence counts here.
@@ -535,7 +555,10 @@ class Membership(Reachability):
             peer.liveness.shared_s = now
         witness = self.who_hears(peer)
         if witness is not None:
-            if now < peer.liveness.heard_s + self._limits.inactivity_s + self._limits.tick_period_s:
+            if (
+                now
+                < peer.liveness.received_s + self._limits.inactivity_s + self._limits.tick_period_s
+            ):
                 return  # its own judgement may be due in this tick
             if peer.liveness.relay is None:
                 self._outbox.note(
@@ -557,12 +580,12 @@ class Membership(Reachability):
 
     def _kept_until_s(self, peer: Address) -> float:
         """Return until when an agent counts as there without another beat."""
-        return max(peer.liveness.heard_s + self._limits.inactivity_s, peer.liveness.grace_s)
+        return max(peer.liveness.received_s + self._limits.inactivity_s, peer.liveness.grace_s)
 
     def _forsake(self, peer: Address) -> None:
         """The agent that outlived its supervisord is silent too: the host is judged."""
-        assert peer.beat is not None, "it said that it is orphaned"
-        peer.beat, peer.liveness.is_forsaken = replace(peer.beat, orphaned=False), True
+        assert peer.heartbeat is not None, "it said that it is orphaned"
+        peer.heartbeat, peer.liveness.is_forsaken = replace(peer.heartbeat, orphaned=False), True
         reason = (
             "a host's supervisord died and its agent is now unreachable too; the state of its "
             "processes is unknown"
@@ -576,7 +599,9 @@ class Membership(Reachability):
             case AddressState.UNKNOWN:
                 return live.unknown_s + limits.synchro_timeout_s
             case AddressState.CHECKING:
-                return min(live.heard_s + limits.inactivity_s, live.asked_s + self.list_timeout_s)
+                return min(
+                    live.received_s + limits.inactivity_s, live.asked_s + self.list_timeout_s
+                )
             case AddressState.SILENT if peer.is_orphaned:
                 return self._kept_until_s(peer)
             case AddressState.RUNNING:

@@ -14,17 +14,17 @@ from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.mask import Mask, indexes, parse_mask
 
 
-def shares_indexes(beat: Heartbeat, ours: Digests) -> bool:
+def shares_indexes(heartbeat: Heartbeat, ours: Digests) -> bool:
     """Tell whether the sender of a beat has sent sets of indexes, and has our address list."""
-    return beat.peers is not None and beat.digests.addresses == ours.addresses
+    return heartbeat.peers is not None and heartbeat.digests.addresses == ours.addresses
 
 
 def report_of(
-    sender: Address, beat: Heartbeat, addresses: AddressTable, ours: Digests
+    sender: Address, heartbeat: Heartbeat, addresses: AddressTable, ours: Digests
 ) -> PeerReport:
     """Return what a beat says of other addresses, by the indexes of our list."""
-    others, said = addresses.all & ~sender.bit, beat.peers
-    if said is not None and shares_indexes(beat, ours):
+    others, said = addresses.all & ~sender.bit, heartbeat.peers
+    if said is not None and shares_indexes(heartbeat, ours):
         unheard = parse_mask(said.unheard) & others
         return PeerReport(
             unheard,
@@ -34,24 +34,24 @@ def report_of(
             parse_mask(said.unknown) & others,
             1 + (others & ~unheard).bit_count(),
         )
-    heard = addresses.mask(beat.heard)
+    heard = addresses.mask(heartbeat.heard)
     return PeerReport(
         others & ~heard,
-        addresses.mask(beat.late),
-        heard & ~addresses.mask(beat.running),
-        addresses.mask(away.address for away in beat.away),
-        addresses.mask(beat.unknown),
-        1 + len(beat.heard),
+        addresses.mask(heartbeat.late),
+        heard & ~addresses.mask(heartbeat.running),
+        addresses.mask(away.address for away in heartbeat.away),
+        addresses.mask(heartbeat.unknown),
+        1 + len(heartbeat.heard),
     )
 
 
 def member_report(
-    sender: Address, beat: Heartbeat, addresses: AddressTable, directors: Mask
+    sender: Address, heartbeat: Heartbeat, addresses: AddressTable, directors: Mask
 ) -> PeerReport:
     """Return what a beat between a member and a director says: only who hears a director."""
     if sender.bit & directors:  # it has left the sets out
         return PeerReport(directors & ~sender.bit)
-    return PeerReport(directors & ~addresses.mask(beat.heard))
+    return PeerReport(directors & ~addresses.mask(heartbeat.heard))
 
 
 class ReportIndex:

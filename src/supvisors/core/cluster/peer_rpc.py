@@ -16,7 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.core.messages import Call, CallResult, LargeCall, Request, Verb, Vote
+from supvisors.core.messages import Call, CallResult, LargeCall, Request, RpcAction, Vote
 from supvisors.core.outputs import RunLocal, SendCall, SendCallResult, SendTableMessage
 from supvisors.core.records import DesiredState
 from supvisors.core.shared import Shared
@@ -117,7 +117,7 @@ class PeerCalls:
     def _again_s(self) -> float:
         return self._clock.now + (SLOW_AGAIN_S if len(self._pending) >= MANY_CALLS else AGAIN_S)
 
-    def beat(self, number: int) -> None:
+    def heartbeat(self, number: int) -> None:
         """Remember when a beat was said: calls are dated by it."""
         self._beats.append((number, self._clock.now))
 
@@ -130,7 +130,7 @@ class PeerCalls:
     def ask(
         self,
         address: Address,
-        verb: Verb,
+        verb: RpcAction,
         namespec: str,
         argument: str,
         outcome: Outcome,
@@ -200,13 +200,15 @@ class PeerCalls:
 
     def tell(self, address: Address, records: tuple[DesiredState, ...]) -> None:
         """Send desired state to a peer once, without waiting for a response."""
-        boot, beat = address.incarnation, _last_beat(address)
-        call = Call(self.new_id(), "desired", "", "", None, boot, beat, TIMEOUT_S, desired=records)
+        boot, heartbeat = address.incarnation, _last_beat(address)
+        call = Call(
+            self.new_id(), "desired", "", "", None, boot, heartbeat, TIMEOUT_S, desired=records
+        )
         self._outbox.emit(SendCall(address.name, call))
 
-    def renew(self, address: Address, leader: Vote, agent_boot: str, beat: int) -> None:
+    def renew(self, address: Address, leader: Vote, agent_boot: str, heartbeat: int) -> None:
         """Renew a host's lease from one of its heartbeats. A repetition could name a later one."""
-        call = Call(self.new_id(), "renew", "", "", leader, agent_boot, beat, TIMEOUT_S)
+        call = Call(self.new_id(), "renew", "", "", leader, agent_boot, heartbeat, TIMEOUT_S)
         self._outbox.emit(SendCall(address.name, call))
 
     def new_id(self) -> str:
@@ -271,7 +273,7 @@ class PeerCalls:
                 pending.call,
                 call_id=again,
                 agent_boot=address.incarnation,
-                beat=_last_beat(address),
+                heartbeat=_last_beat(address),
             )
             pending.is_refused = False
             self._pending[again] = pending
@@ -341,7 +343,7 @@ class PeerCalls:
             return f"it does not see the sender, {peer.name}, as RUNNING"
         if call.agent_boot != self._incarnation:
             return "its agent has restarted since the command was sent"
-        said_s = dict(self._beats).get(call.beat)
+        said_s = dict(self._beats).get(call.heartbeat)
         if said_s is None or self._clock.now > said_s + call.timeout_s:
             return "the command arrived after its deadline"
         if call.leader is not None and call.leader != obeys:
@@ -375,4 +377,4 @@ class PeerCalls:
 
 
 def _last_beat(address: Address) -> int:
-    return address.beat.number if address.beat is not None else 0
+    return address.heartbeat.number if address.heartbeat is not None else 0

@@ -68,7 +68,7 @@ class Reachability:
     def advance(self) -> None:
         """Let the sets be true at the time of a turn that begins."""
         now, steady = self._clock.now, self._steady
-        while steady and now >= (first := next(iter(steady))).liveness.heard_s + self._steady_s:
+        while steady and now >= (first := next(iter(steady))).liveness.received_s + self._steady_s:
             self._review(first)
         if due := self._reviews.take_due(now):
             for peer in self._addresses.of(due):
@@ -82,8 +82,8 @@ class Reachability:
     def _review(self, peer: Address) -> None:
         """Put a peer into the sets to which it belongs now; every change of it is followed so."""
         now, live, bit = self._clock.now, peer.liveness, peer.bit
-        late_s, unheard_s = live.heard_s + self._late_s, live.heard_s + self._inactivity_s
-        deaf_s, settled_s = live.hears_us_s + self._inactivity_s, live.renewed_s + self._late_s
+        late_s, unheard_s = live.received_s + self._late_s, live.received_s + self._inactivity_s
+        deaf_s, settled_s = live.reaches_us_s + self._inactivity_s, live.renewed_s + self._late_s
         runs = peer.state is AddressState.RUNNING
         is_usable = runs and now < unheard_s and now < deaf_s
         is_vouched = peer.state not in SHUT_OUT and (now < unheard_s or now < live.grace_s)
@@ -95,9 +95,11 @@ class Reachability:
         self.orphaned = with_member(self.orphaned, bit, peer.is_orphaned)
         self._renewed = with_member(self._renewed, bit, is_renewed)
         self._changed |= bit
-        is_deaf = live.hears_us_s != live.heard_s or peer.report.unheard & self._addresses.local.bit
+        is_deaf = (
+            live.reaches_us_s != live.received_s or peer.report.unheard & self._addresses.local.bit
+        )
         is_steady = is_usable and now < late_s and not is_deaf
-        if is_steady and live.heard_s == now:
+        if is_steady and live.received_s == now:
             self._steady[peer] = None
             self._steady.move_to_end(peer)
         elif not is_steady:
@@ -129,7 +131,7 @@ class Reachability:
 
     def hears(self, peer: Address) -> bool:
         """Tell whether a peer's beats arrive here."""
-        is_recent = self._clock.now < peer.liveness.heard_s + self._inactivity_s
+        is_recent = self._clock.now < peer.liveness.received_s + self._inactivity_s
         return is_recent and peer.state not in SHUT_OUT
 
     def is_late(self, peer: Address) -> bool:
@@ -162,7 +164,7 @@ class Reachability:
         if self.is_shared(peer):
             return float("inf")
         is_outvoted = (self.usable & self.judges).bit_count() > 1
-        since_s = max(peer.liveness.heard_s, peer.liveness.shared_s, peer.liveness.unknown_s)
+        since_s = max(peer.liveness.received_s, peer.liveness.shared_s, peer.liveness.unknown_s)
         return since_s + (ONE_AGAINST_TWO_S if is_outvoted else ONE_AGAINST_ONE_S)
 
     def _believed(self, peer: Address) -> Mask:

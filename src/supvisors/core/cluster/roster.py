@@ -73,14 +73,16 @@ class Roster:
         """Return every register, by slot."""
         return tuple(sorted(self._entries.values(), key=lambda entry: (entry.slot, entry.name)))
 
-    def is_changing(self, beat: Heartbeat) -> bool:
+    def is_changing(self, heartbeat: Heartbeat) -> bool:
         """Tell whether the sender of a beat has another roster."""
-        return beat.roster not in (None, self.mark)
+        return heartbeat.roster not in (None, self.mark)
 
-    def lacks(self, beat: Heartbeat) -> bool:
+    def lacks(self, heartbeat: Heartbeat) -> bool:
         """Tell whether the sender of a beat may have registers that are not known here."""
         return (
-            beat.roster is not None and beat.roster != self.mark and beat.roster[0] >= self.mark[0]
+            heartbeat.roster is not None
+            and heartbeat.roster != self.mark
+            and heartbeat.roster[0] >= self.mark[0]
         )
 
     def stamp(self, entries: Iterable[RosterEntry], wall_ns: int) -> list[RosterEntry]:

@@ -40,7 +40,7 @@ HELD_MAX: Final = 2000
 LIVES_MAX: Final = 4
 
 #: Of each address its lives, the latest first: boot identity and number of the last event told.
-Lives = Mapping[str, Sequence[tuple[str, int]]]
+Incarnations = Mapping[str, Sequence[tuple[str, int]]]
 
 _EXPECTED: Final = frozenset({AddressState.UNKNOWN, AddressState.CHECKING})
 _STOPS: Final = frozenset(
@@ -156,7 +156,7 @@ class EventSequencer:
         asked = [self._sources[a.name].asked for a in self._addresses.of(self._behind)]
         return min((question.due_s for question in asked if question is not None), default=None)
 
-    def load(self, lives: Lives) -> None:
+    def load(self, lives: Incarnations) -> None:
         """Take up what an agent before this one has told."""
         self._began_s = self._clock.now
         for name, told in lives.items():

@@ -53,7 +53,7 @@ class LocalTap:
         self.troubles: tuple[str, ...] = ()
         self.recent: deque[ProcessChanged] = deque(maxlen=RECENT_MAX)
 
-    def beat(self, tick: LocalTick) -> None:
+    def heartbeat(self, tick: LocalTick) -> None:
         """The local address beats, by our own timer."""
         self._local.date(tick.remote_ms, tick.local_ms)
         self.troubles = tick.troubles

@@ -79,14 +79,14 @@ class MemberState:
     def tick(self) -> None:
         """Fetch, unless the state is up to date or a response is still expected."""
         master = self._leadership.master
-        if master is None or master.beat is None:
+        if master is None or master.heartbeat is None:
             return
         is_promoted = self._directors.may(self._local.name)  # its saved roster is the new one
-        if self._must_discard and master.beat.table_batch and not is_promoted:
+        if self._must_discard and master.heartbeat.table_batch and not is_promoted:
             self._must_discard = False
             self._outbox.emit(PersistRoster(self._roster.all() if self._roster.has_changed else ()))
             self._outbox.emit(SaveTable(_NO_TABLE))
-        wanted = master.incarnation, master.beat.desired_version
+        wanted = master.incarnation, master.heartbeat.desired_version
         is_current = self._received[0] == master.incarnation and self._received >= wanted
         is_awaited = wanted == self._requested and self._clock.now < self._requested_s + TIMEOUT_S
         if not is_current and not is_awaited:

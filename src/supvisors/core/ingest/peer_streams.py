@@ -103,20 +103,20 @@ class PeerStreams:
     def _on_gap(self, peer: Address, missed: StreamGap) -> None:
         """Ask for the records that did not come."""
         if self._is_heard(peer, missed.incarnation):
-            peer.stream.has_hole = True
+            peer.stream.has_gap = True
             self.fetch(peer)
 
     def fetch(self, peer: Address) -> None:
         """Ask, once more perhaps, for what is needed of a peer: its list, or its records."""
-        beat = peer.beat
-        if not peer.is_followed or beat is None:
+        heartbeat = peer.heartbeat
+        if not peer.is_followed or heartbeat is None:
             return
-        is_new = beat.ready and peer.stream.loaded_incarnation != peer.incarnation
-        is_ahead = self._roster.lacks(beat) and self._directors.may(peer.name)
+        is_new = heartbeat.ready and peer.stream.loaded_incarnation != peer.incarnation
+        is_ahead = self._roster.lacks(heartbeat) and self._directors.may(peer.name)
         self._ahead = with_member(self._ahead, peer.bit, is_ahead)
         if self._paged & peer.bit or ((is_new or is_ahead) and peer.liveness.relay is None):
             self._lists.want(peer)
-        elif peer.liveness.relay is not None or peer.stream.has_hole:
+        elif peer.liveness.relay is not None or peer.stream.has_gap:
             self._ask(peer, whole=False)
         elif (unlisted := self._unlisted(peer)) or self._awaited & peer.bit:
             self._asked_about[peer] = self._asked_about.get(peer, 0) | unlisted
@@ -177,7 +177,7 @@ class PeerStreams:
         self._desired.merge(told.desired)
         self._catch_up(peer, told.recent)
         is_same_life = peer.stream.boot == told.tap_boot
-        peer.stream.boot, peer.stream.seq, peer.stream.has_hole = told.tap_boot, told.tap_seq, False
+        peer.stream.boot, peer.stream.seq, peer.stream.has_gap = told.tap_boot, told.tap_seq, False
         peer.stream.number = told.tap_number
         self._reports.load(peer, told, is_same_incarnation=is_same_life)
         has_news = self._take_hosts(peer, told, leads)
@@ -213,7 +213,7 @@ class PeerStreams:
             return
         if not self._is_heard(peer, got.incarnation):
             return
-        peer.stream.has_hole = False
+        peer.stream.has_gap = False
         match got.record:
             case HostLost() | HostRecovered() as verdict:
                 self._losses.hear(peer, verdict)

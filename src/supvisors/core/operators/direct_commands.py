@@ -12,7 +12,7 @@ from functools import partial
 
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import PeerCalls
-from supvisors.core.messages import CallResult, Verb
+from supvisors.core.messages import CallResult, RpcAction
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.core.shared import Shared
@@ -82,7 +82,7 @@ class DirectCommands:
         deadline_s = self._clock.now + LIMIT_S
         self._commands.append(_Command(is_start, parts, waits, deadline_s, done, arguments))
         for part in parts:
-            verb: Verb = "start" if is_start else "stop"
+            verb: RpcAction = "start" if is_start else "stop"
             answered = partial(setattr, part, "answer")
             self._calls.ask(part.address, verb, part.namespec, arguments, answered, cause=cause)
 

@@ -140,9 +140,9 @@ class RequestForwarder:
     def _has_confirmed(self, host: Address, rules: RulesRecord) -> bool:
         if host is self._local:
             return self._rules.stored.timestamp >= rules.timestamp
-        if host.state is not AddressState.RUNNING or host.beat is None:
+        if host.state is not AddressState.RUNNING or host.heartbeat is None:
             return True
-        return host.beat.digests.rules == rules.digest
+        return host.heartbeat.digests.rules == rules.digest
 
     # --- at the operator's host ------------------------------------------------------------
 

@@ -107,8 +107,12 @@ class RoleChanges:
         is_director = name in parts.directors.names
         if host is None or not (is_director or host.bit & parts.membership.vouched):
             return ""  # a demoted host may be down
-        beat = host.beat
-        if beat is None or not parts.membership.is_usable(host) or not (beat.follows or beat.leads):
+        heartbeat = host.heartbeat
+        if (
+            heartbeat is None
+            or not parts.membership.is_usable(host)
+            or not (heartbeat.follows or heartbeat.leads)
+        ):
             return f"{name} has not rejoined the cluster yet"
         if is_director and not host.bit & parts.quorum.voters:
             return f"{name} does not count for the quorum yet"

@@ -84,7 +84,7 @@ class HostLeases:
     def take_call(self, call: Call) -> bool:
         """Serve an accepted call of the master; return False if it is not about leases."""
         if call.verb == "renew":
-            self._renew_locally(self._calls.heartbeat_sent_s(call.beat))
+            self._renew_locally(self._calls.heartbeat_sent_s(call.heartbeat))
             self._calls.done(CallResult(call.call_id))
         elif call.verb == "confirm":
             disk = self._coordinator.store.disk_of_promise(call.leader)
@@ -119,7 +119,7 @@ class HostLeases:
         self._has_new_request = False
         now_s = self._clock.now
         heartbeats = {
-            host: (host.incarnation, host.beat.number if host.beat is not None else 0)
+            host: (host.incarnation, host.heartbeat.number if host.heartbeat is not None else 0)
             for host, lease_s in self._requests_s.items()
             if now_s >= self._hosts.renewed_s.get(host.name, NEVER) + lease_s / RENEWALS_PER_LEASE
             and self._is_reporting(host)

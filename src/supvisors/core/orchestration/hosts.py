@@ -125,7 +125,7 @@ class Hosts:
         # Without a supervisord, no start of an earlier master can take effect on a host.
         if epoch is None or address is self._addresses.local or address.is_orphaned:
             return True
-        return address.beat is not None and address.beat.vote == epoch
+        return address.heartbeat is not None and address.heartbeat.vote == epoch
 
     def _state(self, address: Address) -> HostState:
         coordinator = self._coordinator
@@ -137,7 +137,7 @@ class Hosts:
         # Only the master probes every host, so only it can confirm a loss before acting on it.
         if loss and (detector.is_lost(address) if coordinator.leadership.leads else is_gone):
             return HostState.SHUT_DOWN if loss.left else HostState.LOST
-        is_leaving = address.beat is not None and address.beat.leaving is not None
+        is_leaving = address.heartbeat is not None and address.heartbeat.leaving is not None
         if not is_leaving and not detector.is_in_doubt(address):
             return HostState.REPORTING
         if not is_gone:
@@ -205,7 +205,7 @@ class Hosts:
             host = self.get(address.name)
             is_local = address is self._addresses.local
             secret = self._probe_secret if is_local else address.secret
-            heard = address.beat.machine if address.beat is not None else None
+            heard = address.heartbeat.machine if address.heartbeat is not None else None
             machine = self._coordinator.own_name.machine if is_local else heard
             record = HostRecord(address.name, host.incarnation, secret, machine)
             if machine is None and address.liveness.relay is not None:

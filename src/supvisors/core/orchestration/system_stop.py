@@ -79,8 +79,10 @@ class SystemStop:
 
         Their leave notices may cost this master its quorum before their responses arrive.
         """
-        beats = (peer.beat for peer in self._addresses.peers if peer.name in self._boots)
-        if self._phase is Phase.PEERS_END and any(beat and beat.leaving for beat in beats):
+        heartbeats = (peer.heartbeat for peer in self._addresses.peers if peer.name in self._boots)
+        if self._phase is Phase.PEERS_END and any(
+            heartbeat and heartbeat.leaving for heartbeat in heartbeats
+        ):
             self._order(self._addresses.local, ending)
 
     def _begin(self) -> None:
@@ -95,8 +97,10 @@ class SystemStop:
         peers = self._addresses.running_peers()
         # a supervisord that was started meanwhile is left alone
         told = [peer for peer in peers if self._boots.get(peer.name, "") == peer.stream.boot]
-        beats = [peer.beat for peer in told]
-        is_said = all(beat is not None and beat.state in ENDING for beat in beats)
+        heartbeats = [peer.heartbeat for peer in told]
+        is_said = all(
+            heartbeat is not None and heartbeat.state in ENDING for heartbeat in heartbeats
+        )
         if not is_said and self._clock.now < self._follow_by_s:
             return
         self._phase, self._awaited = Phase.PEERS_END, {peer.name for peer in told}

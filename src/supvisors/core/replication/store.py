@@ -228,13 +228,13 @@ class Store(ABC):
         master, epoch = self._election.master, self._election.vote
         table, replica, now = self.table, self._replica, self._clock.now
         table.problem = ""
-        if master is None or master.beat is None or epoch is None:
+        if master is None or master.heartbeat is None or epoch is None:
             table.is_current = False
             self._waiting_s = now
             return
         self._quorum.is_forced = False
         is_accepted = replica.accept(epoch)
-        committed = master.beat.table_batch
+        committed = master.heartbeat.table_batch
         table.is_current = self._has(epoch, committed)
         if table.is_current or not committed:
             self._waiting_s = now

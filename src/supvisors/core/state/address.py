@@ -86,9 +86,9 @@ class Liveness:
     """The signs of life of an address; `Membership` writes them. Times are those of `now`, in s.
 
     Attributes:
-        heard_s: when it was heard last.
+        received_s: when it was heard last.
         shared_s: when two peers or more heard it last, while it was not heard here.
-        hears_us_s: when it last said that it hears this address.
+        reaches_us_s: when it last said that it hears this address.
         renewed_s: when its agent was started again, while each of us heard the other.
         unknown_s: since when it is waited for.
         checking_s: since when its list is waited for.
@@ -100,9 +100,9 @@ class Liveness:
         is_isolated_mutually: it is isolated only because it fences this address.
     """
 
-    heard_s: float = NEVER
+    received_s: float = NEVER
     shared_s: float = NEVER
-    hears_us_s: float = NEVER
+    reaches_us_s: float = NEVER
     renewed_s: float = NEVER
     unknown_s: float = 0.0
     checking_s: float = NEVER
@@ -115,9 +115,9 @@ class Liveness:
 
     def postpone(self, pause_s: float) -> None:
         """Judge it as if the time in which we did not look had not passed."""
-        self.heard_s += pause_s
+        self.received_s += pause_s
         self.shared_s += pause_s
-        self.hears_us_s += pause_s
+        self.reaches_us_s += pause_s
         self.unknown_s += pause_s
         self.checking_s += pause_s
         self.asked_s += pause_s
@@ -150,7 +150,7 @@ class StreamPosition:
         loaded_incarnation: of the agent whose list is loaded, None when none is.
         reports_seq: number of the last record that its reports and `leaving` include.
         leaving: why its supervisord is stopping all programs, or None if it is not.
-        has_hole: records of it are missing, and it was asked for them.
+        has_gap: records of it are missing, and it was asked for them.
     """
 
     boot: str | None = None
@@ -159,7 +159,7 @@ class StreamPosition:
     loaded_incarnation: str | None = None
     reports_seq: int = 0
     leaving: Literal["shutdown", "reload"] | None = None
-    has_hole: bool = False
+    has_gap: bool = False
 
     def invalidate(self) -> None:
         """Let no record count until the whole list is fetched again."""
@@ -189,7 +189,7 @@ class Address:
         status: the body that clients know, None before the first.
         incarnation: identity of its agent, '' before its first beat; always so for the local one.
         secret: of the witness of its supervisord, '' when none is known.
-        beat: the last one, None before the first; always so for the local one.
+        heartbeat: the last one, None before the first; always so for the local one.
     """
 
     name: str
@@ -200,7 +200,7 @@ class Address:
     status: AddressStatus | None = None
     incarnation: str = ""
     secret: str = ""
-    beat: Heartbeat | None = None
+    heartbeat: Heartbeat | None = None
     report: PeerReport = field(default_factory=PeerReport)
     liveness: Liveness = field(default_factory=Liveness)
     stream: StreamPosition = field(default_factory=StreamPosition)
@@ -220,8 +220,8 @@ class Address:
     @property
     def is_orphaned(self) -> bool:
         """Whether its agent said last that its supervisord is dead and what still runs there."""
-        beat = self.beat
-        return beat is not None and beat.orphaned and beat.leaving != "supervisord"
+        heartbeat = self.heartbeat
+        return heartbeat is not None and heartbeat.orphaned and heartbeat.leaving != "supervisord"
 
     @property
     def is_leaving(self) -> bool:
@@ -258,14 +258,14 @@ class Address:
     def forget(self) -> None:
         """Know nothing of its agent any more: the next one under this name is another host's."""
         self.remote_time_ms = self.local_time_ms = 0
-        self.status, self.incarnation, self.secret, self.beat = None, "", "", None
+        self.status, self.incarnation, self.secret, self.heartbeat = None, "", "", None
         self.liveness, self.stream, self.claims = Liveness(), StreamPosition(), Claims()
 
     def introduce(self, incarnation: str, secret: str) -> None:
         """Take from a peer the identity of an agent whose beats were not heard here."""
         self.incarnation, self.secret = incarnation, secret
-        if self.beat is not None:
-            self.beat = replace(self.beat, number=0)
+        if self.heartbeat is not None:
+            self.heartbeat = replace(self.heartbeat, number=0)
 
     def load(self, loaded: ProcessListLoaded) -> None:
         """Follow the supervisord of a process list, from the record that the list includes.

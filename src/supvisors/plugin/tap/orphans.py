@@ -27,7 +27,7 @@ from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
 from supvisors.runs import ACTIVE_PHASES, Phase, Run
-from supvisors.shared.pid_table import RollEntry, boot_ns, start_time
+from supvisors.shared.pid_table import PidEntry, boot_ns, start_time
 from supvisors.shared.run_tracker import RunTracker
 
 #: How long an agent or an event listener may take to make room for its successor, in s.
@@ -51,8 +51,8 @@ class Takeover:
         self._supervisord: Any = None
         self._table = table
         self._socket_map: dict[int, Any] = {}
-        self._adopted: list[tuple[Any, RollEntry]] = []
-        self._tied: dict[str, tuple[RollEntry, float]] = {}
+        self._adopted: list[tuple[Any, PidEntry]] = []
+        self._tied: dict[str, tuple[PidEntry, float]] = {}
         self._strays: set[str] = set()
 
     @property
@@ -139,7 +139,7 @@ class Takeover:
 
     # --- one survivor ----------------------------------------------------------------------
 
-    def _take_over(self, entry: RollEntry) -> None:
+    def _take_over(self, entry: PidEntry) -> None:
         process = self._find(entry) or self._add_stray(entry)
         now = time.time()
         began_s = now - (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - boot_ns(entry.started)) / 1e9
@@ -157,7 +157,7 @@ class Takeover:
             "is lost until you restart the process",
         )
 
-    def _replace(self, entry: RollEntry) -> None:
+    def _replace(self, entry: PidEntry) -> None:
         """End what cannot go on, or was not to, without the supervisord that is gone."""
         patience_s = TIED_TIMEOUT_S if entry.is_tied else entry.stopwaitsecs
         self._tied[entry.namespec] = entry, time.monotonic() + patience_s
@@ -166,11 +166,11 @@ class Takeover:
             self._tracker.adopt(entry.namespec, replace(run, phase=phase))
         self._guard.wrap(entry.stop, None)()
 
-    def _find(self, entry: RollEntry) -> Any:
+    def _find(self, entry: PidEntry) -> Any:
         group = self._supervisord.process_groups.get(entry.group)
         return group.processes.get(entry.name) if group is not None else None
 
-    def _add_stray(self, entry: RollEntry) -> Any:
+    def _add_stray(self, entry: PidEntry) -> Any:
         """Show a program that the configuration has no more, so that nobody doubles it.
 
         It can be stopped, not started. `supervisorctl update` removes its group.
@@ -186,7 +186,7 @@ class Takeover:
         group.processes[entry.name] = process = config.make_process(group)
         return process
 
-    def _watch_end(self, entry: RollEntry, ended: Callable[[], None]) -> None:
+    def _watch_end(self, entry: PidEntry, ended: Callable[[], None]) -> None:
         try:
             end = _End(self._guard, self._socket_map, entry.pid, ended)
         except (OSError, AttributeError):
@@ -200,7 +200,7 @@ class Takeover:
             if not entry.lives():
                 self._ended(process, entry)
 
-    def _ended(self, process: Any, entry: RollEntry) -> None:
+    def _ended(self, process: Any, entry: PidEntry) -> None:
         if (process, entry) not in self._adopted:
             return
         self._adopted.remove((process, entry))
@@ -254,9 +254,9 @@ class _End:
         self._guard.report("Orphans")
 
 
-def _entry(hooks: ProcessHooks, started: int, stopping: str, run: Run | None) -> RollEntry:
+def _entry(hooks: ProcessHooks, started: int, stopping: str, run: Run | None) -> PidEntry:
     config = hooks.process.config
-    return RollEntry(
+    return PidEntry(
         hooks.group,
         hooks.name,
         hooks.process.pid,
@@ -271,7 +271,7 @@ def _entry(hooks: ProcessHooks, started: int, stopping: str, run: Run | None) ->
     )
 
 
-def _stray_config(supervisord: Any, entry: RollEntry) -> Any:
+def _stray_config(supervisord: Any, entry: PidEntry) -> Any:
     """Return a configuration as that of the agent is, but of a program that cannot start."""
     groups = supervisord.process_groups.values()
     agents = (p for group in groups for p in group.processes.values() if is_agent(p))

@@ -35,7 +35,7 @@ class EventLink:
         queue_bytes_max: how much is received ahead of the reader, to absorb a burst.
 
     Attributes:
-        heard_s: when the last message came, on `time.monotonic`.
+        received_s: when the last message came, on `time.monotonic`.
     """
 
     def __init__(
@@ -48,7 +48,7 @@ class EventLink:
         self._fd = -1
         self._topics: list[bytes] = []
         self._news = asyncio.Event()
-        self._turn_s = self.heard_s = 0.0
+        self._turn_s = self.received_s = 0.0
         self._is_started = False
 
     def connect(self, port: int) -> None:
@@ -87,10 +87,10 @@ class EventLink:
         self._receive()
         if not self._queue:
             return None
-        frames, self.heard_s = self._queue.popleft(), time.monotonic()
+        frames, self.received_s = self._queue.popleft(), time.monotonic()
         self._free_bytes += _size_of(frames)
         try:
-            return self._perform(self._machine.receive(self.heard_s, frames))
+            return self._perform(self._machine.receive(self.received_s, frames))
         except WireError as error:
             self._log.write(
                 "warn", "dropped an invalid message from the event port", [("reason", error)]

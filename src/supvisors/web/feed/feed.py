@@ -17,7 +17,7 @@ from typing import Final
 import msgspec
 import zmq
 
-from supvisors.api.control_socket import UNAVAILABLE, Board, BoardUpdate, as_json
+from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, SummaryUpdate, as_json
 from supvisors.model import Body
 from supvisors.system.log import Log
 from supvisors.web import limits
@@ -52,7 +52,7 @@ class Feed:
         is_joined: the mirror is that of the agent at the desk.
     """
 
-    def __init__(self, log: Log, observe: Callable[[Body | Board], None]) -> None:
+    def __init__(self, log: Log, observe: Callable[[Body | ClusterSummary], None]) -> None:
         self._log, self._observe = log, observe
         self._context = zmq.Context()
         self._machine = Synchroniser(secrets.token_hex(8))
@@ -65,7 +65,7 @@ class Feed:
         self._snapshot_due_s = 0.0
         self.ring = MessageRing()
         self.cluster = self._machine.cluster
-        self.board = Board()
+        self.board = ClusterSummary()
         self.counts: Counter[str] = Counter()
         self.is_joined = False
 
@@ -81,7 +81,7 @@ class Feed:
         """Let go of ZeroMQ."""
         self._context.destroy(linger=0)
 
-    def hear(self, update: BoardUpdate | None) -> None:
+    def hear(self, update: SummaryUpdate | None) -> None:
         """Take a board of the agent, or None when the agent is gone."""
         if update is None:
             while (news := self._link.read_now()) is not None:
@@ -103,7 +103,7 @@ class Feed:
         if not self.is_joined:
             raise HttpError(UNAVAILABLE, NO_AGENT)
 
-    def board_message(self) -> StreamMessage:
+    def summary_message(self) -> StreamMessage:
         """Return the board as a message; that of a silent agent passes every filter."""
         data = as_json({"t": now_ms(), **msgspec.structs.asdict(self.board)})
         return StreamMessage("board", data, Subject("board") if self.board.agent else None)
@@ -178,11 +178,11 @@ class Feed:
             self.is_joined = self._machine.is_current
             self._show(self.board)
 
-    def _show(self, board: Board) -> None:
-        is_heard = self.is_joined and time.monotonic() < self._link.heard_s + SILENCE_S
+    def _show(self, board: ClusterSummary) -> None:
+        is_heard = self.is_joined and time.monotonic() < self._link.received_s + SILENCE_S
         before, self.board = self.board, msgspec.structs.replace(board, agent=is_heard)
         if self.board != before:
-            message = self.board_message()
+            message = self.summary_message()
             self._append(message if before.agent else message._replace(subject=None))
             self._observe(self.board)
 

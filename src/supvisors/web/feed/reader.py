@@ -20,7 +20,7 @@ from supvisors.web.feed.replay import JournalReplay
 from supvisors.web.feed.selection import ReaderRequest, now_ms
 from supvisors.wire.sync.outputs import Gap
 
-BEAT_PERIOD_S: Final = 15.0
+HEARTBEAT_PERIOD_S: Final = 15.0
 BATCH_MESSAGES_MAX: Final = 500
 BEAT: Final = StreamMessage("beat", b"{}")
 
@@ -68,12 +68,12 @@ class FeedReader:
             StreamClosedError: the reader is too slow.
             HttpError: the journal cannot be read now.
         """
-        passes, beat_due_s = self._request.filter.passes, time.monotonic() + BEAT_PERIOD_S
+        passes, beat_due_s = self._request.filter.passes, time.monotonic() + HEARTBEAT_PERIOD_S
         async with aclosing(self._unfiltered()) as batches:
             async for batch in batches:
                 chosen = list(filter(passes, batch))
                 if time.monotonic() >= beat_due_s:
-                    beat_due_s = time.monotonic() + BEAT_PERIOD_S
+                    beat_due_s = time.monotonic() + HEARTBEAT_PERIOD_S
                     chosen.append(BEAT.at(batch[-1].id if batch else self._place))
                 if chosen:
                     yield chosen
@@ -96,7 +96,7 @@ class FeedReader:
         request = self._request
         present = [await self._feed.snapshot(request.filter)] if request.snapshot else []
         if not present and not self._feed.board.agent:
-            present = [self._feed.board_message()]
+            present = [self._feed.summary_message()]
         self._place = head = self._ring.head
         if after is not None and (after.journal != head.journal or head.journal == NOWHERE):
             after = None

@@ -156,5 +156,5 @@ def time_ms(query: Query, key: str) -> int | None:
     try:
         return max(0, int(datetime.fromisoformat(text).timestamp() * 1000)) if text else None
     except (ValueError, OverflowError):
-        cure = "use an age (90s, 30m, 2h, 7d), a date (2026-01-31T12:00Z) or Unix time in ms"
-        raise HttpError("BAD_REQUEST", f"invalid time '{text}' for '{key}'. Hint: {cure}") from None
+        hint = "use an age (90s, 30m, 2h, 7d), a date (2026-01-31T12:00Z) or Unix time in ms"
+        raise HttpError("BAD_REQUEST", f"invalid time '{text}' for '{key}'. Hint: {hint}") from None

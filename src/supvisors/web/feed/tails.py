@@ -14,7 +14,7 @@ from supvisors.api.control_socket import as_json
 from supvisors.api.results import OutputBody
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.messages import StreamMessage
-from supvisors.web.feed.reader import BEAT, BEAT_PERIOD_S, Batches
+from supvisors.web.feed.reader import BEAT, HEARTBEAT_PERIOD_S, Batches
 from supvisors.web.problems import HttpError
 
 POLL_S: Final = 0.25
@@ -32,7 +32,7 @@ async def follow_output(agent: AgentLink, values: Mapping[str, Any], piece: Outp
     obstacle, beat_s = "", time.monotonic()
     while True:
         await asyncio.sleep(RETRY_S if obstacle else 0 if piece["more"] else POLL_S)
-        if time.monotonic() >= beat_s + BEAT_PERIOD_S:
+        if time.monotonic() >= beat_s + HEARTBEAT_PERIOD_S:
             beat_s = time.monotonic()
             yield [BEAT]
         values = {**values, "offset": piece["offset"], "file": piece["file"]}

@@ -14,11 +14,11 @@ from collections import deque
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from supvisors.api.control_socket import Board
+from supvisors.api.control_socket import ClusterSummary
 from supvisors.config.hooks import HOOK_STATES
 from supvisors.model import AddressState, AddressStatus, ApplicationStatus, Body, ProcessStatus
 from supvisors.web.feed.messages import Subject, subject_of
-from supvisors.web.hooks.notification import Happening, id_of
+from supvisors.web.hooks.notification import Notification, id_of
 from supvisors.wire import body_as_dict
 from supvisors.wire.sync.cluster import Cluster
 
@@ -38,7 +38,7 @@ _NUMBERS: Final = re.compile(r"(?<![^\s(])[0-9]+(?:\.[0-9]+)?(?![^\s),;:])")
 _WARNING: Final = "warnings "
 
 
-class SiteWatch:
+class ClusterWatch:
     """Turns statuses and boards into happenings. Times are POSIX ms.
 
     Args:
@@ -67,15 +67,15 @@ class SiteWatch:
         self._led_ms: int | None = None
         self._missing_ms: dict[str, int] = {}
         #: each with whether other hosts give it the same id
-        self._held: deque[tuple[Happening, bool]] = deque(maxlen=HELD_MAX)
+        self._held: deque[tuple[Notification, bool]] = deque(maxlen=HELD_MAX)
 
-    def take_status(self, now_ms: int, body: Body) -> list[Happening]:
+    def take_status(self, now_ms: int, body: Body) -> list[Notification]:
         """Return what this host has to tell after a status."""
         if self._is_watching:
             self._compare(now_ms, body)
         return self._release()
 
-    def take_board(self, now_ms: int, board: Board) -> list[Happening]:
+    def handle_summary(self, now_ms: int, board: ClusterSummary) -> list[Notification]:
         """Return what this host has to tell after a board; it is given every second, too."""
         self._local = board.address
         if board.master or not board.agent or self._led_ms is None:
@@ -112,7 +112,7 @@ class SiteWatch:
         )
         self._held = deque(untold, HELD_MAX)
 
-    def _release(self) -> list[Happening]:
+    def _release(self) -> list[Notification]:
         if not self._speaker:
             return []
         owes, self._owes_difference = self._owes_difference, False
@@ -136,7 +136,7 @@ class SiteWatch:
                 subject.header, text, self._changes[key] if date else (self._local, now_ms)
             )
             data = {"t": now_ms, "body": body_as_dict(body)}
-            self._held.append((Happening(mark, now_ms, subject, text, data), bool(date)))
+            self._held.append((Notification(mark, now_ms, subject, text, data), bool(date)))
 
     def _shared_date(self, body: Body) -> int:
         """Return a date of a change that all hosts know alike, 0 without one."""
@@ -152,7 +152,7 @@ class SiteWatch:
                 return body.remote_time_ms
         return 0
 
-    def _warnings(self, now_ms: int, board: Board) -> Iterator[Happening]:
+    def _warnings(self, now_ms: int, board: ClusterSummary) -> Iterator[Notification]:
         present = {_WARNING + _NUMBERS.sub("N", text): text for text in board.warnings}
         missing = (key for key in self.known if key.startswith(_WARNING) and key not in present)
         self._missing_ms = {key: self._missing_ms.get(key, now_ms) for key in missing}
@@ -166,7 +166,7 @@ class SiteWatch:
                 self.known[key] = text
         for state, text in changes:
             mark = id_of("warnings", text, self._local, now_ms)
-            yield Happening(mark, now_ms, Subject("warnings", state), text)
+            yield Notification(mark, now_ms, Subject("warnings", state), text)
 
 
 def _details(body: Body) -> str:

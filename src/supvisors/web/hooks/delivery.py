@@ -19,7 +19,7 @@ from typing import Final, cast
 from supvisors import __version__
 from supvisors.config.hooks import HookSettings
 from supvisors.shared.plain_text import printable
-from supvisors.web.hooks.notification import Happening, render
+from supvisors.web.hooks.notification import Notification, render
 from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection, safe_excerpt
 
 _POST: Final = (sys.executable, "-P", "-m", "supvisors.web.hooks.post")
@@ -28,7 +28,7 @@ QUOTED_BYTES_MAX: Final = 200
 
 
 async def deliver(
-    hook: HookSettings, secret: bytes, happening: Happening, dropped: int
+    hook: HookSettings, secret: bytes, happening: Notification, dropped: int
 ) -> DeliveryFailure | None:
     """Make one attempt to deliver a message; return None if it succeeded."""
     body, variables = render(hook, happening, dropped)

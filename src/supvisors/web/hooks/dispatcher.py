@@ -14,7 +14,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from supvisors.api.control_socket import Board
+from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import HookBody
 from supvisors.config.hooks import HOOK_OPTIONS
 from supvisors.model import Body
@@ -23,9 +23,9 @@ from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NOWHERE, StreamMessage, Subject
 from supvisors.web.feed.reader import FeedReader, StreamClosedError
 from supvisors.web.feed.selection import ReaderRequest, StreamFilter, now_ms
-from supvisors.web.hooks.cluster_watch import SiteWatch
+from supvisors.web.hooks.cluster_watch import ClusterWatch
 from supvisors.web.hooks.delivery import deliver
-from supvisors.web.hooks.notification import Happening, concerns, id_of, of_event
+from supvisors.web.hooks.notification import Notification, concerns, id_of, of_event
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.store import HookStore
 from supvisors.web.problems import HttpError
@@ -52,7 +52,7 @@ class HookDispatcher:
             self._queues[hook.name] = HookQueue(hook, backlog, send, store.changed, log)
         # only `check` shows a receiver: it may hold a secret, and the role `view` reads the log
         self._broken = {
-            name: " ".join(f"{each.option}: {each.problem}. {each.cure}." for each in mistakes)
+            name: " ".join(f"{each.option}: {each.problem}. {each.hint}." for each in mistakes)
             for name, mistakes in hooks.broken.items()
         }
         for mistake in (each for mistakes in hooks.broken.values() for each in mistakes):
@@ -62,7 +62,7 @@ class HookDispatcher:
         headers = {header for hook, _ in hooks.sound for header in hook.on}
         self._forget_removed(headers)
         was_speaker = store.state.speaker_pid == os.getppid()  # else the host was down as well
-        self._site = SiteWatch(feed.cluster, headers, store.state.known, was_speaker=was_speaker)
+        self._site = ClusterWatch(feed.cluster, headers, store.state.known, was_speaker=was_speaker)
         self._gap_ms = 0
 
     async def run(self) -> None:
@@ -81,14 +81,14 @@ class HookDispatcher:
                         [("reason", error)],
                     )
 
-    def observe(self, news: Body | Board) -> None:
+    def observe(self, news: Body | ClusterSummary) -> None:
         """Take a status or a board."""
         if not self._queues:
             return
         state = self._store.state
         before = len(state.known), state.speaker_pid
-        if isinstance(news, Board):
-            self._offer(self._site.take_board(now_ms(), news))
+        if isinstance(news, ClusterSummary):
+            self._offer(self._site.handle_summary(now_ms(), news))
         else:
             self._offer(self._site.take_status(now_ms(), news))
         state.speaker_pid = os.getppid() if self._site.was_speaker else 0
@@ -152,7 +152,7 @@ class HookDispatcher:
             f"test message from hook {name} on {local}",
         )
         if problem := await queue.try_once(
-            Happening(id_of("test", now_ms()), now_ms(), subject, text)
+            Notification(id_of("test", now_ms()), now_ms(), subject, text)
         ):
             raise HttpError("FAILED", f"delivery to {queue.hook.target} failed: {problem}")
 
@@ -193,7 +193,7 @@ class HookDispatcher:
         if message.event == "beat":
             self._store.changed()
 
-    def _offer(self, happenings: Iterable[Happening]) -> None:
+    def _offer(self, happenings: Iterable[Notification]) -> None:
         for happening in happenings:
             if happening.subject.header != "event":
                 self._store.changed()

@@ -27,7 +27,7 @@ from supvisors.web.feed.selection import StreamFilter, now_ms
 QUOTED_MAX: Final = 10
 
 
-class Happening(msgspec.Struct, frozen=True):
+class Notification(msgspec.Struct, frozen=True):
     """One message for a hook.
 
     Attributes:
@@ -50,13 +50,13 @@ def id_of(header: str, *parts: object) -> str:
     return f"{header}-{hashlib.sha256(as_json(parts)).hexdigest()[:20]}"
 
 
-def of_event(message: StreamMessage, local: str) -> Happening:
+def of_event(message: StreamMessage, local: str) -> Notification:
     """Return the happening of a process event, or of a gap in those of this host."""
     data, subject = msgspec.json.decode(message.data), message.subject
     if message.event == "gap" or subject is None:
         text = f"some process events from {local} may have been lost"
         gap = Subject("gap", addresses=(local,))
-        return Happening(id_of("gap", local, data, now_ms()), now_ms(), gap, text, data)
+        return Notification(id_of("gap", local, data, now_ms()), now_ms(), gap, text, data)
     facts = data["facts"] or {}
     text = f"{subject.process} is {subject.state} on {local}"
     if subject.state in ("EXITED", "FATAL", "BACKOFF"):
@@ -69,19 +69,19 @@ def of_event(message: StreamMessage, local: str) -> Happening:
     else:
         how = facts.get("reason", "")
     text += f" ({how})" if how else ""
-    return Happening(id_of("event", *data["source"]), data["t"], subject, text, data)
+    return Notification(id_of("event", *data["source"]), data["t"], subject, text, data)
 
 
-def summary_of(happenings: Sequence[Happening]) -> Happening:
+def summary_of(happenings: Sequence[Notification]) -> Notification:
     """Return one happening that stands for those above the rate."""
     ids, count = [each.id for each in happenings], sum(each.count for each in happenings)
     quoted = "; ".join(each.text for each in happenings[-QUOTED_MAX:])
     text = f"{count} notifications exceeded the hook's rate limit; the most recent: {quoted}"
     subject, t_ms = Subject("summary"), happenings[-1].t
-    return Happening(id_of("summary", ids), t_ms, subject, text, {"ids": ids}, count)
+    return Notification(id_of("summary", ids), t_ms, subject, text, {"ids": ids}, count)
 
 
-def concerns(hook: HookSettings, happening: Happening) -> bool:
+def concerns(hook: HookSettings, happening: Notification) -> bool:
     """Tell whether a happening passes the filters of a hook."""
     subject = happening.subject
     if subject.header == "gap":
@@ -94,7 +94,9 @@ def concerns(hook: HookSettings, happening: Happening) -> bool:
     return StreamFilter(*map(frozenset, names)).takes(subject)
 
 
-def render(hook: HookSettings, happening: Happening, dropped: int) -> tuple[bytes, dict[str, str]]:
+def render(
+    hook: HookSettings, happening: Notification, dropped: int
+) -> tuple[bytes, dict[str, str]]:
     """Return the body of a message, and its variables.
 
     Args:

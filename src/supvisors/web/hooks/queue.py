@@ -16,7 +16,7 @@ import msgspec
 
 from supvisors.config.hooks import HookSettings
 from supvisors.system.log import Log
-from supvisors.web.hooks.notification import Happening, summary_of
+from supvisors.web.hooks.notification import Notification, summary_of
 from supvisors.web.hooks.rejection import DeliveryFailure
 
 WAITING_MAX: Final = 1000
@@ -31,7 +31,7 @@ class HookBacklog(msgspec.Struct):
         dropped: happenings that were given up since the last delivery.
     """
 
-    waiting: list[Happening] = []
+    waiting: list[Notification] = []
     dropped: int = 0
 
 
@@ -51,7 +51,7 @@ class HookQueue:
         self,
         hook: HookSettings,
         backlog: HookBacklog,
-        deliver: Callable[[Happening, int], Awaitable[DeliveryFailure | None]],
+        deliver: Callable[[Notification, int], Awaitable[DeliveryFailure | None]],
         changed: Callable[[], None],
         log: Log,
     ) -> None:
@@ -63,7 +63,7 @@ class HookQueue:
         self.counts: Counter[str] = Counter()
         self.problem = ""
 
-    def add(self, happening: Happening) -> None:
+    def add(self, happening: Notification) -> None:
         """Queue a message. In a full queue the oldest one goes that is not under way."""
         waiting = self.backlog.waiting
         waiting.append(happening)
@@ -83,7 +83,7 @@ class HookQueue:
             del self.backlog.waiting[0]
             self._changed()
 
-    async def try_once(self, happening: Happening) -> str:
+    async def try_once(self, happening: Notification) -> str:
         """Deliver a message now; return why that failed."""
         dropped = self.backlog.dropped
         failure = await self._deliver(happening, dropped)
@@ -110,7 +110,7 @@ class HookQueue:
                 self._changed()
         self._sent_s.append(time.monotonic())
 
-    async def _send(self, happening: Happening) -> None:
+    async def _send(self, happening: Notification) -> None:
         pause_s = 0
         for _ in range(1 + self.hook.retries):
             await asyncio.sleep(pause_s)
@@ -124,6 +124,6 @@ class HookQueue:
         self._log.write("error", "hook message dropped after the last retry", facts)
         self._drop(happening)
 
-    def _drop(self, happening: Happening) -> None:
+    def _drop(self, happening: Notification) -> None:
         self.backlog.dropped += happening.count
         self.counts["dropped"] += happening.count

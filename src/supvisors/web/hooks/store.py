@@ -30,7 +30,7 @@ class HookState(msgspec.Struct):
 
     Attributes:
         after: the last process event that the queues were offered.
-        known: see `SiteWatch`.
+        known: see `ClusterWatch`.
         speaker_pid: of supervisord, while this host is the speaker; else 0.
     """
 

@@ -79,10 +79,10 @@ class HttpCaller:
     def require(self, role: Role) -> None:
         """Raise `HttpError` when the role of this caller is too small."""
         if not self.role.includes(role):
-            cure = f"create a token with 'supvisors tokens add NAME --role {role}'"
+            hint = f"create a token with 'supvisors tokens add NAME --role {role}'"
             text = (
                 f"this request requires the role {role}, but {self.name} has the role "
-                f"{self.role}. Hint: {cure}"
+                f"{self.role}. Hint: {hint}"
             )
             raise HttpError("FORBIDDEN", text)
 

@@ -50,11 +50,11 @@ def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
     }
     origin = headers.get("origin")
     if origin is not None and origin.lower() not in allowed:
-        cure = (
+        hint = (
             "use this server's own web UI or, behind a reverse proxy, set http_proxy and http_names"
         )
         raise HttpError(
-            "FORBIDDEN", f"cross-origin request from '{origin}' to {ours} rejected. Hint: {cure}"
+            "FORBIDDEN", f"cross-origin request from '{origin}' to {ours} rejected. Hint: {hint}"
         )
     opens_page = (scope.get("method"), scope["path"]) == ("GET", "/")
     opens_page &= headers.get("sec-fetch-mode", "navigate") == "navigate"

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from supvisors.api.control_socket import NOT_SAVED, UNAVAILABLE, DeskAnswer
+from supvisors.api.control_socket import NOT_SAVED, UNAVAILABLE, ControlResponse
 from supvisors.api.results import OutcomeBody
 from supvisors.api.table import CommandSpec
 from supvisors.storage.tokens import digest_of
@@ -29,8 +29,8 @@ class CommandGateway:
 
     def __init__(self, agent: AgentLink, access: AccessControl, log: Log) -> None:
         self._agent, self._access, self._log = agent, access, log
-        self._orders: set[asyncio.Task[DeskAnswer]] = set()
-        self._by_key = Expiring[tuple[str, asyncio.Task[DeskAnswer]]](
+        self._orders: set[asyncio.Task[ControlResponse]] = set()
+        self._by_key = Expiring[tuple[str, asyncio.Task[ControlResponse]]](
             limits.IDEMPOTENCY_LIFE_S, limits.IDEMPOTENCY_KEYS_MAX
         )
 
@@ -79,7 +79,7 @@ class CommandGateway:
 
     async def _send(
         self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any]
-    ) -> DeskAnswer:
+    ) -> ControlResponse:
         timeout_s = WAIT_TIMEOUT_S if values.get("wait", True) else CALL_TIMEOUT_S
         answer = await self._agent.call(
             spec.name, list(values.values()), f"{caller.name} by http", timeout_s, caller.role

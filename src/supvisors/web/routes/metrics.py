@@ -19,7 +19,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp
 
 from supvisors import __version__
-from supvisors.api.control_socket import GET_METRICS, AgentMetrics, Board, NatsMetrics
+from supvisors.api.control_socket import GET_METRICS, AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.model import AddressState, ApplicationState, SupvisorsState
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
@@ -137,7 +137,7 @@ def exposition(samples: Iterable[Sample]) -> bytes:
     return generate_latest(_Scrape(samples))
 
 
-def site_samples(cluster: Cluster, board: Board) -> Iterator[Sample]:
+def cluster_samples(cluster: Cluster, board: ClusterSummary) -> Iterator[Sample]:
     """Yield the series of the whole site."""
     yield "is_master", board.master == board.address
     yield "warnings", len(board.warnings)
@@ -221,5 +221,5 @@ class MetricsRoute:
         for name, counts in self._counts().items():
             yield from ((name, count, label) for label, count in counts.items())
         if measured is not None:
-            yield from site_samples(feed.cluster, feed.board)
+            yield from cluster_samples(feed.cluster, feed.board)
             yield from host_samples(measured)

@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire.dialect2 import (
-    BeatMessage,
+    HeartbeatMessage,
     Live,
     Message,
     Page,
@@ -204,7 +204,7 @@ class Synchroniser:
                 return self._events.take(now, message) if self._has_events else []
             case Live() | RemovedMessage():
                 return self._statuses.take(now, message)
-            case BeatMessage(positions):
+            case HeartbeatMessage(positions):
                 return self._statuses.compare(now, positions) + self._compare(now, positions)
             case SnapshotMessage(_, positions):
                 return self._statuses.adopt(message) + self._compare(now, positions)
@@ -318,7 +318,7 @@ def _check(headers: Sequence[str], *beginnings: Cursor | int | None) -> None:
 
 def _stream_of(message: Message) -> str:
     match message:
-        case BeatMessage(positions) | SnapshotMessage(_, positions):
+        case HeartbeatMessage(positions) | SnapshotMessage(_, positions):
             return positions.stream
         case Page(_, meta):
             return meta.stream

@@ -18,7 +18,7 @@ from supvisors.wire.dialect2 import Identity, Number
 LIVES_MAX: Final = 4
 
 #: For each address its lives, the latest first: boot identity and highest number.
-Lives = Mapping[str, Iterable[tuple[str, int]]]
+Incarnations = Mapping[str, Iterable[tuple[str, int]]]
 
 
 class HighWatermarks:
@@ -28,7 +28,7 @@ class HighWatermarks:
     restarted agent tells again may be of the life before this one.
     """
 
-    def __init__(self, lives: Lives | None = None) -> None:
+    def __init__(self, lives: Incarnations | None = None) -> None:
         self._lives = {name: dict(pairs) for name, pairs in (lives or {}).items()}
 
     def missing(self, source: tuple[str, str, int]) -> tuple[int, int] | None:
