@@ -88,7 +88,8 @@ def _phase(told: Callable[[], Told], state: str, call: Callable[[], object]) -> 
     def heard() -> list[int]:
         return [at for at, s, name in told() if s == state and name.startswith("p")]
 
-    before, began = len(heard()), time.monotonic_ns()
+    before = len(heard())
+    began = time.monotonic_ns()
     call()
     wait_for(lambda: len(heard()) >= before + PROCESSES, timeout_s=120)
     return (heard()[-1] - began) / 1e9

@@ -18,7 +18,8 @@ from tests.live.pollers import Answers, polling
 
 CONNECTIONS = 16
 #: Programs that come and go, each about five times in a second, and those that just run.
-CHILDREN, IDLE = 4, 20
+CHILDREN = 4
+IDLE = 20
 LIFE_S = 0.15
 
 
@@ -62,7 +63,8 @@ def _site(stack: ExitStack, directory: Path) -> Site:
 def _measure(site: Site, callback: Callback, samples: int, count: int) -> tuple[list[int], float]:
     """Return the delays in ns, and how many answers there were per second."""
     with polling(site, count) if count else nullcontext(Answers()) as answers:
-        first, begin = len(callback.told), time.monotonic()
+        first = len(callback.told)
+        begin = time.monotonic()
         wait_for(lambda: len(_exits(callback.told[first:])) > samples, timeout_s=3600)
         heard = _exits(callback.told[first:])
         duration_s = time.monotonic() - begin

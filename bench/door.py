@@ -78,7 +78,8 @@ def _head(*titles: str) -> None:
 
 def _cost(pids: dict[str, int], work: Callable[[], None]) -> dict[str, tuple[float, float]]:
     """Print and return the CPU use (% of a core) and PSS (MiB) of each process during `work`."""
-    began_ns, before = time.monotonic_ns(), {name: cpu_ns(pid) for name, pid in pids.items()}
+    began_ns = time.monotonic_ns()
+    before = {name: cpu_ns(pid) for name, pid in pids.items()}
     work()
     costs = {}
     for name, pid in pids.items():
@@ -115,7 +116,8 @@ def _floods(directory: Path, seconds: int) -> None:
 
 def _kill(host: Host, count: int) -> list[float]:
     """Kill the victim again and again; return when."""
-    killed_s, pid = [], 0
+    killed_s = []
+    pid = 0
     for _ in range(count):
         while (new := host.pid("victim")) == pid:
             time.sleep(0.01)
@@ -166,8 +168,10 @@ def _attack(kind: str, port: int, done: Any) -> None:
     # a real attacker brings processors of its own
     os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
-    caller, standing = Caller(port, tls=tls), deque[socket.socket]()
+    tls.check_hostname = False
+    tls.verify_mode = ssl.CERT_NONE
+    caller = Caller(port, tls=tls)
+    standing = deque[socket.socket]()
     rates = {"handshakes": RATE_PER_S / 4, "half-open": RATE_PER_S}
     for _ in _paced(10**9, rates.get(kind, float("inf"))):
         with suppress(OSError):

@@ -111,10 +111,12 @@ def _delays(site: Site, told: Told, case: str, samples: int) -> list[int]:
     the newest cause before it; a client that came late misses the first ones.
     """
     if case == "RUNNING":  # from the STARTING that the same client heard
-        causes, effects = _samples(told, "STARTING"), _samples(told, "RUNNING")
+        causes = _samples(told, "STARTING")
+        effects = _samples(told, "RUNNING")
         due_ns = 1_000_000_000
     else:
         causes = [int(json.loads(line)) for line in (site.directory / "exits").open()]
-        effects, due_ns = _samples(told, "EXITED"), 0
+        effects = _samples(told, "EXITED")
+        due_ns = 0
     newest = [(bisect.bisect_right(causes, at), at) for at in effects]
     return [at - causes[index - 1] - due_ns for index, at in newest if index][-samples:]

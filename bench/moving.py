@@ -30,7 +30,8 @@ def report(directory: Path, rounds: int) -> None:
     row("---", "---", "---", "---", "---")
     place = directory / "moving"
     place.mkdir()
-    killed, silent = [], []
+    killed = []
+    silent = []
     with managed(place, RULES, "", programs({"shop": ("database",)})) as hosts:
         hosts.start()
         for _ in range(rounds):
@@ -58,7 +59,8 @@ def _measure(hosts: Cluster, strike: Callable[[Cluster, str], None]) -> tuple[fl
     """Return when a program had ended, and when it was RUNNING elsewhere, since its host's end."""
     hosts.wait_alike()
     (name,) = wait_for(lambda: copies(hosts, PROGRAM))
-    pid, witness = pid_of(hosts, PROGRAM, name), hosts.others(name)[0]
+    pid = pid_of(hosts, PROGRAM, name)
+    witness = hosts.others(name)[0]
     begin = time.monotonic()
     strike(hosts, name)
     wait_for(lambda: not alive(pid), "it ends")

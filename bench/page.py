@@ -21,7 +21,8 @@ from tests.page.browser import Tab, chromium, profile
 from tests.page.large import HOSTS, PROCESSES, change, fill, tick
 from tests.web.synthetic import SyntheticAgent, synthetic
 
-RATE_PER_S, TURNS_PER_S = 500, 100
+RATE_PER_S = 500
+TURNS_PER_S = 100
 VISIBLE_ROWS = 17
 
 MAIN_THREAD = Goal("main thread, %", 25)
@@ -57,7 +58,8 @@ addEventListener("click", ({ timeStamp }) =>
 @contextmanager
 def _changing(agent: SyntheticAgent, among: int) -> Iterator[None]:
     """Change some of the first processes, none for 0. Every address ticks once a second."""
-    is_over, began_s = threading.Event(), time.monotonic()
+    is_over = threading.Event()
+    began_s = time.monotonic()
 
     def work() -> None:
         for turn in itertools.count():
@@ -130,7 +132,8 @@ def _measure(
     session = _session(tab)
     tab.page.wait_for_timeout(3000)
     tab.page.evaluate("delays.length = 0")
-    first, before = agent.number, _metrics(session)
+    first = agent.number
+    before = _metrics(session)
     tab.page.wait_for_timeout(1000 * seconds)
     after = _metrics(session)
     busy_s, took_s = (after[name] - before[name] for name in ("TaskDuration", "Timestamp"))
@@ -146,7 +149,8 @@ def _times(tab: Tab) -> tuple[list[str], dict[Goal, float]]:
         tab.page.mouse.click(400, 270 + 32 * (number % 10))
         tab.page.wait_for_timeout(200)
     assert tab.detail.is_visible()
-    clicks_ms, loads_ms = tab.page.evaluate("clicks"), []
+    clicks_ms = tab.page.evaluate("clicks")
+    loads_ms = []
     tab.go("processes")
     for _ in range(5):
         tab.page.reload()

@@ -61,7 +61,8 @@ class SyntheticTap:
     def change(self, number: int) -> None:
         """Make one process change its state."""
         n = number % PROCESSES
-        was, state = self._states[n], {0: 10, 10: 20, 20: 40, 40: 0}[self._states[n]]
+        was = self._states[n]
+        state = {0: 10, 10: 20, 20: 40, 40: 0}[self._states[n]]
         self._states[n] = state
         record = {
             "wall_ns": time.time_ns(),
@@ -82,7 +83,8 @@ class SyntheticTap:
 
 def report(directory: Path, rounds: int, events: int) -> None:
     """Measure the pipeline and the bare sockets in turn."""
-    pipeline, bare = [], []
+    pipeline = []
+    bare = []
     for _ in range(rounds):
         pipeline.append(_pipeline(events))
         bare.append(_bare(events * 3))
@@ -99,7 +101,9 @@ def report(directory: Path, rounds: int, events: int) -> None:
 
 
 def _pipeline(events: int) -> tuple[float, float]:
-    port, tap, sockets = free_port(), SyntheticTap(), dict[int, Any]()
+    port = free_port()
+    tap = SyntheticTap()
+    sockets = dict[int, Any]()
     with tempfile.TemporaryDirectory(prefix="bench-tap-") as directory:
         agents: list[subprocess.Popen[str]] = []
         hello = {

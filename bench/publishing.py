@@ -77,7 +77,9 @@ def main() -> None:
     if sys.argv[1] == "count":
         _count(sys.argv[2], int(sys.argv[3]), sys.argv[4], sys.argv[5:])
         return
-    variant, clients, messages = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
+    variant = sys.argv[1]
+    clients = int(sys.argv[2])
+    messages = int(sys.argv[3])
     print(asyncio.run(_publish(variant, clients, messages, Path(sys.argv[4]))))
 
 
@@ -200,7 +202,8 @@ _pids: dict[str, int] = {}
 def _count(dialect: str, messages: int, ports: str, keys: list[str]) -> None:
     port, ends_port = ports.split()
     context: zmq.Context[Any] = zmq.Context()
-    sock, ends = context.socket(zmq.SUB), context.socket(zmq.PUSH)
+    sock = context.socket(zmq.SUB)
+    ends = context.socket(zmq.PUSH)
     if keys:
         sock.curve_serverkey, sock.curve_publickey, sock.curve_secretkey = (
             key.encode() for key in keys

@@ -14,7 +14,8 @@ BODY = (
 
 def main() -> None:
     """Send, once a subscriber has come."""
-    port, wanted = int(sys.argv[1]), int(sys.argv[2])
+    port = int(sys.argv[1])
+    wanted = int(sys.argv[2])
     context = zmq.Context()
     sock = context.socket(zmq.XPUB)
     sock.setsockopt(zmq.SNDHWM, 0)

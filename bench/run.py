@@ -74,7 +74,8 @@ def main(argv: list[str] | None = None) -> int:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-")))
         machine = f"{os.uname().machine}, Linux {os.uname().release}"
         print(f"{os.cpu_count()} cores, {machine}, Python {sys.version.split()[0]}\n", flush=True)
-        samples, sizes = arguments.samples // divisor, scale.SIZES
+        samples = arguments.samples // divisor
+        sizes = scale.SIZES
         sources = {"now": Path(__file__).parents[1]}
         sources |= {"before": arguments.against.resolve()} if arguments.against else {}
         measures: dict[str, Callable[[], None]] = {

@@ -10,18 +10,21 @@ import zmq
 
 def main() -> None:
     """Count two-frame messages under `event` until there are enough; all headers are heard."""
-    port, wanted = int(sys.argv[1]), int(sys.argv[2])
+    port = int(sys.argv[1])
+    wanted = int(sys.argv[2])
     context = zmq.Context()
     sock = context.socket(zmq.SUB)
     sock.setsockopt(zmq.RCVHWM, 0)
     sock.setsockopt(zmq.RECONNECT_IVL, 10)
     sock.subscribe(b"")
     sock.connect(f"tcp://127.0.0.1:{port}")
-    events = messages = 0
+    events = 0
+    messages = 0
     first_ns = 0
     print("connected", flush=True)
     while events < wanted:
-        header, _body = sock.recv(), sock.recv()
+        header = sock.recv()
+        _body = sock.recv()
         messages += 1
         if header == b"event":
             events += 1

@@ -79,7 +79,9 @@ class Trial:
     """The steps on one site that runs."""
 
     def __init__(self, site: LargeSite, table: Table, options: argparse.Namespace) -> None:
-        self._site, self._table, self._options = site, table, options
+        self._site = site
+        self._table = table
+        self._options = options
 
     def launch(self, what: str) -> None:
         site = self._site
@@ -92,7 +94,8 @@ class Trial:
         self._table.add("SILENT at directors, at members", site.verdicts(), by_members, most=0)
 
     def rules(self) -> None:
-        site, table = self._site, self._table
+        site = self._site
+        table = self._table
         site.wait_starts(PROCESSES, RULES_PATIENCE_S)
         table.add("launch → all processes started by rules, s", time.monotonic() - site.launched_s)
         site.wait_all(site.is_up, PATIENCE_S)
@@ -111,7 +114,9 @@ class Trial:
             wait_until(self._options.rest)
 
     def events(self) -> None:
-        site, table, rate = self._site, self._table, self._options.rate
+        site = self._site
+        table = self._table
+        rate = self._options.rate
         seconds = self._options.seconds / (3 if site.shape.is_star else 1)
         with self._nobody_judged("under events"), self._costs("under events"):
             began_s = time.monotonic()
@@ -149,7 +154,8 @@ class Trial:
             wait_until(max(0, began_s + HUB_VERDICT_S - time.monotonic()))
 
     def member(self) -> None:
-        site, began_s = self._site, time.monotonic()
+        site = self._site
+        began_s = time.monotonic()
         name = site.members[len(site.members) // 2]
         site.order("die", name)
         site.wait_all(lambda picture: picture.addresses[name] == "SILENT", PATIENCE_S)
@@ -157,7 +163,8 @@ class Trial:
         self._table.add("a member dies → SILENT at each director, s", *times, most=7)
 
     def master(self) -> None:
-        site, master = self._site, self._site.master()
+        site = self._site
+        master = self._site.master()
         began_s = time.monotonic()
         site.kill_director(master)
         site.wait_all(lambda picture: picture.operates_since(began_s), PATIENCE_S)
@@ -175,7 +182,8 @@ class Trial:
 
     @contextmanager
     def _costs(self, when: str) -> Iterator[None]:
-        site, master = self._site, self._site.master()
+        site = self._site
+        master = self._site.master()
         names = sorted(site.directors, key=lambda name: name != master)
         agents = [site.directors[name].agent_pid() for name in names]
         servers = [each.pid for each in site.hub.processes.values()] if site.hub else []
@@ -301,7 +309,8 @@ def _run_steps(
 
 def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
     on_site = partial(_run_steps, directory, table, options)
-    parts, rest = options.parts or PARTS, (options.listed, options.walled, options.processes)
+    parts = options.parts or PARTS
+    rest = (options.listed, options.walled, options.processes)
     hub = Shape(options.hosts, False, *rest, is_secured=not options.plain)
     steps = [step for step in STEPS if step in parts]
     if steps or "launches" in parts:

@@ -41,7 +41,8 @@ def report(seconds: int) -> None:
 
         def measure(name: str) -> None:
             time.sleep(2)
-            pids, number = [*top.jobs(), reference], agent.number
+            pids = [*top.jobs(), reference]
+            number = agent.number
             before_ns = {pid: cpu_ns(pid) for pid in pids}
             time.sleep(seconds)
             shares = [f"{(cpu_ns(pid) - before_ns[pid]) / seconds / 1e7:.1f}" for pid in pids]

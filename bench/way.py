@@ -207,7 +207,8 @@ def _running(site: Site, clients: dict[str, Callback], found: Samples, count: in
 
 def _run(site: Site, client: Callback, group: str, state: str, count: int) -> tuple[int, int]:
     """Let a group come and go until a client has heard so many events; return from when to when."""
-    began_ns, before = time.monotonic_ns(), len(client.told)
+    began_ns = time.monotonic_ns()
+    before = len(client.told)
     rpc(site).startProcessGroup(group, False)
     wait_for(lambda: sum(e[1] == state for e in client.told[before:]) > count, every_s=0.5)
     ended_ns = time.monotonic_ns()
@@ -222,7 +223,8 @@ def _bursts(hosts: Cluster, found: Samples) -> None:
     with _client(site) as client:
         hosts.start()
         for _ in range(3):
-            before, began_ns = len(client.told), time.monotonic_ns()
+            before = len(client.told)
+            began_ns = time.monotonic_ns()
             rpc(site).startProcessGroup("burst")
             rpc(site).stopProcessGroup("burst")
             dates = (_monotonic_ns(r["wall_ns"]) for r in _records(site, ProcessState.STARTING))

@@ -53,7 +53,8 @@ class Message:
     """
 
     def __init__(self, data: bytes, *, is_short: bool = False) -> None:
-        self.data, self.is_short = data, is_short
+        self.data = data
+        self.is_short = is_short
         self._codec: Codec | None = None
         self._result: Envelope | PeerMessageError = PeerMessageError(
             "invalid message format", "not read yet"
@@ -290,7 +291,8 @@ class MemoryTransport:
 
     def _thaw(self) -> None:
         self._is_frozen = False
-        waiting, self._waiting = self._waiting, []
+        waiting = self._waiting
+        self._waiting = []
         self._waiting_count = dict.fromkeys(self._peers, 0)
         for sender, deliver in waiting:
             self.arrive(sender, deliver)

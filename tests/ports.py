@@ -50,7 +50,8 @@ def free_port(in_a_row: int = 1) -> int:
     while True:
         if len(_left) < in_a_row:
             _left = next(_ours)
-        row, _left = _left[:in_a_row], _left[in_a_row:]
+        row = _left[:in_a_row]
+        _left = _left[in_a_row:]
         with suppress(OSError), ExitStack() as tried:
             for port in row:
                 tried.enter_context(socket.socket()).bind((HOST, port))

@@ -28,7 +28,8 @@ def sbom(lock: str, version: str) -> dict[str, Any]:
         version: of the release.
     """
     refs = {"supvisors-ng": f"pkg:pypi/supvisors-ng@{version}"}
-    components, needs = [], dict[str, list[str]]()
+    components = []
+    needs = dict[str, list[str]]()
     for name, its, marker, rest in _ENTRY.findall(lock):
         refs[name] = f"pkg:pypi/{name}@{its}"
         component = _component("library", name, its)

@@ -22,7 +22,8 @@ def take(link: str) -> None:
         profile(browser, viewport={"width": 1280, "height": 720}) as desk,
         profile(browser, viewport={"width": 360, "height": 720}, color_scheme="dark") as phone,
     ):
-        tab, small = Tab(desk, link, "overview"), Tab(phone, link, "overview")
+        tab = Tab(desk, link, "overview")
+        small = Tab(phone, link, "overview")
         expect(tab.grid("Recent events")).to_contain_text(
             "RUNNING on gammaRESTART_PROCESS", timeout=5000 * PAUSE_S
         )

@@ -77,7 +77,8 @@ def running_supervisords() -> tuple[list[Configuration], list[str]]:
         The configurations of those that run as root, and the pids of the others. The files of
         the others are not edited, because root must not write to a path that any user can choose.
     """
-    found, other_pids = [], []
+    found = []
+    other_pids = []
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):  # the process has exited
             if (file := _file_of(process)) is None:
@@ -253,7 +254,8 @@ def replace_all(changes: Mapping[Path, str]) -> None:
     with contextlib.ExitStack() as cleanup:
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         cleanup.callback(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
-        new, old = {}, {}
+        new = {}
+        old = {}
         try:
             for file, text in changes.items():
                 new[file] = _write_beside(file, text, cleanup)

@@ -191,7 +191,8 @@ async def linked(
 
 @contextlib.asynccontextmanager
 async def tap_and_agent(path: str) -> AsyncIterator[tuple[Tap, Agent]]:
-    tap, agent = Tap(path), Agent(path)
+    tap = Tap(path)
+    agent = Agent(path)
     errors: list[dict[str, Any]] = []
     asyncio.get_running_loop().set_exception_handler(lambda _loop, error: errors.append(error))
     await tap.open()

@@ -37,7 +37,8 @@ def answers(data: bytes, count: int, cost_s: float = 0.0, uid: int | None = None
     async def talk(path: str) -> list[Any]:
         errors: list[object] = []
         asyncio.get_running_loop().set_exception_handler(lambda _, error: errors.append(error))
-        board, metrics = SummaryUpdate(ClusterSummary(), 1), AgentMetrics([], None)
+        board = SummaryUpdate(ClusterSummary(), 1)
+        metrics = AgentMetrics([], None)
         desk = ControlSocket(
             ControlSocketServices(lambda: "alpha", run, lambda: board, lambda: metrics, print)
         )
@@ -60,7 +61,8 @@ def answers(data: bytes, count: int, cost_s: float = 0.0, uid: int | None = None
 
 
 def connected(path: str, uid: int | None) -> socket.socket:
-    sock, own = socket.socket(socket.AF_UNIX), os.geteuid()
+    sock = socket.socket(socket.AF_UNIX)
+    own = os.geteuid()
     os.chmod(path, 0o666)
     os.seteuid(own if uid is None else uid)
     try:

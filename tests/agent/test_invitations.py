@@ -49,7 +49,8 @@ class Director:
     """Alpha, whose master adds every name that is new."""
 
     def __init__(self, directory: Path, has_keys: bool = True, **options: str) -> None:
-        self.directory, self.port = directory, internal_port()
+        self.directory = directory
+        self.port = internal_port()
         self.store = KeyStore(str(directory / "alpha"))
         self.store.init()
         self.store.add("beta", new_pair()[0])
@@ -65,7 +66,8 @@ class Director:
             RosterEntry(entry.name, slot, entry.host, entry.port or 0, stamp=1)
             for slot, entry in enumerate(self.settings.addresses)
         ]
-        self.later_s, self.log = 0, Heard()
+        self.later_s = 0
+        self.log = Heard()
         self.admission = JoinService(
             lambda: self.settings,
             lambda: self.roster,
@@ -237,10 +239,12 @@ def test_a_host_gets_all_that_it_needs_and_leaves_without_a_trace(tmp_path: Path
 
 def test_an_invitation_counts_once_and_for_its_time(tmp_path: Path) -> None:
     it = Director(tmp_path)
-    gamma, delta = it.host("gamma"), it.host("delta")
+    gamma = it.host("gamma")
+    delta = it.host("delta")
 
     async def story() -> None:
-        line, short = it.admission.invite(60), it.admission.invite(1)
+        line = it.admission.invite(60)
+        short = it.admission.invite(1)
         assert "the name is taken" in await it.join(line, gamma, "beta")
         assert "beta is already another host's name" in await it.join(
             line, it.host("beta"), "other"

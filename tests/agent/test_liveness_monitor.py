@@ -28,7 +28,8 @@ from tests.ports import HOST, internal_port
 
 SECRET = "5e" * 32
 LIVES = ProbeReport("beta", "lives", BOOT, "runs", "")
-GONE, SILENT = ProbeReport("beta", "gone"), ProbeReport("beta", "silent")
+GONE = ProbeReport("beta", "gone")
+SILENT = ProbeReport("beta", "silent")
 
 
 class Supervisord:
@@ -101,7 +102,8 @@ class Peer:
 @contextlib.asynccontextmanager
 async def two(host: str = HOST) -> AsyncIterator[tuple[Supervisord, Peer]]:
     port = internal_port()
-    supervisord, peer = Supervisord(port, host), Peer(port, host)
+    supervisord = Supervisord(port, host)
+    peer = Peer(port, host)
     try:
         yield supervisord, peer
     finally:
@@ -165,7 +167,8 @@ async def test_one_that_is_only_held_says_nothing_until_it_dies() -> None:
 
 @story
 async def test_a_port_that_never_answers_is_tried_rarely_until_the_core_asks() -> None:
-    peer, tries = Peer(internal_port()), 0
+    peer = Peer(internal_port())
+    tries = 0
     peer.attend(ask=False)
     for _ in range(60):
         await peer.settle()
@@ -377,7 +380,8 @@ async def test_a_host_name_may_be_known_late() -> None:
         return known
 
     port = internal_port()
-    supervisord, peer = Supervisord(port), Peer(port, "beta.example", Resolver(lookup))
+    supervisord = Supervisord(port)
+    peer = Peer(port, "beta.example", Resolver(lookup))
     try:
         peer.attend()
         await peer.until_told(SILENT)

@@ -295,7 +295,8 @@ class World:
             self.ring.append("removed", {"group": group, "was": was})
 
     def reset(self, names: list[tuple[str, str]]) -> None:
-        was, self.groups = self.processes(), {}
+        was = self.processes()
+        self.groups = {}
         self.make(names)
         self.ring.append("reset", {"was": was, "processes": self.processes()})
 
@@ -303,7 +304,8 @@ class World:
         self.ring.append("stopping", {"mode": "shutdown"})
 
 
-GROUPS, NAMES = st.sampled_from("abc"), st.sampled_from("xy")
+GROUPS = st.sampled_from("abc")
+NAMES = st.sampled_from("xy")
 LISTS = st.lists(st.tuples(GROUPS, NAMES), max_size=5)
 EXITS = st.sampled_from([None, EXIT, {"spawn_error": "no such file"}])
 STATES = st.sampled_from([int(state) for state in ProcessState])

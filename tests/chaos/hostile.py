@@ -116,8 +116,10 @@ class Hostile:
         self._heartbeats: dict[str, HeartbeatReceived] = {}
         #: The incarnation of each host's supervisord, which a command for a run must name.
         self._supervisords: dict[str, str] = {}
-        self._number = self._seq = 0
-        context, log = zmq.Context[Any](), Log()
+        self._number = 0
+        self._seq = 0
+        context = zmq.Context[Any]()
+        log = Log()
         log.set_level("error")
         security = CurveSecurity(context, KeyStore(state_dir).load(), self._own.name, log)
         self._mesh = ZmqTransport(
@@ -136,7 +138,8 @@ class Hostile:
         while True:
             now = time.monotonic()
             if now > turn + ATTACK_S:
-                turn, attack = now, self._random.choice(attacks)
+                turn = now
+                attack = self._random.choice(attacks)
             self._send_heartbeat()
             until = now + HEARTBEAT_S
             while time.monotonic() < until:

@@ -21,7 +21,8 @@ from tests.client.site import Site
 pytestmark = pytest.mark.slow  # each test runs the command
 __all__ = ["make_site"]
 
-RUNNING, STOPPED = ProcessState.RUNNING, ProcessState.STOPPED
+RUNNING = ProcessState.RUNNING
+STOPPED = ProcessState.STOPPED
 MakeSite = Callable[..., Site]
 
 

@@ -143,7 +143,8 @@ def test_a_systemd_unit_for_this_file_wins_over_the_path(
 ) -> None:
     conf = write(tmp_path, BASE)
     service = Environment(tmp_path / "service")
-    etc, lib = tmp_path / "etc", tmp_path / "lib"
+    etc = tmp_path / "etc"
+    lib = tmp_path / "lib"
     monkeypatch.setattr(interpreter_search, "UNIT_DIRECTORIES", (str(etc), str(lib)))
     write(lib, f"[Service]\nExecStart=/usr/bin/supervisord -n -c {conf}\n", "supervisor.service")
     drop_in = f"ExecStart=\nExecStart={service.script} -n \\\n -c {conf}\nEnvironment=A=1\n"

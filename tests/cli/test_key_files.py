@@ -54,7 +54,8 @@ def test_who_is_still_missing_is_named(confs: dict[str, Path], tmp_path: Path) -
     assert "no key yet for gamma. Hint: run 'supvisors keys export'" in done.stderr
 
 
-KEY, OTHER = new_key(), new_key()
+KEY = new_key()
+OTHER = new_key()
 
 
 @pytest.mark.parametrize(
@@ -72,7 +73,8 @@ KEY, OTHER = new_key(), new_key()
 def test_a_file_with_a_mistake_changes_nothing(
     text: str, said: str, confs: dict[str, Path], tmp_path: Path
 ) -> None:
-    conf, file = confs["alpha"], tmp_path / "site.keys"
+    conf = confs["alpha"]
+    file = tmp_path / "site.keys"
     store(conf).init()
     file.write_text(text)
     check_one_line(run("keys", "import", file, "-c", conf), 1, said, "supvisors keys export")
@@ -84,7 +86,8 @@ def test_a_file_that_is_not_there(confs: dict[str, Path], tmp_path: Path) -> Non
     check_one_line(done, 1, "none: No such file")
 
 
-REAL, FORGED = new_key(), new_key()
+REAL = new_key()
+FORGED = new_key()
 
 
 def import_text(conf: Path, text: str, *, replace: bool = False) -> None:
@@ -129,7 +132,8 @@ def test_a_host_cannot_supply_the_key_of_a_host_that_is_down(
 def test_a_known_key_changes_only_with_prefixes_and_replace(
     keys: tuple[str, ...], confs: dict[str, Path]
 ) -> None:
-    conf, line = confs["alpha"], f"gamma {' '.join(keys)}\n"
+    conf = confs["alpha"]
+    line = f"gamma {' '.join(keys)}\n"
     store(conf).add("gamma", REAL)
     bound = f"from=beta beta {KEY}\nfrom=gamma {line}"
     for text, replace in (line, False), (line, True), (bound, False):

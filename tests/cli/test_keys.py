@@ -79,7 +79,9 @@ def test_list_shows_who_has_a_key_and_who_lacks_one(conf: Path) -> None:
         "beta   no key",
     ]
     store(conf).init()
-    public, key, stranger = store(conf).public(), new_key(), new_key()
+    public = store(conf).public()
+    key = new_key()
+    stranger = new_key()
     store(conf).add("beta", key)
     store(conf).add("gamma", stranger)
     assert run("keys", "list", "-c", conf).stdout.splitlines() == [
@@ -90,7 +92,9 @@ def test_list_shows_who_has_a_key_and_who_lacks_one(conf: Path) -> None:
 
 
 def test_list_shows_pending_keys_of_this_host_and_of_others(conf: Path) -> None:
-    public, key, pending = store(conf).init(), new_key(), new_key()
+    public = store(conf).init()
+    key = new_key()
+    pending = new_key()
     store(conf).add("beta", key)
     store(conf).expect("beta", pending)
     rotation = KeyRotation(store(conf))
@@ -109,7 +113,8 @@ def test_list_shows_pending_keys_of_this_host_and_of_others(conf: Path) -> None:
 @pytest.mark.parametrize("kind", KeyKind)
 def test_add_changes_a_known_key_only_with_replace(kind: KeyKind, conf: Path) -> None:
     add = ("keys", *["client"] * (kind is KeyKind.CLIENT), "add", "-c", str(conf), "beta")
-    old, new = new_key(), new_key()
+    old = new_key()
+    new = new_key()
     store(conf).add("beta", old, kind)
     assert run(*add, "--", old).returncode == 0
     check_one_line(run(*add, "--", new), 1, old, "--replace")

@@ -19,7 +19,8 @@ from tests.intruder import NOBODY, common_directory
 HUB = f"{BASE}[supvisors]\ncluster = nats://127.0.0.1\ncluster_name = shop\ndirectors = alpha\n"
 WITH_SEED = f"{HUB}state_dir = none\ncluster_credentials = %(here)s/nats.nk\n"
 SEED = new_seed()
-KEY, OTHER = public_nkey(SEED), public_nkey(new_seed())
+KEY = public_nkey(SEED)
+OTHER = public_nkey(new_seed())
 
 
 def printed(conf: Path, *words: str, stdin: str = "") -> str:
@@ -29,7 +30,8 @@ def printed(conf: Path, *words: str, stdin: str = "") -> str:
 
 
 def test_init_makes_a_seed_once_and_prints_its_public_half(tmp_path: Path) -> None:
-    conf, path = write(tmp_path, WITH_SEED), tmp_path / "nats.nk"
+    conf = write(tmp_path, WITH_SEED)
+    path = tmp_path / "nats.nk"
     line = printed(conf, "--init")
     seed = path.read_bytes().strip()
     assert line == f"alpha {public_nkey(seed)}\n"
@@ -124,7 +126,8 @@ def test_a_host_cannot_supply_the_key_of_a_director(lines: str, tmp_path: Path) 
 def test_only_a_new_key_needs_the_extra(tmp_path: Path) -> None:
     for library in ("nats", "nkeys"):
         write(tmp_path / "without", "raise ImportError", f"{library}.py")
-    conf, without = write(tmp_path, WITH_SEED), str(tmp_path / "without")
+    conf = write(tmp_path, WITH_SEED)
+    without = str(tmp_path / "without")
     done = run_in_new_interpreter(
         "keys", "nats", "-", "-c", conf, stdin=f"beta {KEY}\n", PYTHONPATH=without
     )

@@ -72,7 +72,10 @@ def test_who_is_no_address_is_not_left_out(tmp_path: Path) -> None:
 
 def test_a_file_has_both_keys_and_an_older_one_changes_nothing(tmp_path: Path) -> None:
     """`keys import` on beta, while alpha changes its key twice."""
-    host, one, two, three = Host(tmp_path, "beta"), new_key(), new_key(), new_key()
+    host = Host(tmp_path, "beta")
+    one = new_key()
+    two = new_key()
+    three = new_key()
     file = tmp_path / "site.keys"
 
     def held_after(*keys: str) -> tuple[str | None, str | None]:

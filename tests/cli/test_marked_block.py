@@ -16,7 +16,8 @@ BLOCK = JOIN.around(["[supvisors]"])
 
 @pytest.mark.parametrize("before", [b"", b"[a]\nb = c", b"[a]\r\nb = \xe9\r\n\r\n", b"[a]\n"])
 def test_the_file_is_as_before_byte_for_byte(tmp_path: Path, before: bytes) -> None:
-    real, link = tmp_path / "real.conf", tmp_path / "link.conf"
+    real = tmp_path / "real.conf"
+    link = tmp_path / "link.conf"
     real.write_bytes(before)
     real.chmod(0o640)
     link.symlink_to(real)

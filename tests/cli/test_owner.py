@@ -61,7 +61,8 @@ def content(vault: Path) -> dict[str, tuple[int, str]]:
 def test_keys_of_another_user_cost_no_file_of_root(
     site: KeyTarget, vault: Path, attack: str
 ) -> None:
-    state, before = site.settings.state_dir, content(vault)
+    state = site.settings.state_dir
+    before = content(vault)
     for passed in range(CALLS):
         acting = between_calls(attack.format(state=state, vault=vault), passed)
         with suppress(CommandError), acting, site.open(makes=True) as store:

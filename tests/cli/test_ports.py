@@ -74,7 +74,8 @@ def test_a_stranger_on_a_port(stranger: int, tmp_path: Path) -> None:
 @pytest.mark.parametrize("host", ["127.0.0.1", "alpha", "localhost"])
 @pytest.mark.parametrize("offset", BUS_PORT_OFFSETS)
 def test_a_stranger_where_peers_ask(host: str, offset: int, tmp_path: Path) -> None:
-    conf, first = write(tmp_path, BASE), internal_port()
+    conf = write(tmp_path, BASE)
+    first = internal_port()
     local = AddressEntry("alpha", host, first)
     assert told(conf, local=local) == ([], [])
     with socket.create_server(("127.0.0.1", first + offset)):

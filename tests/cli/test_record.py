@@ -32,7 +32,8 @@ from tests.ports import free_port
 pytestmark = pytest.mark.slow  # each test runs the commands
 __all__ = ["make_site"]
 
-RUNNING, STOPPED = ProcessState.RUNNING, ProcessState.STOPPED
+RUNNING = ProcessState.RUNNING
+STOPPED = ProcessState.STOPPED
 MakeSite = Callable[..., Site]
 
 
@@ -53,7 +54,8 @@ def wait_for_text(path: Path, text: str) -> None:
 
 
 def test_state_and_changes_are_recorded_until_ctrl_c(make_site: MakeSite, tmp_path: Path) -> None:
-    site, file = make_site(), tmp_path / "day.jsonl"
+    site = make_site()
+    file = tmp_path / "day.jsonl"
     site.publish(BODIES["supvisors"])
     site.change(RUNNING)
     with running("record", file, "--port", str(site.port)) as process:
@@ -77,7 +79,8 @@ def test_state_and_changes_are_recorded_until_ctrl_c(make_site: MakeSite, tmp_pa
 
 
 def test_the_port_of_a_configuration(make_site: MakeSite, tmp_path: Path) -> None:
-    site, file = make_site(), tmp_path / "day.jsonl"
+    site = make_site()
+    file = tmp_path / "day.jsonl"
     conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = {site.port}\n")
     with running("record", file, "-c", conf, "--count", "1") as process:
         while process.poll() is None:
@@ -94,7 +97,8 @@ def test_no_other_file_is_removed_when_nobody_is_heard() -> None:
         vault.mkdir()
         (vault / "day.jsonl").write_text("root's")
         run_as_nobody(f"mkdir -m 777 {common}/his")
-        his, was = common / "his", common / "was"
+        his = common / "his"
+        was = common / "was"
         in_time = f"test -e {his}/day.jsonl -a ! -e {was}"
         with between_calls(f"{in_time} && mv {his} {was} && ln -s {vault} {his}"):
             record(str(his / "day.jsonl"), port=free_port(), seconds=0.01)
@@ -179,7 +183,8 @@ def test_a_client_of_dialect_1_hears_what_it_heard(recording: Path) -> None:
 
 def test_a_disk_that_is_full_is_named(make_site: MakeSite, tmp_path: Path) -> None:
     """A limit of the file's size stands for the disk."""
-    site, file = make_site(), tmp_path / "day.jsonl"
+    site = make_site()
+    file = tmp_path / "day.jsonl"
     for number in range(20):
         site.change(RUNNING, f"{number}{'x' * 100}")
     words = ("record", str(file), "--port", str(site.port), "--seconds", "20")

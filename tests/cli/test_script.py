@@ -19,7 +19,8 @@ from supvisors.model import (
 )
 
 OPERATION = SupvisorsStatus(SupvisorsState.OPERATION)
-RUNNING, SILENT = AddressState.RUNNING, AddressState.SILENT
+RUNNING = AddressState.RUNNING
+SILENT = AddressState.SILENT
 CAMERA = ProcessStatus(
     "station", "camera", ProcessState.RUNNING, addresses=("alpha", "beta", "gamma")
 )

@@ -16,7 +16,8 @@ from tests.cli.test_status import STATUS, changed
 from tests.live.harness import wait_for
 
 #: What a terminal is told to show another screen, and the one before.
-OTHER, BEFORE = "\x1b[?1049h", "\x1b[?1049l"
+OTHER = "\x1b[?1049h"
+BEFORE = "\x1b[?1049l"
 
 
 def told(*warnings: str) -> dict[str, Any]:
@@ -48,7 +49,8 @@ class Terminal:
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_it_shows_what_is_new_and_leaves_nothing(number: signal.Signals, tmp_path: Path) -> None:
-    stub, terminal = Stub(get_status=told("no quorum")), Terminal()
+    stub = Stub(get_status=told("no quorum"))
+    terminal = Terminal()
     with serving(stub, tmp_path) as conf:
         command = start("status", "--watch", "-c", conf, stdout=terminal.command_end)
         os.close(terminal.command_end)

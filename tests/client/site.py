@@ -81,7 +81,8 @@ class Site:
     def _burst(self, count: int, processes: int) -> None:
         for _ in range(count):
             self._number += 1
-            number, name = self._number, f"p{self._number % processes}"
+            number = self._number
+            name = f"p{self._number % processes}"
             state = ProcessState.RUNNING if number % 3 else ProcessState.STOPPED
             source = ("alpha", "b1", number)
             self.published.append(source)

@@ -31,7 +31,8 @@ class Quiet(SupvisorsEventInterface):
 
 
 def test_who_has_a_key_comes_in_and_nobody_else(tmp_path: Path, context: zmq.Context[Any]) -> None:
-    state_dir, file = tmp_path / "state", tmp_path / "secret"
+    state_dir = tmp_path / "state"
+    file = tmp_path / "secret"
     store = KeyStore(str(state_dir))
     server_key = store.init()
     store.add("laptop", make_pair_file(str(file)), KeyKind.CLIENT)

@@ -71,7 +71,8 @@ def told_of_nginx(program: Program) -> tuple[str, str]:
 def test_follow_cluster_goes_on_where_it_was(
     make_site: Callable[..., Site], tmp_path: Path
 ) -> None:
-    site, cursor = make_site(), tmp_path / "cursor"
+    site = make_site()
+    cursor = tmp_path / "cursor"
     command = [*python("follow_cluster.py", site.port), str(cursor)]
     site.change(ProcessState.RUNNING)
     with running(*command) as program:

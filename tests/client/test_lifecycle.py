@@ -90,7 +90,8 @@ def test_stop_waits_even_after_ctrl_c_has_broken_a_join(
     listen: Listen, publisher: Publisher
 ) -> None:
     """A thread that still prints while the interpreter ends would make it abort."""
-    joining, finished = threading.Event(), threading.Event()
+    joining = threading.Event()
+    finished = threading.Event()
 
     class Slow(Recorder):
         def on_process_event(self, data: dict[str, Any]) -> None:

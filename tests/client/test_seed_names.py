@@ -45,7 +45,8 @@ def test_headers() -> None:
 
 def test_headers_are_subscribed_as_shown(context: zmq.Context[Any]) -> None:
     with context.socket(zmq.XPUB) as publisher, context.socket(zmq.SUB) as socket:
-        publisher.rcvtimeo = socket.rcvtimeo = 5000
+        publisher.rcvtimeo = 5000
+        socket.rcvtimeo = 5000
         publisher.bind("inproc://headers")
         socket.connect("inproc://headers")
         socket.setsockopt(zmq.SUBSCRIBE, SUPVISORS_STATUS_HEADER.encode("utf-8"))

@@ -23,7 +23,8 @@ from tests.client.harness import (
 )
 from tests.client.site import Site
 
-RUNNING, STOPPED = ProcessState.RUNNING, ProcessState.STOPPED
+RUNNING = ProcessState.RUNNING
+STOPPED = ProcessState.STOPPED
 MakeSite = Callable[..., Site]
 
 

@@ -61,7 +61,8 @@ def handed_out(follower: SyncSession) -> list[dict[str, Any]]:
 def is_back(before: str | None, after: str | None) -> bool:
     if before is None or after is None:
         return False
-    old, new = Cursor.decode(before), Cursor.decode(after)
+    old = Cursor.decode(before)
+    new = Cursor.decode(after)
     return (
         old.journal == new.journal
         and new.seq >= old.seq

@@ -20,7 +20,9 @@ from supvisors.wire.sync.cluster import Cluster
 from tests.client.harness import BODIES, TIMEOUT_S, Publisher, answer_second_snapshot, asked_anew
 from tests.client.site import Site
 
-RUNNING, STOPPED, UNKNOWN = ProcessState.RUNNING, ProcessState.STOPPED, ProcessState.UNKNOWN
+RUNNING = ProcessState.RUNNING
+STOPPED = ProcessState.STOPPED
+UNKNOWN = ProcessState.UNKNOWN
 MakeSite = Callable[..., Site]
 
 
@@ -251,7 +253,8 @@ def test_without_overriding_it_prints(make_site: MakeSite, context: zmq.Context[
     site = make_site()
     site.change(RUNNING)
     client = SupvisorsEventInterface(context, site.port, logging.Logger("test"), synchronised=True)
-    said, seen = Said(), ""
+    said = Said()
+    seen = ""
     with contextlib.redirect_stdout(said):
         client.start()
         while '"processes": 1' not in seen:
@@ -269,7 +272,8 @@ def test_without_overriding_it_prints(make_site: MakeSite, context: zmq.Context[
     ]
 
 
-CHANGES, PROCESSES = 20_000, 500
+CHANGES = 20_000
+PROCESSES = 500
 
 
 class Sleeper(Listener):
@@ -302,7 +306,9 @@ def test_a_flood_at_a_reader_that_sleeps(
         assert sleeper.next()[0] == "snapshot"
         site.flood(CHANGES, PROCESSES)
         sleeper.awake.set()
-        held, reported, gaps = 0, 0, 0
+        held = 0
+        reported = 0
+        gaps = 0
         while held + reported < CHANGES:
             name, data = sleeper.next()
             held += name == "event"

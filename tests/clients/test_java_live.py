@@ -23,6 +23,7 @@ INTERRUPTED = 128 + signal.SIGINT
 
 
 def test_nothing_is_missed(camera_site: Site) -> None:
-    port, cursor = str(camera_site.event_port), str(camera_site.directory / "cursor")
+    port = str(camera_site.event_port)
+    cursor = str(camera_site.directory / "cursor")
     java = ("java", "-cp", str(jar()), FOLLOW_CLUSTER, port, cursor)
     nothing_is_missed(camera_site, (sys.executable, "-c", HEED_CTRL_C, *java), INTERRUPTED)

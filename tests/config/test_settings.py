@@ -343,7 +343,8 @@ def test_any_texts_give_settings_or_mistakes_with_all_that_they_must_name(
         settings, _ = parse(options, problems, identifier)
         found: tuple[ConfigProblem, ...] = ()
     except ConfigError as error:
-        settings, found = DEFAULTS, error.mistakes
+        settings = DEFAULTS
+        found = error.mistakes
     refused = {mistake.option for mistake in found}
     assert settings.local in settings.addresses
     assert set(options) - set(LINES) <= refused

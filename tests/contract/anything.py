@@ -38,7 +38,9 @@ class Anything:
 
     def of(self, kind: Any) -> Any:
         """Return a value of a type, given as in an annotation."""
-        chance, origin, args = self._chance, get_origin(kind), get_args(kind)
+        chance = self._chance
+        origin = get_origin(kind)
+        args = get_args(kind)
         if origin is Literal:
             return chance.choice(args)
         if origin in (Union, UnionType):

@@ -194,7 +194,8 @@ class Puppet:
 
     def tick(self, boot: str = "b1", seq: int = 0, **fields: int) -> None:
         self._beats += 1
-        number, sent_ms = fields.get("number", self._beats), fields.get("sent_ms", self._beats)
+        number = fields.get("number", self._beats)
+        sent_ms = fields.get("sent_ms", self._beats)
         self.tell(
             CODEC.encode(
                 HeartbeatEnvelope(boot, seq, sent_ms, Heartbeat(number, SupvisorsState.OPERATION))
@@ -545,7 +546,9 @@ class HubPuppet(Puppet):
 
     def __init__(self, name: str, url: str, subjects: Subjects) -> None:
         super().__init__(name)
-        self.user, self._subjects, self._asker = RawUser(url), subjects, ""
+        self.user = RawUser(url)
+        self._subjects = subjects
+        self._asker = ""
         mine = subjects.ask(name, "*"), subjects.answer(name, "*")
         self.user.subscribe(*mine, *(subjects.say(n, "*") for n in NAMES if n != name))
 
@@ -598,7 +601,8 @@ class HubDriver(LoopDriver):
         deaf_to: Collection[str] = (),
         interest: Interest = Interest.ALL,
     ) -> Agent:
-        agent, peers = Agent(name, self.run), [other for other in NAMES if other != name]
+        agent = Agent(name, self.run)
+        peers = [other for other in NAMES if other != name]
 
         def start() -> None:
             local = agent.local(boot, interest)

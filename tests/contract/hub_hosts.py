@@ -41,7 +41,8 @@ class HubHost(Agent):
 
     def begin(self, revision: int | None = None, token: int = 1) -> int:
         """Begin to read the lease, or to write it at a revision; on the loop."""
-        number, value = next(_numbers), LeaseValue(self.name, "b1", token)
+        number = next(_numbers)
+        value = LeaseValue(self.name, "b1", token)
         write = None if revision is None else WriteLease(number, revision, value)
         self.engine.lease(write or ReadLease(number))
         return number

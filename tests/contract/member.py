@@ -114,7 +114,8 @@ class Member:
         numbers = [0, 1, 1, 2, 3, 5, 10, 10**9, 10**12]
         self._any = Anything(self._chance, WORDS, numbers, self._mend)
         self._beat = self.site.peers[NAME].number
-        self._seq = self._alphas_beat = 0
+        self._seq = 0
+        self._alphas_beat = 0
         self._asked: list[int] = []
         self.dropped: dict[str, int] = {}
         self.sent: list[Any] = []

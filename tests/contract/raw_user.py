@@ -35,11 +35,14 @@ class RawUser:
     def __init__(self, url: str, seed: Path | None = None) -> None:
         self.heard: list[Heard] = []
         self.errors: list[str] = []
-        self.is_open, self._pongs, self._held = True, 0, b""
+        self.is_open = True
+        self._pongs = 0
+        self._held = b""
         self._socket = _connected(url)
         while not self._held.endswith(b"\r\n"):
             self._held += self._socket.recv(1)
-        info, self._held = json.loads(self._held[len("INFO") :]), b""
+        info = json.loads(self._held[len("INFO") :])
+        self._held = b""
         if url.startswith("tls:"):
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname = False
@@ -87,7 +90,8 @@ class RawUser:
 
     def settle(self) -> None:
         """Return when the server has taken all that was sent, or has ended the connection."""
-        pongs, end_s = self._pongs, time.monotonic() + TIMEOUT_S
+        pongs = self._pongs
+        end_s = time.monotonic() + TIMEOUT_S
         self.send(b"PING\r\n")
         while self.is_open and self._pongs == pongs:
             assert time.monotonic() < end_s, "the server does not answer"
@@ -100,7 +104,9 @@ class RawUser:
                 data = self._socket.recv(1 << 20)
             except (ConnectionError, ssl.SSLError):
                 data = b""
-            self.is_open, self._held, wait_s = bool(data), self._held + data, 0
+            self.is_open = bool(data)
+            self._held = self._held + data
+            wait_s = 0
         while b"\r\n" in self._held and self._take():
             pass
 
@@ -111,7 +117,8 @@ class RawUser:
         line, _, rest = self._held.partition(b"\r\n")
         words = line.decode("latin-1").split(" ")
         if words[0] in ("MSG", "HMSG"):
-            begin, end = int(words[-2]) if words[0] == "HMSG" else 0, int(words[-1])
+            begin = int(words[-2]) if words[0] == "HMSG" else 0
+            end = int(words[-1])
             if len(rest) < end + 2:
                 return False
             self.heard.append(Heard(words[1], rest[begin:end]))

@@ -275,7 +275,8 @@ def records() -> st.SearchStrategy[StreamRecord]:
 
 @st.composite
 def _pasts(draw: st.DrawFn) -> Past:
-    address, events = draw(_words), []
+    address = draw(_words)
+    events = []
     for number in sorted(draw(st.sets(st.integers(1, PUBLISHED_MAX), max_size=3))):
         changed = draw(_changes)
         body = ProcessEvent(

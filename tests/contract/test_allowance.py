@@ -30,7 +30,8 @@ def test_who_floods_is_heard_to_live_and_of_the_rest_so_much_only(
 ) -> None:
     burst = 1_000_000
     monkeypatch.setattr(allowance, "BURST_BYTES", burst)
-    codec, session = Codec(), BusSession("alpha", "1", ["beta"], lambda *_: None)
+    codec = Codec()
+    session = BusSession("alpha", "1", ["beta"], lambda *_: None)
     processes = tuple(ProcessInfo("g", f"p{n}", ProcessState.RUNNING) for n in range(3000))
     long = codec.encode(RecordEnvelope("1", 1, GroupsReset("beta", "tap", 1, processes)))
     assert len(long) < STREAM_BYTES_MAX

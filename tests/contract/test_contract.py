@@ -577,11 +577,13 @@ def a_call(number: int) -> Call:
 def test_a_repeated_call_and_its_outcome_come_again(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
-    order, outcome = CallEnvelope(a_call(1)), CallResultEnvelope(CallResult("1", "FAILED", "why"))
+    order = CallEnvelope(a_call(1))
+    outcome = CallResultEnvelope(CallResult("1", "FAILED", "why"))
     for envelope in (order, order, outcome, outcome):
         beta.ask("alpha", CODEC.encode(envelope))
     driver.until(lambda: len(alpha.facts) == 4)
-    asked, answered = CallReceived("beta", order.call), CallResultReceived("beta", outcome.answer)
+    asked = CallReceived("beta", order.call)
+    answered = CallResultReceived("beta", outcome.answer)
     assert alpha.facts == [asked, asked, answered, answered]
 
 

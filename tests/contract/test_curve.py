@@ -104,7 +104,8 @@ class Host:
 @asynccontextmanager
 async def hosts() -> AsyncIterator[tuple[Host, Host]]:
     """Two hosts that know each other's keys."""
-    alpha, beta = Host("alpha"), Host("beta")
+    alpha = Host("alpha")
+    beta = Host("beta")
     alpha.knows(beta)
     beta.knows(alpha)
     try:
@@ -193,7 +194,8 @@ def test_the_sender_is_who_the_key_says_and_not_who_the_message_says() -> None:
 def test_what_came_without_a_key_has_no_sender() -> None:
     async def test() -> None:
         async with hosts() as (alpha, _):
-            one, other = alpha.socket(zmq.PAIR), alpha.socket(zmq.PAIR)
+            one = alpha.socket(zmq.PAIR)
+            other = alpha.socket(zmq.PAIR)
             port = one.bind_to_random_port("tcp://127.0.0.1")
             other.connect(f"tcp://127.0.0.1:{port}")
             other.send(b"hello")
@@ -295,7 +297,8 @@ def test_a_peer_that_changes_its_key_is_reached_with_either() -> None:
 
     async def test() -> None:
         async with hosts() as (alpha, beta):
-            old, new = alpha.keys, pair()
+            old = alpha.keys
+            new = pair()
             beta.keys = replace(beta.keys, coming={"alpha": new[0]})
             beta.security.reload(beta.keys)
             router, port = alpha.bound()
@@ -567,7 +570,8 @@ def test_closing_leaves_no_reader_in_the_loop() -> None:
 
 
 def test_a_crowd_of_keys_does_not_fill_the_log() -> None:
-    log, now = Heard(), 0.0
+    log = Heard()
+    now = 0.0
     complaints = HandshakeLog(log, lambda: now)
     for number in range(1000):
         complaints.refuse("bus", f"key {number}", "192.0.2.1", "")

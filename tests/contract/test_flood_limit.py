@@ -163,7 +163,8 @@ def test_the_server_stops_delivering_a_flood(
 ) -> None:
     monkeypatch.setattr(flood_limit, "MUTE_MIN_S", 600)
     monkeypatch.setattr(flood_limit, "MESSAGES_MAX", limit)
-    hosts, alpha = cluster.hosts, cluster.alpha
+    hosts = cluster.hosts
+    alpha = cluster.alpha
     revision = hosts.read(alpha).revision
     main_connection = cluster.connections()["alpha"]["cid"]
     cluster.send(cluster.subjects, 2000, data)
@@ -189,7 +190,8 @@ def test_a_member_is_received_again_after_a_single_burst(cluster: Cluster) -> No
 def test_the_server_delivers_nothing_of_a_fenced_member_until_it_is_unfenced(
     cluster: Cluster,
 ) -> None:
-    hosts, alpha = cluster.hosts, cluster.alpha
+    hosts = cluster.hosts
+    alpha = cluster.alpha
     member = cluster.start("m")
     cluster.wait_for_heartbeat(member)
     hosts.run(lambda: alpha.bus.cut("m"))
@@ -210,7 +212,8 @@ def test_directors_do_not_wait_for_the_backlog_of_members(
 ) -> None:
     backlog = 100_000
     monkeypatch.setattr(flood_limit, "MESSAGES_MAX", 2 * backlog)
-    hosts, alpha = cluster.hosts, cluster.alpha
+    hosts = cluster.hosts
+    alpha = cluster.alpha
     beta = cluster.start("beta")
     hosts.read(alpha)
     cluster.send([hosts.subjects.say("m", "rec")], backlog)
@@ -252,7 +255,8 @@ def test_the_loss_of_only_the_members_connection_is_reported_and_repaired(
 ) -> None:
     """The server disconnects a slow consumer. No member may become SILENT because of that."""
     monkeypatch.setattr(flood_limit, "MESSAGES_MAX", 10**9)
-    hosts, alpha = cluster.hosts, cluster.alpha
+    hosts = cluster.hosts
+    alpha = cluster.alpha
     main_connection = cluster.connections()["alpha"]["cid"]
     while "alpha (members)" in cluster.connections():
         cluster.send([hosts.subjects.say("m", "rec")], 40, bytes(1_000_000))

@@ -102,7 +102,8 @@ def test_another_user_orders_nothing(driver: Guarded) -> None:
 
 @pytest.mark.parametrize("attack", [ORDER, AGAIN_AND_AGAIN])
 def test_another_user_keeps_no_peer_away(driver: Guarded, attack: str) -> None:
-    alpha, beta = driver.agent("alpha"), driver.puppet("beta")
+    alpha = driver.agent("alpha")
+    beta = driver.puppet("beta")
     harmless = replace(CALL, namespec="shop:db")
     with connected_as_nobody(driver.ends["alpha"].ask_port, 1, attack):
         driver.until(lambda: driver.gate.cut_counts[HIS], lambda: look(driver.gate))
@@ -130,7 +131,8 @@ def test_where_keys_say_who_it_is_connections_have_a_limit() -> None:
     driver = MeshDriver()
     own, *peers = driver.ends.values()
     gate = Gate(own, peers)
-    alpha, beta = driver.agent("alpha"), driver.agent("beta")
+    alpha = driver.agent("alpha")
+    beta = driver.agent("beta")
     driver.until(lambda: beta.of(HeartbeatReceived, "alpha"), alpha.tick)
     places = PLACES + PLACES_PER_PEER * len(peers)
     count = 300

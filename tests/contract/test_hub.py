@@ -124,8 +124,10 @@ def test_the_port_for_other_servers_is_a_wrong_port(hosts: HubHosts, tmp_path: P
 def test_the_later_of_two_agents_of_one_name_waits_until_the_first_ends(
     hosts: HubHosts, hub_url: str
 ) -> None:
-    alpha, first = hosts.up("alpha", [hub_url]), hosts.up("m", [hub_url])
-    later, here = hosts.start("m", [hub_url], "b2"), socket.gethostname()
+    alpha = hosts.up("alpha", [hub_url])
+    first = hosts.up("m", [hub_url])
+    later = hosts.start("m", [hub_url], "b2")
+    here = socket.gethostname()
     hosts.until(lambda: later.shown("already uses the name"), later.tick)
     hosts.told(
         later,
@@ -151,7 +153,8 @@ def test_only_an_answer_may_be_longer_than_the_server_takes(
 ) -> None:
     hub.configure("max_payload: 4096")
     hub.start()
-    alpha, beta = hosts.up("alpha", hub.urls), hosts.up("beta", hub.urls)
+    alpha = hosts.up("alpha", hub.urls)
+    beta = hosts.up("beta", hub.urls)
     assert alpha.bus.bytes_max == 4096
     answers: list[bytes] = []
     alpha.request("beta", b'"%b"' % (b"x" * 4096), print)
@@ -166,7 +169,8 @@ def test_only_an_answer_may_be_longer_than_the_server_takes(
 
 
 def test_parts_that_make_no_answer_are_dropped(hosts: HubHosts, hub_url: str) -> None:
-    alpha, beta = hosts.up("alpha", [hub_url]), hosts.puppet("beta", hub_url)
+    alpha = hosts.up("alpha", [hub_url])
+    beta = hosts.puppet("beta", hub_url)
 
     def send(place: str, part: bytes) -> None:
         headers = f"NATS/1.0\r\n{PART}: {place}\r\n\r\n".encode()
@@ -174,7 +178,8 @@ def test_parts_that_make_no_answer_are_dropped(hosts: HubHosts, hub_url: str) ->
 
     answers: list[bytes] = []
     alpha.request("beta", b"0", answers.append)
-    whole, half = CODEC.encode(RelayReply(1, msgspec.Raw(b"7"))), b"x" * (ANSWER_BYTES_MAX // 2 + 1)
+    whole = CODEC.encode(RelayReply(1, msgspec.Raw(b"7")))
+    half = b"x" * (ANSWER_BYTES_MAX // 2 + 1)
     for place, part in [("5 9", b"x"), ("", b""), ("0 0", half), (f"{len(half)} 0", half)]:
         send(place, part)
     send(f"0 {len(whole)}", whole[:9])
@@ -205,11 +210,9 @@ def test_a_director_hears_a_name_with_dots_and_none_that_is_no_name(
 
 
 def test_ten_megabytes_and_floods_are_dropped_and_counted(hosts: HubHosts, hub_url: str) -> None:
-    alpha, beta, subjects = (
-        hosts.up("alpha", [hub_url]),
-        hosts.puppet("beta", hub_url),
-        hosts.subjects,
-    )
+    alpha = hosts.up("alpha", [hub_url])
+    beta = hosts.puppet("beta", hub_url)
+    subjects = hosts.subjects
     for subject in (subjects.ask("alpha", "beta"), subjects.say("beta", "rec")):
         beta.user.publish(subject, b"x" * 10_000_000)
     for _ in range(10_000):
@@ -236,7 +239,8 @@ def test_each_of_200_rounds_of_8_writers_has_one_winner(hosts: HubHosts, tmp_pat
         for writer in writers:
             hosts.read(writer)
         assert writers[0].engine.troubles() == []
-        revision, rounds = 0, 0
+        revision = 0
+        rounds = 0
         while rounds < 200:
             outcomes, winners = race(hosts, writers, revision, rounds)
             assert outcomes["done"] <= 1
@@ -261,7 +265,8 @@ def race(
 
 
 def test_a_write_that_is_begun_with_the_close_still_leaves(hosts: HubHosts, hub_url: str) -> None:
-    alpha, beta = hosts.up("alpha", [hub_url]), hosts.up("beta", [hub_url])
+    alpha = hosts.up("alpha", [hub_url])
+    beta = hosts.up("beta", [hub_url])
     hosts.read(alpha)
     revision = hosts.lease(alpha, 0).revision
 
@@ -322,7 +327,8 @@ def test_a_trouble_too_many_is_shown_when_another_one_ends() -> None:
 
 
 def test_a_bucket_in_memory_is_no_lease_until_it_is_deleted(hosts: HubHosts, hub_url: str) -> None:
-    stream, operator = hosts.subjects.lease_stream, hosts.puppet("omega", hub_url).user
+    stream = hosts.subjects.lease_stream
+    operator = hosts.puppet("omega", hub_url).user
     config = {"name": stream, "subjects": [hosts.subjects.key(">")], "storage": "memory"}
     operator.request(api("CREATE", stream), config)
     alpha = hosts.up("alpha", [hub_url])
@@ -344,7 +350,8 @@ def test_a_bucket_of_an_operator_serves_with_a_warning(hosts: HubHosts, hub_url:
 
 
 def test_a_bucket_that_is_deleted_is_made_anew_and_told(hosts: HubHosts, hub_url: str) -> None:
-    alpha, beta = hosts.up("alpha", [hub_url]), hosts.up("beta", [hub_url])
+    alpha = hosts.up("alpha", [hub_url])
+    beta = hosts.up("beta", [hub_url])
     for host in (alpha, beta):
         hosts.read(host)
     revision = hosts.lease(alpha, 0).revision
@@ -363,7 +370,8 @@ def test_a_server_without_jetstream_carries_beats_and_is_told(
     monkeypatch.setattr(jetstream, "PATIENCE_S", 0.0)
     hub.configure("", has_jetstream=False)
     hub.start()
-    alpha, member = hosts.up("alpha", hub.urls), hosts.up("m", hub.urls)
+    alpha = hosts.up("alpha", hub.urls)
+    member = hosts.up("m", hub.urls)
     hosts.told(
         alpha, "the NATS servers cannot store the master lease", "jetstream { store_dir: DIR }"
     )
@@ -376,7 +384,8 @@ def test_an_old_server_carries_beats_and_gives_no_lease(hosts: HubHosts, tmp_pat
     hub = NatsServers(tmp_path, [ServerPlace(free_port(), free_port())], str(OLD_NATS_SERVER))
     hub.start()
     try:
-        alpha, member = hosts.up("alpha", hub.urls), hosts.up("m", hub.urls)
+        alpha = hosts.up("alpha", hub.urls)
+        member = hosts.up("m", hub.urls)
         hosts.told(alpha, "the server runs NATS 2.", "no master. Hint: upgrade that server to 2.11")
         assert hosts.lease(alpha, 0).outcome == "failed"
         hears(hosts, alpha, member)

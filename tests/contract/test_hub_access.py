@@ -131,7 +131,8 @@ def test_what_a_member_makes_the_server_say_spoils_no_lease_and_no_name(
     subjects = hosts.subjects
     hosts.read(alpha)
     hosts.lease(alpha, 0)
-    before, inbox = hosts.read(alpha), f"{subjects.inbox('m')}.x"
+    before = hosts.read(alpha)
+    inbox = f"{subjects.inbox('m')}.x"
     hosts.until(lambda: b"seq" in member.request(subjects.event("m", "b1"), 0, inbox))
     heard = [
         subjects.say("beta", "beat"),
@@ -199,7 +200,8 @@ def test_a_credential_is_revoked_and_given_back_by_a_reload(
 
 
 def test_a_missing_permission_is_named(hosts: HubHosts, hub: NatsServers) -> None:
-    subjects, users = hosts.subjects, hub.users(hosts.subjects.site, NAMES, DIRECTORS)
+    subjects = hosts.subjects
+    users = hub.users(hosts.subjects.site, NAMES, DIRECTORS)
     alpha = hosts.up("alpha", hub.urls, credentials=str(hub.seed_of("alpha")))
     hub.configure(users.replace(subjects.lead("alpha"), subjects.lead("nobody")))
     hub.reload()
@@ -289,7 +291,8 @@ def test_a_certificate_is_a_credential(hosts: HubHosts, bare: NatsServers, tmp_p
         return {"cert": cert, "key": key}
 
     authority = made("ca", "-addext", "keyUsage=keyCertSign")
-    signed, ca = ("-CA", authority["cert"], "-CAkey", authority["key"]), authority["cert"]
+    signed = ("-CA", authority["cert"], "-CAkey", authority["key"])
+    ca = authority["cert"]
     server = made("server", *signed, "-addext", "subjectAltName=IP:127.0.0.1")
     tls = {"cert_file": server["cert"], "key_file": server["key"], "ca_file": ca}
     users = account(hosts.subjects.site, {"alpha": "CN=alpha", "m": "CN=m"}, DIRECTORS)

@@ -127,7 +127,8 @@ def test_an_address_without_peers_opens_nothing(driver: MeshDriver) -> None:
 
 @pytest.mark.parametrize("offset", [0, 2])
 def test_links_to_its_first_peer_once_its_own_port_is_free(driver: MeshDriver, offset: int) -> None:
-    own, beta = driver.ends["alpha"], driver.ends["beta"]
+    own = driver.ends["alpha"]
+    beta = driver.ends["beta"]
     taken: list[Any] = []
 
     async def make() -> ZmqEngine:
@@ -220,7 +221,8 @@ class Linked:
 
     def __init__(self, driver: MeshDriver, *ips: str) -> None:
         self.heard: list[bytes] = []
-        self._driver, self._ips = driver, ips
+        self._driver = driver
+        self._ips = ips
         driver.run(self._make)
 
     def _make(self) -> None:
@@ -308,7 +310,8 @@ def test_a_message_of_more_than_one_frame_is_none(driver: MeshDriver) -> None:
 
 
 def test_a_record_that_is_too_long_is_fetched_as_a_list(driver: MeshDriver) -> None:
-    alpha, beta = driver.agent("alpha"), driver.agent("beta")
+    alpha = driver.agent("alpha")
+    beta = driver.agent("beta")
     beta.lists["beta"] = a_list(0)
     driver.until(lambda: alpha.of(HeartbeatReceived), beta.tick)
     driver.until(lambda: alpha.of(SnapshotReceived), lambda: alpha.fetch("beta", "b1"))
@@ -334,7 +337,8 @@ def test_what_is_dropped_is_told_ever_less_often(driver: MeshDriver) -> None:
 
 
 def test_who_is_sent_away_hears_nothing_more(driver: MeshDriver) -> None:
-    alpha, beta = driver.agent("alpha"), driver.agent("beta")
+    alpha = driver.agent("alpha")
+    beta = driver.agent("beta")
     with driver.context.socket(zmq.SUB) as stranger:
         stranger.setsockopt(zmq.RECONNECT_IVL, -1)  # it does not come back
         stranger.subscribe(b"")
@@ -367,7 +371,8 @@ def test_a_turn_of_the_loop_gives_each_peer_its_share(driver: MeshDriver) -> Non
 
     def fill() -> None:
         for name in ("flood", "calm"):
-            back, front = driver.context.socket(zmq.PAIR), driver.context.socket(zmq.PAIR)
+            back = driver.context.socket(zmq.PAIR)
+            front = driver.context.socket(zmq.PAIR)
             back.bind(f"inproc://{name}")
             front.connect(f"inproc://{name}")
             for _ in range(BATCH * 5 if name == "flood" else 1):
@@ -391,7 +396,8 @@ def test_a_reader_that_is_closed_by_what_it_reads_reads_no_more(driver: MeshDriv
         readers[0].close()
 
     def fill() -> None:
-        back, front = driver.context.socket(zmq.PAIR), driver.context.socket(zmq.PAIR)
+        back = driver.context.socket(zmq.PAIR)
+        front = driver.context.socket(zmq.PAIR)
         back.bind("inproc://closing")
         front.connect("inproc://closing")
         for text in (b"1", b"2"):

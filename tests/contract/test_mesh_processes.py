@@ -62,7 +62,8 @@ def test_a_frozen_peer_costs_the_others_nothing(
 ) -> None:
     monkeypatch.setattr(allowance, "BYTES_PER_S", 10**12)  # gamma hears all of the flood
     monkeypatch.setattr("supvisors.bus.zmq.transport.LINGER_MS", LINGER_MS)
-    alpha, gamma = driver.agent("alpha"), driver.agent("gamma")
+    alpha = driver.agent("alpha")
+    gamma = driver.agent("gamma")
     alpha.lists["alpha"] = a_list(0)
     ends = [driver.ends[name] for name in ("beta", "alpha", "gamma")]
     words = [word for end in ends for word in (end.name, end.port)]

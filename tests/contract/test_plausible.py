@@ -21,7 +21,8 @@ def test_what_a_site_comes_to_in_its_life_is_plausible(wall_ns: int) -> None:
 
 
 def test_above_the_highest_there_is_room_a_moment_later() -> None:
-    count, stamp = (NOW_NS + DAY_NS) // 10**9, NOW_NS + CENTURY_NS
+    count = (NOW_NS + DAY_NS) // 10**9
+    stamp = NOW_NS + CENTURY_NS
     assert is_count(count, NOW_NS)
     assert not is_count(count + 1, NOW_NS)
     assert is_count(count + 1, NOW_NS + 10**9)

@@ -34,12 +34,17 @@ class Reality:
 
     def __init__(self, rng: random.Random, faults: float) -> None:
         self.driver = MemoryDriver()
-        self.rng, self.faults = rng, faults
+        self.rng = rng
+        self.faults = faults
         self.network = self.driver.network
         self.network._rule = self.rule
         self.facts: list[BusFact] = []
-        self.boots = self.seq = self.number = self.records = 0
-        self.heard_boot, self.wants = "", False
+        self.boots = 0
+        self.seq = 0
+        self.number = 0
+        self.records = 0
+        self.heard_boot = ""
+        self.wants = False
         self.alpha = self.network.attach(
             "alpha", ["beta"], LocalAgent("a", lambda *_: None, self.take)
         )
@@ -56,7 +61,8 @@ class Reality:
         if self.boots:
             self.beta.close()
         self.boots += 1
-        self.number = self.seq = 0
+        self.number = 0
+        self.seq = 0
         boot = f"b{self.boots}"
         self.beta: MemoryTransport = self.network.attach(
             "beta", ["alpha"], LocalAgent(boot, lambda *_: a_list(self.records), lambda _: None)
@@ -102,13 +108,17 @@ class Reality:
 
     def check(self) -> None:
         """The facts of each boot: beats rise; a list, then records without a hole."""
-        boot, heartbeat, shown = "", 0, None
+        boot = ""
+        heartbeat = 0
+        shown = None
         for fact in self.facts:
             match fact:
                 case HeartbeatReceived(incarnation=ticked, heartbeat=Heartbeat(number=number)):
                     if ticked != boot:
                         assert int(ticked[1:]) > int(boot[1:] or "0"), "a dead agent came back"
-                        boot, heartbeat, shown = ticked, 0, None
+                        boot = ticked
+                        heartbeat = 0
+                        shown = None
                     assert number > heartbeat
                     heartbeat = number
                 case SnapshotReceived(incarnation=fetched, peer_list=PeerSnapshot(tap_seq=seq)):
@@ -173,7 +183,8 @@ def test_an_outbox_keeps_the_last_records() -> None:
 
 def test_a_frozen_agent_takes_everything_in_order_when_it_thaws() -> None:
     driver = MemoryDriver()
-    alpha, beta = driver.agent("alpha"), driver.agent("beta")
+    alpha = driver.agent("alpha")
+    beta = driver.agent("beta")
     beta.lists["beta"] = a_list(0)
     driver.until(lambda: alpha.of(HeartbeatReceived), beta.tick)
     alpha.fetch("beta", "b1")

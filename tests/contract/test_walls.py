@@ -38,7 +38,9 @@ class End:
     def __init__(self, name: str, ends: dict[str, Endpoint]) -> None:
         (self.other,) = ends.keys() - {name}
         self.facts: list[BusFact] = []
-        self.log, self._context, self._beats = Heard(), zmq.Context(), 0
+        self.log = Heard()
+        self._context = zmq.Context()
+        self._beats = 0
         self.keys = Keys(PAIRS[name][0], PAIRS[name][1], {self.other: PAIRS[self.other][0]}, {})
         self.security = CurveSecurity(self._context, self.keys, name, self.log)
         agent = LocalAgent("1", lambda *_asked: a_list(1), self.facts.append)

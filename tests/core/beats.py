@@ -20,7 +20,8 @@ def long_form(heartbeat: Heartbeat, sender: str, addresses: Sequence[str]) -> He
     sets = heartbeat.peers
     if sets is None:
         return heartbeat
-    unheard, unlisted = named(sets.unheard, addresses), named(sets.unlisted, addresses)
+    unheard = named(sets.unheard, addresses)
+    unlisted = named(sets.unlisted, addresses)
     heard = tuple(name for name in addresses if name != sender and name not in unheard)
     told = {away.address: away for away in heartbeat.away}
     return replace(

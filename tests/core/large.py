@@ -110,7 +110,8 @@ class LargeSite:
         self._state = ProcessState.RUNNING if is_running else ProcessState.STOPPED
         self._orders: deque[tuple[str, str, str, str, RunCommand | None]] = deque()
         self.names = [f"host{n:04}" for n in range(size)]
-        self._probe, self._is_same = probe, is_same
+        self._probe = probe
+        self._is_same = is_same
         self.core = Core(
             self.names,
             self.names[0],
@@ -120,7 +121,9 @@ class LargeSite:
             digests=DIGESTS,
             witness=SECRET,
         )
-        self._now, self._number, self._seq = 0.0, 0, 0
+        self._now = 0.0
+        self._number = 0
+        self._seq = 0
         self._taps = {
             name: Tap(name, BOOT, known={(i.group, i.name): i for i in self._infos(name)})
             for name in self.names
@@ -243,7 +246,8 @@ class LargeSite:
     def _obey(
         self, host: str, call_id: str, verb: str, namespec: str, run: RunCommand | None
     ) -> list[Output]:
-        is_here, (group, _, name) = host == "", namespec.partition(":")
+        is_here = host == ""
+        (group, _, name) = namespec.partition(":")
         answer = CallResultReceived(host, CallResult(call_id))
         outputs = self._handle(LocalResult(call_id, "", "") if is_here else answer)
         state = ProcessState.RUNNING if verb == "start" else ProcessState.STOPPED

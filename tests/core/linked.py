@@ -105,7 +105,8 @@ class Linked:
         if self._topology is Topology.STAR and name not in self._directors:
             known = (name, *self._directors)
             roster = tuple(entry(e.name, e.slot) for e in roster if e.name in known)
-        names, boot = [each.name for each in roster], f"{name}-{self.now}"
+        names = [each.name for each in roster]
+        boot = f"{name}-{self.now}"
         options = CoreOptions(
             quorum=None, directors=self._directors, topology=self._topology, consoles=self._consoles
         )
@@ -201,7 +202,8 @@ class Linked:
         ]
 
     def _perform(self, name: str, output: Output) -> None:
-        node, peers = self.nodes[name], self._peers(name)
+        node = self.nodes[name]
+        peers = self._peers(name)
         node.outputs.append(output)
         match output:
             case SendHeartbeat(heartbeat):

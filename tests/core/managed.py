@@ -122,7 +122,8 @@ class Managed(Stage):
         self.refuses: dict[str, str] = {}
         self.mute: set[str] = set()
         self.done: list[Told] = []
-        self._wall_ns = self._request = 0
+        self._wall_ns = 0
+        self._request = 0
         self._direct_commands: list[Told] = []
         self._asked: set[str] = set()
         self.turn(started or Started())

@@ -16,7 +16,8 @@ from tests.core.taps import Tap, tap
 from tests.sim.storage import Stream
 
 DIRECTORS: Final = (LOCAL, "beta", "gamma")
-UP, DOWN = NatsLink(is_up=True), NatsLink(is_up=False)
+UP = NatsLink(is_up=True)
+DOWN = NatsLink(is_up=False)
 
 
 @dataclass
@@ -32,7 +33,8 @@ class Key:
             return LeaseResult(operation.number, "done", self.revision, self.value)
         if operation.revision != self.revision:
             return LeaseResult(operation.number, "refused")
-        self.revision, self.value = self.revision + 1, operation.value
+        self.revision = self.revision + 1
+        self.value = operation.value
         return LeaseResult(operation.number, "done", self.revision)
 
 

@@ -155,7 +155,8 @@ def acknowledgements(outputs: Sequence[Output]) -> list[TableState]:
 
 def shared_of(*peers: str) -> Shared:
     """Return the shared value of a core of alpha, for a test of one part alone."""
-    addresses, outbox = AddressTable((LOCAL, *peers), LOCAL), Outbox()
+    addresses = AddressTable((LOCAL, *peers), LOCAL)
+    outbox = Outbox()
     processes = ProcessTable(addresses, NO_RULES)
     publisher = StatusPublisher(processes, outbox)
     return Shared(addresses, processes, publisher, outbox, Clock())

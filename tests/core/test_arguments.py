@@ -16,7 +16,8 @@ from supvisors.model import ProcessState as S
 from tests.core.managed import Managed, ranks
 from tests.core.stage import LOCAL, of
 
-WEB, TOOL = "shop:web", "free:tool"
+WEB = "shop:web"
+TOOL = "free:tool"
 GIVEN = "one 'two three'"
 
 

@@ -18,7 +18,8 @@ from supvisors.model import ProcessState as S
 from tests.core.managed import Managed, ranks
 from tests.core.stage import LOCAL
 
-DB, WEB = "shop:db", "shop:web"
+DB = "shop:db"
+WEB = "shop:web"
 
 
 def crashed(rules: dict[str, ProcessRule] | None = None, name: str = WEB) -> Managed:
@@ -29,8 +30,10 @@ def crashed(rules: dict[str, ProcessRule] | None = None, name: str = WEB) -> Man
     return it
 
 
-STOP_WEB, STOP_DB = f"stop {WEB} at alpha", f"stop {DB} at alpha"
-START_DB, START_WEB = f"start {DB} at alpha", f"start {WEB} at alpha"
+STOP_WEB = f"stop {WEB} at alpha"
+STOP_DB = f"stop {DB} at alpha"
+START_DB = f"start {DB} at alpha"
+START_WEB = f"start {WEB} at alpha"
 
 
 @pytest.mark.parametrize(

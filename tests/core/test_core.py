@@ -190,7 +190,8 @@ def test_an_unexpected_exit_is_told_with_its_facts() -> None:
 
 def test_events_are_numbered_without_holes_whatever_becomes_of_groups() -> None:
     """Clients see from the numbers whether they have all."""
-    local, peer = tap("alpha"), tap("beta")
+    local = tap("alpha")
+    peer = tap("beta")
     core = started(local, peer)
     numbers: dict[str, list[int]] = {"alpha": [], "beta": []}
     for source in (local, peer, local, peer):
@@ -397,7 +398,8 @@ def test_a_reload_under_a_living_agent_leads_back_to_operation() -> None:
 
 
 def test_one_supervisord_of_several_does_not_decide_for_all() -> None:
-    alpha, beta = tap("alpha"), tap("beta")
+    alpha = tap("alpha")
+    beta = tap("beta")
     core = started(alpha, beta)
     outputs = core.handle(1.0, heard("alpha", beta.leaving("shutdown")))
     assert bodies(outputs) == []
@@ -481,7 +483,8 @@ def test_an_address_is_listed_once_and_ours_is_listed() -> None:
 
 
 def test_the_view_shows_conflicts_and_each_address_in_list_order() -> None:
-    alpha, beta = tap("alpha", web="RUNNING"), tap("beta", web="STARTING")
+    alpha = tap("alpha", web="RUNNING")
+    beta = tap("beta", web="STARTING")
     core = started(beta, alpha, rules={"shop:db": ProcessRule()}, addresses=("alpha", "beta"))
     assert core.view().conflicts == ("shop:web",)
     assert core.view().processes == (

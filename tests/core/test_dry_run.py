@@ -139,7 +139,8 @@ def test_loss_predicts_the_failover_of_a_self_fenced_program_on_any_host() -> No
 
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_no_state_of_a_stormy_site_breaks_a_dry_run(seed: int) -> None:
-    chance, outcomes = random.Random(seed), []
+    chance = random.Random(seed)
+    outcomes = []
 
     class Curious(Core):
         def handle(self, now: float, input_: Input) -> list[Output]:

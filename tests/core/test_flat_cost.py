@@ -41,7 +41,8 @@ class Visits:
     def _count(self, name: str, step: Callable[[], list[Output]]) -> list[Output]:
         if len(self.counts[name]) == SAMPLES:
             return step()
-        self._lines, before = 0, sys.gettrace()
+        self._lines = 0
+        before = sys.gettrace()
         sys.settrace(self._trace)
         try:
             return step()

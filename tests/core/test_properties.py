@@ -86,7 +86,9 @@ def lists(group: str | None = None) -> st.SearchStrategy[list[ProcessInfo]]:
 
 @st.composite
 def changes(draw: st.DrawFn) -> Move:
-    index, info, pid = draw(st.integers(0, 2)), draw(infos()), draw(st.integers(0, 9))
+    index = draw(st.integers(0, 2))
+    info = draw(infos())
+    pid = draw(st.integers(0, 9))
     return lambda taps: taps[index % len(taps)].change(
         info.group,
         info.name,
@@ -100,8 +102,10 @@ def changes(draw: st.DrawFn) -> Move:
 
 @st.composite
 def group_moves(draw: st.DrawFn) -> Move:
-    index, group = draw(st.integers(0, 2)), draw(st.sampled_from(["shop", "office"]))
-    added, removed = draw(lists(group)), draw(st.booleans())
+    index = draw(st.integers(0, 2))
+    group = draw(st.sampled_from(["shop", "office"]))
+    added = draw(lists(group))
+    removed = draw(st.booleans())
     if removed:
         return lambda taps: taps[index % len(taps)].remove(group)
     return lambda taps: taps[index % len(taps)].add(group, added)
@@ -110,8 +114,10 @@ def group_moves(draw: st.DrawFn) -> Move:
 @st.composite
 def list_moves(draw: st.DrawFn) -> Move:
     """A reset, or a new list after records that were lost, perhaps of another supervisord."""
-    index, listed = draw(st.integers(0, 2)), draw(lists())
-    kind, boot = draw(st.sampled_from(["reset", "lost", "same"])), draw(st.sampled_from("ab"))
+    index = draw(st.integers(0, 2))
+    listed = draw(lists())
+    kind = draw(st.sampled_from(["reset", "lost", "same"]))
+    boot = draw(st.sampled_from("ab"))
 
     def move(taps: list[Tap]) -> Input:
         tap = taps[index % len(taps)]
@@ -128,7 +134,8 @@ def list_moves(draw: st.DrawFn) -> Move:
 
 @st.composite
 def other_moves(draw: st.DrawFn) -> Move:
-    index, kind = draw(st.integers(0, 2)), draw(st.sampled_from(["beat", "wake", "stranger"]))
+    index = draw(st.integers(0, 2))
+    kind = draw(st.sampled_from(["beat", "wake", "stranger"]))
     ms = draw(st.integers(1, 3)) * 1_000
     if kind == "wake":
         return lambda taps: Wake()
@@ -179,7 +186,8 @@ class History:
             yield move(self.taps)
 
     def steps(self) -> Iterator[Step]:
-        core, now = self.new_core(), 0.0
+        core = self.new_core()
+        now = 0.0
         for input_ in self.inputs():
             now += 2.0
             before = core.view()
@@ -368,7 +376,8 @@ def test_event_then_process_then_application_then_address(history: History) -> N
 
 @given(histories())
 def test_an_address_is_running_once_it_beat_and_its_list_is_loaded(history: History) -> None:
-    beaten, loaded = set(), set()
+    beaten = set()
+    loaded = set()
     for step in history.steps():
         if isinstance(step.input_, LocalTick):
             beaten.add(step.input_.address)

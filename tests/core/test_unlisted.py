@@ -45,7 +45,8 @@ def joined(*, heard_once: bool = False) -> Managed:
     it = Managed(ranks(web=1), waits=True)
     run = RunRecord("gamma", "b1", 1, generation=1, phase=Phase.RUNNING, has_started=True)
     it.core.table.apply([Assignment("shop:web", "", run)])
-    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta = it.peers["beta"]
+    gamma = it.peers["gamma"]
     beta.heartbeat = replace(
         beta.heartbeat, heard=(LOCAL, "gamma"), running=(LOCAL, "beta", "gamma")
     )

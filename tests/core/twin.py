@@ -68,7 +68,8 @@ def application_status(
         state = ApplicationState.RUNNING
     else:
         state = ApplicationState.STOPPED
-    major = minor = False
+    major = False
+    minor = False
     for process in members:
         rule = rules.get(f"{name}:{process.process_name}", ProcessRule())
         crashed = process.state is S.EXITED and not process.expected_exit

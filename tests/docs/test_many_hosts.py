@@ -114,7 +114,8 @@ def test_the_nats_loop_rejects_a_changed_or_forged_key(page: str, tmp_path: Path
     (script,) = (text.replace("ssh d1 ", "") for text in found if "keys nats --init" in text)
     options = "[supvisors]\ncluster = nats://n1\ndirectors = beta\nstate_dir = none\n"
     write(tmp_path, BASE + options)
-    key, other = public_nkey(new_seed()), public_nkey(new_seed())
+    key = public_nkey(new_seed())
+    other = public_nkey(new_seed())
 
     status, said = run(tmp_path, "bash", "-c", hostile_ssh(f"alpha {key}\n") + script)
     assert status == 0, said

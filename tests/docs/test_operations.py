@@ -42,7 +42,8 @@ def test_the_command_line_takes_it(words: list[str]) -> None:
     name, *rest = words
     app = command_of(name)
     if not isinstance(app, typer.Typer):
-        function, app = app, typer.Typer()
+        function = app
+        app = typer.Typer()
         app.command()(function)
     command: Any = typer.main.get_command(app)
     while rest and rest[0] in getattr(command, "commands", ()):
@@ -85,7 +86,8 @@ def test_a_site_is_upgraded_host_by_host_and_its_program_moves(tmp_path: Path, e
         options = QUICK
         if engine == "hub":
             options = on_hub(stack.enter_context(servers(tmp_path)), "alpha, beta, gamma")
-        rules, written = RULES.replace("alpha", "*"), programs({"shop": ("a_web",)})
+        rules = RULES.replace("alpha", "*")
+        written = programs({"shop": ("a_web",)})
         hosts = stack.enter_context(managed(tmp_path, rules, options, written))
         for site in hosts.sites.values():
             site.install("98.0")
@@ -103,14 +105,16 @@ def test_a_site_is_upgraded_host_by_host_and_its_program_moves(tmp_path: Path, e
 @pytest.mark.parametrize("engine", ["mesh", "star", "hub"])
 @pytest.mark.long("live-long")
 def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, engine: str) -> None:
-    old, new = codec.VERSION, codec.VERSION + 1
+    old = codec.VERSION
+    new = codec.VERSION + 1
     with ExitStack() as stack:
         options = QUICK
         if engine == "star":
             options += "\ncluster = star\ndirectors = alpha"
         elif engine == "hub":
             options = on_hub(stack.enter_context(servers(tmp_path)), "alpha, beta, gamma")
-        rules, written = RULES.replace("alpha", "*"), programs({"shop": ("a_web",)})
+        rules = RULES.replace("alpha", "*")
+        written = programs({"shop": ("a_web",)})
         hosts = stack.enter_context(managed(tmp_path, rules, options, written))
         for site in hosts.sites.values():
             site.install("98.0")
@@ -147,7 +151,8 @@ def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, eng
 
 def install_bus_version(site: Site, version: int) -> None:
     """Change the bus version in the package that `Site.install` has given to a host."""
-    bus, source = site.module_path("supvisors") / "bus", Path(codec.__file__)
+    bus = site.module_path("supvisors") / "bus"
+    source = Path(codec.__file__)
     bus.unlink()
     shutil.copytree(source.parent, bus, ignore=shutil.ignore_patterns("codec.*"))
     (bus / source.name).write_text(
@@ -159,7 +164,8 @@ def install_bus_version(site: Site, version: int) -> None:
 
 def upgrade(hosts: Cluster, name: str) -> None:
     """Take the five steps of the page."""
-    site, (other, _) = hosts.sites[name], hosts.others(name)
+    site = hosts.sites[name]
+    (other, _) = hosts.others(name)
 
     def order(at: str, *words: str) -> str:
         status, said = run(hosts.directory, "supvisors", *words, "-c", str(hosts.sites[at].conf))
@@ -192,7 +198,8 @@ def has_version_warning(hosts: Cluster, name: str) -> bool:
 @pytest.mark.slow
 def test_a_site_comes_back_from_its_backups_with_keys_and_stops(tmp_path: Path) -> None:
     (backup,) = re.findall(r"^\(umask .*\)$", TEXT, re.M)
-    names, written = ("alpha", "beta"), programs({"shop": ("a_db", "a_web")})
+    names = ("alpha", "beta")
+    written = programs({"shop": ("a_db", "a_web")})
     with managed(tmp_path, RULES, "", written, names=names) as hosts:
         make_keys(tmp_path, names)
         for name in names:  # the directory of a host stands for its root

@@ -165,7 +165,8 @@ class XmlRpc(HttpServer):
 
     def _called(self, call: CallFrame) -> str:
         """Do what the agent does."""
-        site, core = self._site, self._site.core
+        site = self._site
+        core = self._site.core
         params = [msgspec.json.decode(param) for param in call.params]
         sight = CommandContext(
             core.view,

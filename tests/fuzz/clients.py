@@ -53,7 +53,8 @@ class Clients(HttpServer):
 
     def _topics(self) -> str:
         """Let a client of ZeroMQ subscribe, take back, and say what is neither."""
-        chance, it = self.chance, self._stage
+        chance = self.chance
+        it = self._stage
         asked = []
         for _ in range(chance.choice((1, 2, 5, 20))):
             topic = chance.choice(TOPICS_ASKED)

@@ -70,7 +70,8 @@ class Hub(HttpServer):
         kinds = get_args(Envelope)
         self._envelopes = [CODEC.encode(anything.of(chance.choice(kinds))) for _ in range(300)]
         self._records = [_record(number) for number in range(1, 9)]
-        self._runner, self._turns = asyncio.Runner(), 0
+        self._runner = asyncio.Runner()
+        self._turns = 0
         self._errors: list[dict[str, Any]] = []
         self._runner.get_loop().set_exception_handler(lambda _, error: self._errors.append(error))
         self._server = self._runner.run(asyncio.start_server(self._attend, "127.0.0.1", 0))
@@ -106,7 +107,8 @@ class Hub(HttpServer):
         self._facts: asyncio.Queue[NatsFact] = asyncio.Queue()
         self._pongs: asyncio.Queue[None] = asyncio.Queue()
         self._sids = {}
-        self._log, interest = Heard(), Interest.DIRECTOR
+        self._log = Heard()
+        interest = Interest.DIRECTOR
         agent = LocalAgent(
             "b1",
             lambda *_: None,

@@ -25,7 +25,8 @@ class Journals(HttpServer):
 
     def __init__(self, chance: random.Random, directory: Path) -> None:
         super().__init__(chance, directory)
-        self._whole, self._damaged = directory / "whole", directory / "damaged"
+        self._whole = directory / "whole"
+        self._damaged = directory / "damaged"
         self._whole.mkdir()
         desk = ControlSocket(self._whole)
         for number in range(1, 40):

@@ -88,7 +88,8 @@ class Requests(HttpServer):
         return {key: self.chance.choice(VALUES) for key in keys if self.chance.random() < 0.3}
 
     def _request(self) -> bytes:
-        command, other = self.chance.choice(list(ROUTED.values())), self.chance.choice(OTHER_ROUTES)
+        command = self.chance.choice(list(ROUTED.values()))
+        other = self.chance.choice(OTHER_ROUTES)
         spec = command if self.chance.random() < 0.6 else other
         keys = [p.name for p in command.parameters if not command.is_in_path(p)]
         values = self._values(

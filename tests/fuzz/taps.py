@@ -56,7 +56,8 @@ class Taps(HttpServer):
             self._calls.answered(received[1])
 
     def turn(self) -> str:
-        chance, tap = self.chance, self._tap
+        chance = self.chance
+        tap = self._tap
         opening = json.dumps(chance.choice(OPENINGS)).encode()
         if chance.random() < 0.2:
             opening = bend(opening, [opening], chance)

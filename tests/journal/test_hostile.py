@@ -76,7 +76,9 @@ def test_a_client_that_reads_while_the_file_is_set_aside_spoils_nothing(
     """SQLite finds the parts of a journal by their names: old and new ones must never meet."""
     with closing(sqlite3.connect(directory / "events.db")) as file, file:
         file.executescript(DAMAGES["no text"])
-    replace, is_reached, may_go_on = os.replace, threading.Event(), threading.Event()
+    replace = os.replace
+    is_reached = threading.Event()
+    may_go_on = threading.Event()
 
     def pause_after(old: str, new: str) -> None:
         with suppress(FileNotFoundError):

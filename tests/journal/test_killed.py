@@ -54,7 +54,8 @@ def test_how_far_others_were_heard_survives_a_kill(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_what_was_taken_survives_kills(tmp_path: Path) -> None:
     chance = random.Random(5)
-    number, checked = 1, 0
+    number = 1
+    checked = 0
     for _ in range(KILLS):
         taker = subprocess.Popen(
             [sys.executable, "-c", TAKER, str(tmp_path), str(number)],

@@ -27,7 +27,8 @@ from supvisors.system.position_file import PositionFile
 from tests.journal.harness import Heard
 from tests.live.hub import servers
 
-FIRST, SECOND = "a" * 16, "b" * 16
+FIRST = "a" * 16
+SECOND = "b" * 16
 BODY = ProcessEvent("shop", "web", ProcessState.RUNNING, True, 1, 7, "d.1")
 
 
@@ -35,7 +36,9 @@ class Host:
     """The journal of one host, and its outbox while its agent runs."""
 
     def __init__(self, engine: NatsEngine, mark: Path) -> None:
-        self.store, self._mark, self.ring = engine.events, mark, EventRing()
+        self.store = engine.events
+        self._mark = mark
+        self.ring = EventRing()
         self.log = Heard()
         self.start()
 

@@ -32,7 +32,8 @@ class Memory:
     def take(
         self, number: int, address: str = "alpha", boot: str = "b1", reason: str = "a rule"
     ) -> None:
-        event, source = body(address), (address, boot, number)
+        event = body(address)
+        source = (address, boot, number)
         if self.desk is None:
             self._ring.take(Publish(event, source, ProcessFacts.of(ENDED, 2, reason)))
             return

@@ -20,7 +20,8 @@ def store(tmp_path: Path) -> KeyStore:
 
 
 def test_the_old_key_stays_until_the_new_one_takes_its_place(store: KeyStore) -> None:
-    keys, change = store.load(), KeyRotation(store)
+    keys = store.load()
+    change = KeyRotation(store)
     assert not change.is_begun()
     assert change.begin()
     assert change.is_begun()
@@ -69,7 +70,8 @@ def test_a_running_agent_takes_another_own_key(store: KeyStore) -> None:
 
 
 def test_both_keys_of_a_peer_count_until_it_uses_the_new_one(store: KeyStore) -> None:
-    old, new = new_key(), new_key()
+    old = new_key()
+    new = new_key()
     store.add("beta", old)
     keys = store.load()
     assert store.reload(keys) is None
@@ -88,7 +90,9 @@ def test_both_keys_of_a_peer_count_until_it_uses_the_new_one(store: KeyStore) ->
 
 def test_a_key_that_is_added_or_removed_ends_the_change(store: KeyStore) -> None:
     """An operator who shuts a host out means all of its keys."""
-    old, new, other = new_key(), new_key(), new_key()
+    old = new_key()
+    new = new_key()
+    other = new_key()
     store.add("beta", old)
     store.expect("beta", new)
     store.add("beta", other)

@@ -68,7 +68,9 @@ def test_what_an_init_that_was_killed_left_is_no_key(tmp_path: Path) -> None:
 
 
 def test_keys_of_others_are_added_replaced_and_removed(store: KeyStore) -> None:
-    beta, gamma, other = new_key(), new_key(), new_key()
+    beta = new_key()
+    gamma = new_key()
+    other = new_key()
     store.add("beta", beta)
     store.add("::1", f" {gamma}\n")
     assert store.peers() == {"beta": beta, "::1": gamma} == store.load().peers
@@ -112,9 +114,11 @@ def test_what_is_no_key_is_refused(text: str, said: str, store: KeyStore) -> Non
 @given(st.text())
 def test_any_text_is_a_key_of_32_bytes_or_refused(text: str) -> None:
     try:
-        key, problem = read_key(text), ""
+        key = read_key(text)
+        problem = ""
     except ValueError as error:
-        key, problem = "", str(error)
+        key = ""
+        problem = str(error)
     assert bool(problem) != (len(z85.decode(key)) == 32)
 
 
@@ -227,7 +231,8 @@ def test_a_bad_file_of_one_peer_takes_no_other_its_key(store: KeyStore) -> None:
 
 
 def test_a_key_that_two_files_hold_belongs_to_neither(store: KeyStore) -> None:
-    key, other = new_key(), new_key()
+    key = new_key()
+    other = new_key()
     for name, its in (("beta", key), ("gamma", key), ("delta", other)):
         peer_file(store, name).write_text(its)
     keys = store.load()

@@ -66,7 +66,8 @@ class Cluster:
     ) -> None:
         self.names = tuple(names)
         self.directory = directory
-        self.options, self.programs = options, programs
+        self.options = options
+        self.programs = programs
         self.sites: dict[str, Site] = {}
         self.heard: dict[str, Heard] = {}
         self.places = {name: self._place(name) for name in names}
@@ -314,7 +315,8 @@ class Cluster:
 
     def _heard_since(self, witness: str, header: str, since: float) -> list[dict[str, Any]]:
         """Return bodies in order; of those about one address that say the same state, the first."""
-        heard, found = self.heard[witness], []
+        heard = self.heard[witness]
+        found = []
         last: dict[str | None, str] = {}
         for at, (name, body) in zip(list(heard.times), list(heard.messages), strict=False):
             if name == header and at >= since:

@@ -183,7 +183,8 @@ def listen(
     Args:
         run: calls what makes the socket, in another network namespace perhaps.
     """
-    heard, stop = Heard(), threading.Event()
+    heard = Heard()
+    stop = threading.Event()
     context, sock = run(lambda: _subscriber(port))
 
     def receive() -> None:
@@ -480,7 +481,8 @@ class Site:
 
     def install(self, version: str) -> None:
         """Give this host a package of its own, which is ours but for the number of its version."""
-        own, package = self.module_path("supvisors"), Path(supvisors.__file__)
+        own = self.module_path("supvisors")
+        package = Path(supvisors.__file__)
         if not own.exists():
             own.mkdir()
             for part in package.parent.glob("[!_]*"):

@@ -24,7 +24,8 @@ from tests.live.harness import TIMEOUT_S
 T = TypeVar("T")
 
 SUBJECTS: Final = Subjects("supvisors")
-_NO_MESSAGE, _NO_STREAM = 10037, 10059
+_NO_MESSAGE = 10037
+_NO_STREAM = 10059
 
 
 class HubProbe:
@@ -70,7 +71,8 @@ class HubProbe:
         """Give a host an order as a master does, in time and for its agent; return the answer."""
 
         async def order(client: Client) -> CallResult:
-            codec, call_id = Codec(), secrets.token_hex(8)
+            codec = Codec()
+            call_id = secrets.token_hex(8)
             answers = await client.subscribe(SUBJECTS.ask(leader.address, address))
             last = await _next_beat(client, address)
             call = Call(call_id, "start", namespec, "", leader, last.boot, last.heartbeat.number, 5)

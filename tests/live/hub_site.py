@@ -13,7 +13,8 @@ from tests.live.harness import wait_for
 from tests.live.managed import programs
 from tests.live.netkeys import NAMES
 
-DIRECTORS, MEMBERS = NAMES[:3], NAMES[3:]
+DIRECTORS = NAMES[:3]
+MEMBERS = NAMES[3:]
 #: Between two rounds of questions to all hosts, in s.
 ROUND_S: Final = 0.4
 
@@ -137,7 +138,8 @@ class Observer:
         """
         holders: dict[int, str] = {}
         for name in NAMES:
-            master, highest = "", 0
+            master = ""
+            highest = 0
             for line in self.log(name).splitlines():
                 if "master changed" in line:
                     found = _MASTER.search(line)

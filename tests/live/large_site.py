@@ -115,7 +115,9 @@ class LargeSite:
     """
 
     def __init__(self, directory: Path, shape: Shape, hub: NatsServers | None) -> None:
-        self.directory, self.shape, self.hub = directory, shape, hub
+        self.directory = directory
+        self.shape = shape
+        self.hub = hub
         self.members = [f"m{number:04}" for number in range(shape.size - len(DIRECTORS))]
         self.directors = {name: Site(directory / name) for name in DIRECTORS}
         self.pictures = {name: Picture() for name in DIRECTORS}
@@ -251,7 +253,8 @@ class LargeSite:
 
         Another director than the master may meet a member after its first starts.
         """
-        total, counts = count * len(self.members), [p.counts for p in self.pictures.values()]
+        total = count * len(self.members)
+        counts = [p.counts for p in self.pictures.values()]
         wait_for(
             lambda: any(each[ProcessState.RUNNING] >= total for each in counts),
             self.summary,
@@ -321,7 +324,9 @@ def _kill_host(site: Site) -> None:
 @contextmanager
 def _clients(site: LargeSite) -> Iterator[None]:
     context: zmq.Context[Any] = zmq.Context()
-    poller, stop, pictures = zmq.Poller(), threading.Event(), {}
+    poller = zmq.Poller()
+    stop = threading.Event()
+    pictures = {}
     for name, director in site.directors.items():
         sock = context.socket(zmq.SUB)
         sock.setsockopt(zmq.RCVHWM, 0)

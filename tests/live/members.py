@@ -100,16 +100,20 @@ class Member:
         has_witness: bool,
         state: ProcessState,
     ) -> None:
-        self.name, self._settings = settings.local.name, settings
-        self._loop, self._boot = asyncio.get_running_loop(), secrets.token_hex(16)
+        self.name = settings.local.name
+        self._settings = settings
+        self._loop = asyncio.get_running_loop()
+        self._boot = secrets.token_hex(16)
         self._timer: asyncio.TimerHandle | None = None
         self._silent: set[str] = set()
         self._past: list[PastEvent] = []
         self._runs = RunTracker(self._boot, time.time_ns)
         self._seq = 0
         self._outbox: EventOutbox | None = None
-        self.verdicts, self.is_dead = 0, False
-        incarnation, roster = secrets.token_hex(8), first_roster(settings, ())
+        self.verdicts = 0
+        self.is_dead = False
+        incarnation = secrets.token_hex(8)
+        roster = first_roster(settings, ())
         options = CoreOptions(
             quorum=None,
             directors=settings.directors,
@@ -260,7 +264,8 @@ def _member(plan: dict[str, Any], name: str, log: Log) -> Member:
 
 async def _tell(members: list[Member], count: int, seconds: float) -> None:
     """Let so many events happen, at even distances, and at one member after the other."""
-    living, began_s = [member for member in members if not member.is_dead], time.monotonic()
+    living = [member for member in members if not member.is_dead]
+    began_s = time.monotonic()
     for index in range(count):
         if (wait_s := began_s + seconds * index / count - time.monotonic()) > 0:
             await asyncio.sleep(wait_s)
@@ -268,7 +273,9 @@ async def _tell(members: list[Member], count: int, seconds: float) -> None:
 
 
 async def _run(plan: dict[str, Any], names: list[str]) -> None:
-    loop, log, orders = asyncio.get_running_loop(), Log(), asyncio.StreamReader()
+    loop = asyncio.get_running_loop()
+    log = Log()
+    orders = asyncio.StreamReader()
     log.set_level("error")
     await loop.connect_read_pipe(partial(asyncio.StreamReaderProtocol, orders), sys.stdin)
     members: dict[str, Member] = {}

@@ -96,10 +96,13 @@ class Peer:
     """A core on its own transport."""
 
     def __init__(self, name: str, settings: Settings, keys: Keys) -> None:
-        self._name, self._loop = name, asyncio.get_running_loop()
+        self._name = name
+        self._loop = asyncio.get_running_loop()
         self._size = len(settings.addresses)
         self._timer: asyncio.TimerHandle | None = None
-        incarnation, context, log = secrets.token_hex(8), zmq.Context(), Log()
+        incarnation = secrets.token_hex(8)
+        context = zmq.Context()
+        log = Log()
         log.set_level("error")
         self._core = Core(
             [entry.name for entry in settings.addresses],

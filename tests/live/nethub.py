@@ -15,7 +15,8 @@ from tests.live.netns import NetCluster
 
 #: The namespaces of the servers, which are guests of the net.
 SERVERS: Final = ("n0", "n1", "n2")
-PORT, ROUTE_PORT = 4222, 6222
+PORT = 4222
+ROUTE_PORT = 6222
 _ESTABLISHED: Final = "01"
 
 
@@ -28,7 +29,8 @@ def net_servers(
     Args:
         may_direct: further hosts with the permissions of a director, so that they can be promoted.
     """
-    net, program = hosts.net, find_server()
+    net = hosts.net
+    program = find_server()
     assert program is not None, "the extra `dev` brings nats-server"
     places = [
         ServerPlace(PORT, ROUTE_PORT, net.ip(name), ("ip", "netns", "exec", net.space(name)))

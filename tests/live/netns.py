@@ -32,11 +32,13 @@ T = TypeVar("T")
 TUN_PATH = Path("/dev/net/tun")
 NETWORK = "10.77.0"
 #: Every host has all ports to itself, so these are the defaults.
-INTERNAL_PORT, EVENT_PORT = 65001, 65002
+INTERNAL_PORT = 65001
+EVENT_PORT = 65002
 PACKET_BYTES_MAX = 2000
 
 _TUNSETIFF = 0x400454CA
-_IFF_TUN, _IFF_NO_PI = 0x0001, 0x1000
+_IFF_TUN = 0x0001
+_IFF_NO_PI = 0x1000
 _CLONE_NEWNET = 0x40000000
 _TCP = 6
 _nets = itertools.count()  # the name of a device is short: packets are counted apart
@@ -65,7 +67,8 @@ class Net:
         self.names = tuple(names)
         self.cut: set[tuple[str, str]] = set()
         self.mute: set[tuple[str, str, int]] = set()
-        self.delay_s = self.loss = 0.0
+        self.delay_s = 0.0
+        self.loss = 0.0
         self.delays_s: dict[tuple[str, str], float] = {}
         self.jitters_s: dict[tuple[str, str], float] = {}
         self.losses: dict[tuple[str, str], float] = {}
@@ -101,7 +104,8 @@ class Net:
     def attach(self, name: str) -> None:
         """Give a host its interface."""
         fd = os.open(TUN_PATH, os.O_RDWR | os.O_NONBLOCK)
-        device, space = self._devices[name], self._spaces[name]
+        device = self._devices[name]
+        space = self._spaces[name]
         fcntl.ioctl(fd, _TUNSETIFF, struct.pack("16sH", device.encode(), _IFF_TUN | _IFF_NO_PI))
         self._fds[name] = fd
         _ip("link", "set", device, "netns", space)
@@ -168,7 +172,8 @@ class Net:
 
     def heal(self) -> None:
         """Let everything pass again."""
-        self.cut, self.mute = set(), set()
+        self.cut = set()
+        self.mute = set()
 
     # --- the wire --------------------------------------------------------------------------
 

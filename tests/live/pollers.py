@@ -43,7 +43,8 @@ class Connection:
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.connect(path)
         self.answers = 0
-        self._asked, self._read = asked, b""
+        self._asked = asked
+        self._read = b""
         self.sock.sendall(asked)
 
     def take(self) -> None:

@@ -126,7 +126,8 @@ class Probe:
                 case {"instructions": instructions}:
                     self._link.instruct(msgspec.convert(instructions, Instructions))
                 case {"order": str(order), "after": int(records)}:
-                    self._order, self._order_due_in = order, records
+                    self._order = order
+                    self._order_due_in = records
                     self._record(Ordered(order))
                 case _:
                     task = self._loop.create_task(self._perform(words))

@@ -118,7 +118,8 @@ def _stops(trace: Path) -> list[dict[str, Any]]:
 
 
 def _difference(heard: Heard, site: Site) -> str:
-    real, told = site.states(), heard.state()
+    real = site.states()
+    told = heard.state()
     return str(
         {name: (told.get(name), real[name]) for name in real if told.get(name) != real[name]}
     )
@@ -155,7 +156,8 @@ def _is_executing(pid: int, program: str) -> bool:
 def test_agent_ends_with_the_last_program_of_a_supervisord_that_was_killed(site: Site) -> None:
     site.write("[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n")
     site.start()
-    agent_pid, camera_pid = site.agent_pid(), site.info("camera")["pid"]
+    agent_pid = site.agent_pid()
+    camera_pid = site.info("camera")["pid"]
     site.kill()
     os.kill(camera_pid, signal.SIGKILL)
     wait_for(lambda: not alive(camera_pid), "the camera ends")

@@ -21,8 +21,10 @@ from supvisors.model import ProcessState
 from tests.live.harness import Site, alive, wait_for
 from tests.live.probe import Probe
 
-STARTING, RUNNING = ProcessState.STARTING, ProcessState.RUNNING
-STOPPING, STOPPED = ProcessState.STOPPING, ProcessState.STOPPED
+STARTING = ProcessState.STARTING
+RUNNING = ProcessState.RUNNING
+STOPPING = ProcessState.STOPPING
+STOPPED = ProcessState.STOPPED
 
 SLEEPER = """
     [program:sleeper]
@@ -199,7 +201,8 @@ def test_a_refusal_ends_in_fatal_and_says_why_everywhere(site: Site, probe: Prob
 def test_fact_10_the_agent_outlives_a_supervisord_that_was_killed(site: Site) -> None:
     site.write(SLEEPER)
     site.start()  # with the agent itself, which also removes what supervisord cannot
-    agent, sleeper = site.agent_pid(), site.info("sleeper")["pid"]
+    agent = site.agent_pid()
+    sleeper = site.info("sleeper")["pid"]
     site.wait_executed()
     site.kill()
     assert alive(sleeper), "supervised programs are left alone"

@@ -20,9 +20,13 @@ from supvisors.model import (
 from tests.live.harness import Site
 from tests.live.probe import Probe
 
-STARTING, RUNNING, BACKOFF = ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF
-STOPPING, STOPPED = ProcessState.STOPPING, ProcessState.STOPPED
-EXITED, FATAL = ProcessState.EXITED, ProcessState.FATAL
+STARTING = ProcessState.STARTING
+RUNNING = ProcessState.RUNNING
+BACKOFF = ProcessState.BACKOFF
+STOPPING = ProcessState.STOPPING
+STOPPED = ProcessState.STOPPED
+EXITED = ProcessState.EXITED
+FATAL = ProcessState.FATAL
 
 SLEEPER = """
     [program:sleeper]

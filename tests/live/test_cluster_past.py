@@ -129,7 +129,8 @@ def test_a_peer_that_is_gone_by_then_is_told_of_by_the_others(hosts: Cluster) ->
 def test_several_lives_of_a_peers_supervisord_are_told_one_after_the_other(
     hosts: Cluster,
 ) -> None:
-    alpha, beta = hosts.sites["alpha"], hosts.sites["beta"]
+    alpha = hosts.sites["alpha"]
+    beta = hosts.sites["beta"]
     # a journal begins where its host first met beta: the comparison begins at an event of both
     restart(hosts, "beta", 1)
     assert_complete(hosts, "alpha", "beta", 1)

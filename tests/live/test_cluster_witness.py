@@ -107,7 +107,8 @@ def test_nothing_moves_while_an_agent_is_down(
         hosts.start()
         wait_copies(hosts, DATABASE, [name])
         held = wait_attended(hosts, name)
-        began, pid = now(), pid_of(hosts, DATABASE, name)
+        began = now()
+        pid = pid_of(hosts, DATABASE, name)
 
         with down(hosts.sites[name]) as word:
             hosts.wait_address(name, "SILENT", since=began)
@@ -166,10 +167,8 @@ def wait_attended(hosts: Cluster, name: str) -> set[str]:
 
     Further ones do so only for a moment, while they know of no master.
     """
-    port, pid = (
-        hosts.port(name) + PROBE_PORT_OFFSET,
-        hosts.sites[hosts.others(name)[0]].agent_pid(),
-    )
+    port = hosts.port(name) + PROBE_PORT_OFFSET
+    pid = hosts.sites[hosts.others(name)[0]].agent_pid()
     return wait_for(lambda: _connections(pid, port), f"somebody attends {name}")
 
 

@@ -49,7 +49,9 @@ APPLICATIONS: Final = {
     "stopped": ("doubled", "companion"),
 }
 PROGRAMS: Final = programs(APPLICATIONS, lines={"other": "autorestart = false"})
-SINGLE, DOUBLED, COMPANION = "app:single", "stopped:doubled", "stopped:companion"
+SINGLE = "app:single"
+DOUBLED = "stopped:doubled"
+COMPANION = "stopped:companion"
 
 
 def start_plainly(hosts: Cluster, namespec: str, *names: str) -> None:

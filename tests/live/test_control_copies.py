@@ -89,7 +89,8 @@ def the_group_of_one_host_is_updated(hosts: Cluster) -> None:
 
 def other_rules_want_one_copy(hosts: Cluster) -> None:
     """The others are one too many until an operator says which stays; then they come back."""
-    rpc, file = hosts.sites["gamma"].rpc().supvisors, hosts.directory / "rules.xml"
+    rpc = hosts.sites["gamma"].rpc().supvisors
+    file = hosts.directory / "rules.xml"
     file.write_text(RULES.replace("each", "one"))
     rpc.reload_rules()
     wait_copies(hosts, "e:e", hosts.names)
@@ -105,7 +106,8 @@ def copies_restart(hosts: Cluster, name: str) -> None:
     """Each starts again, one after the other where that is asked for."""
     rpc = hosts.sites["beta"].rpc().supvisors
     before = [pid_of(hosts, name, host) for host in hosts.names]
-    master, begin = hosts.status("alpha")["master"], now()
+    master = hosts.status("alpha")["master"]
+    begin = now()
     assert rpc.restart_process("CONFIG", name, "", True) is True
     wait_changes(hosts, master, begin, [(name, host, "RUNNING") for host in hosts.names])
     wait_copies(hosts, name, hosts.names)

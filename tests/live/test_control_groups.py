@@ -63,7 +63,8 @@ def reloaded(hosts: Cluster) -> None:
 
 
 def starts_as_a_whole(hosts: Cluster, begin: float) -> None:
-    done, runs = ("shop:loader", "beta", "EXITED"), ("shop:db", "beta", "RUNNING")
+    done = ("shop:loader", "beta", "EXITED")
+    runs = ("shop:db", "beta", "RUNNING")
     heard = wait_changes(hosts, "alpha", begin, [done, runs])
     assert heard.index(done) < heard.index(runs)
     wait_copies(hosts, "shop:db", ["beta"])

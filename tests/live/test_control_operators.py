@@ -31,7 +31,8 @@ def test_operators(tmp_path: Path) -> None:
 
 
 def two_start_the_same(hosts: Cluster) -> None:
-    barrier, begin = Barrier(2), now()
+    barrier = Barrier(2)
+    begin = now()
 
     def start(name: str) -> str:
         rpc = hosts.sites[name].rpc().supvisors

@@ -82,7 +82,8 @@ def a_failed_start_tries_the_next_host(hosts: Cluster) -> None:
 
 
 def a_disabled_program_runs_on(hosts: Cluster) -> None:
-    rpc, pid = hosts.sites["alpha"].rpc().supvisors, pid_of(hosts, "shop:db", "gamma")
+    rpc = hosts.sites["alpha"].rpc().supvisors
+    pid = pid_of(hosts, "shop:db", "gamma")
     rpc.disable("shop:db")
     with pytest.raises(Fault, match="shop:db was left running on gamma"):
         rpc.drain("gamma", True)

@@ -41,7 +41,8 @@ def until(file: Path) -> str:
 
 
 def test_what_was_begun_goes_on_without_its_master(tmp_path: Path) -> None:
-    loaded, filled = tmp_path / "loaded", tmp_path / "filled"
+    loaded = tmp_path / "loaded"
+    filled = tmp_path / "filled"
     written = programs(
         {"app": ("load", "serve"), "depot": ("fill", "hand")},
         {"load": until(loaded), "fill": until(filled)},

@@ -108,7 +108,8 @@ def shop(hosts: Cluster) -> dict[str, tuple[str, int]]:
 
 
 def restarted(hosts: Cluster) -> None:
-    before, begin = shop(hosts), now()
+    before = shop(hosts)
+    begin = now()
     assert hosts.sites["gamma"].rpc().supvisors.rolling_restart("shop:*", 2, True) is True
     after = shop(hosts)
     assert {n: where for n, (where, _) in before.items()} == {
@@ -120,7 +121,8 @@ def restarted(hosts: Cluster) -> None:
 
 
 def restarted_until_one_fails(hosts: Cluster) -> None:
-    before, begin = shop(hosts), now()
+    before = shop(hosts)
+    begin = now()
     with pytest.raises(Fault, match=r"ABNORMAL_TERMINATION.*shop:mailer: it does not start on"):
         hosts.sites["gamma"].rpc().supvisors.rolling_restart("shop:*", 1, True)
     after = shop(hosts)

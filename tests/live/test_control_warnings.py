@@ -41,7 +41,8 @@ def test_warnings_come_and_go_with_their_causes(tmp_path: Path) -> None:
     written = programs({"shop": ("database", "web")}, lines={"web": "autorestart = false"})
     with managed(tmp_path, RULES, written=written) as hosts:
         hosts.start()
-        alpha, beta = hosts.sites["alpha"], hosts.sites["beta"]
+        alpha = hosts.sites["alpha"]
+        beta = hosts.sites["beta"]
         wait_copies(hosts, "shop:web", ["alpha"])
         wait_warned(hosts)
         hosts.wait_true()

@@ -77,7 +77,8 @@ async def claim_and_end(hosts: Cluster) -> None:
         if isinstance(fact, HeartbeatReceived):
             heard[fact.address] = fact.heartbeat
 
-    context, number = zmq.Context[zmq.Socket[bytes]](), 0
+    context = zmq.Context[zmq.Socket[bytes]]()
+    number = 0
     tap = PeerSnapshot("tap", 0, (), tap_number=0)
     mesh = ZmqTransport(LocalEnd(context, own), peers, LocalAgent("1", lambda *_: tap, take), Log())
 

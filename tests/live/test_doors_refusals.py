@@ -14,7 +14,9 @@ from tests.live.managed import changes, wait_copies
 
 pytestmark = pytest.mark.slow
 
-IDLE, HEAVY, NOBODY = "other:idle", "app:heavy", "no:body"
+IDLE = "other:idle"
+HEAVY = "app:heavy"
+NOBODY = "no:body"
 
 
 @pytest.fixture(scope="module")

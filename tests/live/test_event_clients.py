@@ -130,7 +130,8 @@ def test_a_client_elsewhere_comes_in_by_its_key(site: Site) -> None:
     site.start()
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
     socket = context.socket(zmq.SUB)
-    socket.curve_publickey, socket.curve_secretkey = public, secret
+    socket.curve_publickey = public
+    socket.curve_secretkey = secret
     socket.curve_serverkey = server.encode()
     socket.subscribe(b"")
     socket.connect(f"tcp://127.0.0.9:{site.event_port}")
@@ -156,7 +157,8 @@ def test_the_tools_listen_elsewhere_with_keys(site: Site, tmp_path: Path) -> Non
     """The words of the command line, with what the words for keys print."""
     site.write(PROGRAMS, section(site, "event_host = 127.0.0.9"))
     conf = ("-c", str(site.conf))
-    file, recording = tmp_path / "viewer.key", tmp_path / "day.jsonl"
+    file = tmp_path / "viewer.key"
+    recording = tmp_path / "day.jsonl"
     assert run("keys", "init", *conf).returncode == 0
     server_key = run("keys", "show", *conf).stdout.strip()
     public = run("keys", "client", "make", str(file)).stdout.strip()

@@ -298,7 +298,8 @@ def test_reload(site: Site, heard: Heard) -> None:
     site.write("[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n")
     site.start()
     heard.wait("event", name="camera", state=ProcessState.RUNNING)
-    pid, agent_pid = site.pid, site.agent_pid()
+    pid = site.pid
+    agent_pid = site.agent_pid()
     site.write("[program:radio]\ncommand = sleep 1000\nstartsecs = 0\n")
     site.rpc().supervisor.restart()
     heard.wait("event", name="radio", state=ProcessState.RUNNING)
@@ -350,7 +351,8 @@ def test_the_event_port_listens_on_loopback_alone(site: Site) -> None:
     listening = []
     for table in ("tcp", "tcp6"):
         for line in Path(f"/proc/{site.agent_pid()}/net/{table}").read_text().splitlines()[1:]:
-            local, state = line.split()[1], line.split()[3]
+            local = line.split()[1]
+            state = line.split()[3]
             if state == "0A" and int(local.rpartition(":")[2], 16) == site.event_port:
                 listening.append(local.rpartition(":")[0])
     assert listening == ["0100007F"]

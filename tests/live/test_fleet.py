@@ -158,7 +158,8 @@ def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
     """What the update stops starts again, and what an operator has stopped does not."""
     hosts.sites["alpha"].rpc().supvisors.stop_process("shop:db", True)
     wait_copies(hosts, "shop:db", [])
-    since, plain = now(), pid_of(hosts, "ntp", "beta")
+    since = now()
+    plain = pid_of(hosts, "ntp", "beta")
     said = say(hosts, fleet.update, yes=True)
     assert said.endswith("alpha: updated\nbeta: updated\ngamma: updated\nstatus 0\n"), said
     wait_copies(hosts, "mail:mail", hosts.names)
@@ -187,7 +188,8 @@ def a_member_gives_no_orders(hosts: Cluster) -> None:
 
 def the_agent_is_spared(hosts: Cluster) -> None:
     alpha = hosts.sites["alpha"]
-    pid, usual = alpha.agent_pid(), shop("stopwaitsecs = 9")
+    pid = alpha.agent_pid()
+    usual = shop("stopwaitsecs = 9")
     write(hosts, usual, "alpha", options=f"{hosts.options}\nloglevel = debug")
     assert "previous value of loglevel. Hint: run 'supervisorctl restart supvisors'" in say(
         hosts, fleet.reread

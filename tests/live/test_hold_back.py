@@ -12,7 +12,8 @@ from tests.live.harness import Site
 from tests.live.probe import Probe
 from tests.ports import free_port
 
-STARTING, RUNNING = ProcessState.STARTING, ProcessState.RUNNING
+STARTING = ProcessState.STARTING
+RUNNING = ProcessState.RUNNING
 
 PROGRAMS = """
     [program:free]

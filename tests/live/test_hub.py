@@ -177,9 +177,11 @@ def test_the_token_of_a_master_that_was_frozen_is_refused(site: HubSite) -> None
 @pytest.mark.long("live-long")
 @pytest.mark.parametrize("name", DIRECTORS)
 def test_a_director_is_frozen_until_its_supervisord_ends_it(site: HubSite, name: str) -> None:
-    host, others = site.hosts.sites[name], [each for each in NAMES if each != name]
+    host = site.hosts.sites[name]
+    others = [each for each in NAMES if each != name]
     with site.observer.untouched():
-        begin, frozen = now(), host.agent_pid()
+        begin = now()
+        frozen = host.agent_pid()
         site.hosts.signal_agent(name, signal.SIGSTOP)
         site.hosts.poke(MEMBER, witnesses=others)
         wait_for(lambda: host.agent_pid() not in (0, frozen), host.log, every_s=ROUND_S)
@@ -240,10 +242,12 @@ def test_a_member_that_no_list_names_joins(site: HubSite) -> None:
 
 
 def test_the_program_of_a_dead_member_moves_and_its_events_stay(site: HubSite) -> None:
-    hosts, observer = site.hosts, site.observer
+    hosts = site.hosts
+    observer = site.observer
     master, _ = observer.wait_master()
     away = next(name for name in DIRECTORS if name != master)
-    before, supervisor = observer.running(), hosts.sites[away].rpc().supervisor
+    before = observer.running()
+    supervisor = hosts.sites[away].rpc().supervisor
     supervisor.stopProcess("supvisors")
     begin = now()
     hosts.poke(MEMBER, witnesses=[master])

@@ -83,12 +83,14 @@ def test_a_credential_is_replaced_and_one_that_others_can_read_is_refused(tmp_pa
     with servers(tmp_path, 1, started=False) as hub:
         hub.configure(hub.users(SITE, [NAME], [NAME]))
         hub.start()
-        options, seed = f"{on_hub(hub, NAME)}\n{as_user(hub, NAME)}", hub.seed_of(NAME)
+        options = f"{on_hub(hub, NAME)}\n{as_user(hub, NAME)}"
+        seed = hub.seed_of(NAME)
         written = programs({"station": ["radio"]})
         with cluster(tmp_path, names=[NAME], options=options, programs=written) as hosts:
             hosts.start()
             site = hosts.sites[NAME]
-            supervisor, pid = site.rpc().supervisor, site.info("ntp")["pid"]
+            supervisor = site.rpc().supervisor
+            pid = site.info("ntp")["pid"]
             seed.unlink()
             line = run("keys", "nats", "--init", "-c", site.conf).stdout
             hub.configure(run("keys", "nats", "-", "-c", site.conf, stdin=line).stdout)

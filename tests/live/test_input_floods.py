@@ -78,7 +78,8 @@ class Target:
     """Two hosts, of which alpha is flooded while beta produces events."""
 
     def __init__(self, hosts: Cluster, context: zmq.Context[Any], has_keys: bool) -> None:
-        self.hosts, self.alpha = hosts, hosts.sites["alpha"]
+        self.hosts = hosts
+        self.alpha = hosts.sites["alpha"]
         self._keys: dict[str, list[str]] = {}
         self._remote = self._set_up_keys(context) if has_keys else None
         hosts.start(*HOSTS)
@@ -97,7 +98,8 @@ class Target:
             more = f"event_host = {EVENT_HOST}" if name == "alpha" else ""
             options = f"{self.hosts.options}\nstate_dir = %(here)s/state\n{more}"
             self.hosts.write(name, self.hosts.names, options)
-        viewer, flooder = new_pair(), new_pair()
+        viewer = new_pair()
+        flooder = new_pair()
         stores["alpha"].add("viewer", viewer[0], KeyKind.CLIENT)
         stores["alpha"].add("flooder", flooder[0], KeyKind.CLIENT)
         self._keys["bus"] = [public["alpha"], stores["gamma"].load().secret]
@@ -110,7 +112,8 @@ class Target:
         return client
 
     def _arguments(self, target: str) -> list[object]:
-        port, bus = self.hosts.port("alpha"), self._keys.get("bus", [])
+        port = self.hosts.port("alpha")
+        bus = self._keys.get("bus", [])
         if target == "invitations":
             key = read_invitation(self.alpha.rpc().supvisors.invite(10)).key
             return ["DEALER", "127.0.0.1", port + INVITATION_PORT_OFFSET, key, new_pair()[1]]

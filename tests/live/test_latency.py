@@ -15,8 +15,11 @@ from supvisors.model import ProcessState
 from tests.live.harness import Site, wait_for, wait_program
 from tests.live.probe import Probe
 
-STARTING, RUNNING, BACKOFF = ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF
-STOPPING, STOPPED = ProcessState.STOPPING, ProcessState.STOPPED
+STARTING = ProcessState.STARTING
+RUNNING = ProcessState.RUNNING
+BACKOFF = ProcessState.BACKOFF
+STOPPING = ProcessState.STOPPING
+STOPPED = ProcessState.STOPPED
 
 #: For eight tries together, of which each would be late by half a second on average.
 LATE_MAX_S = 2.0

@@ -53,7 +53,8 @@ def test_tail_reads_the_files_that_supervisord_writes_after_their_directory_is_r
     expected = {"victim": "hello\n", "listener": "READY\n"}
     for name, text in expected.items():
         host.wait_output(name, text)
-    logs, private = host.directory / "logs", host.directory / "private"
+    logs = host.directory / "logs"
+    private = host.directory / "private"
     private.mkdir(0o700)
     for name in ("app.log", "listener.log"):
         (private / name).write_text("secret")
@@ -69,7 +70,9 @@ def test_tail_reads_the_files_that_supervisord_writes_after_their_directory_is_r
 def test_tail_follows_logrotate_and_reports_a_truncation_at_once(
     host: Site, tmp_path: Path
 ) -> None:
-    log, out, supervisor = host.directory / "echo.log", tmp_path / "out", host.rpc().supervisor
+    log = host.directory / "echo.log"
+    out = tmp_path / "out"
+    supervisor = host.rpc().supervisor
 
     def write(line: str) -> None:
         supervisor.sendProcessStdin("echo", line)
@@ -93,7 +96,8 @@ def test_tail_follows_logrotate_and_reports_a_truncation_at_once(
 
 @pytest.mark.parametrize("receiver", ["supervisord", "agent"])
 def test_sigusr2_makes_the_agent_reopen_its_log(host: Site, receiver: str) -> None:
-    log, agent = host.directory / "agent.log", host.agent_pid()
+    log = host.directory / "agent.log"
+    agent = host.agent_pid()
     old = log.rename(f"{log}.{receiver}")
     os.kill(agent if receiver == "agent" else host.pid, signal.SIGUSR2)
     wait_for(lambda: log.exists() and "log file reopened" in log.read_text())

@@ -65,11 +65,13 @@ def site(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[tuple[Cluster, Caller]]:
     """Three directors, the console `desk` with its door, and the member `far`."""
-    directory, names = tmp_path_factory.mktemp("members"), ", ".join(DIRECTORS)
+    directory = tmp_path_factory.mktemp("members")
+    names = ", ".join(DIRECTORS)
     with servers(directory, 1, started=request.param == "hub") as hub:
         lines = on_hub(hub, names) if hub.processes else f"cluster = star\ndirectors = {names}"
         written = programs({"shop": ("db",)}) + FLIPS
-        options, everybody = f"{lines}\nconsoles = desk", (*DIRECTORS, "desk", "far")
+        options = f"{lines}\nconsoles = desk"
+        everybody = (*DIRECTORS, "desk", "far")
         with managed(directory, RULES, options, written, names=everybody) as hosts:
             port = free_port()
             hosts.write("desk", everybody, f"{hosts.options}\nhttp_port = {port}")
@@ -174,7 +176,8 @@ def test_a_stop_by_supervisorctl_at_a_member_holds_for_the_site(
     far = hosts.sites["far"]
 
     def update() -> None:
-        text, group = far.conf.read_text(), "[group:shop]\n"
+        text = far.conf.read_text()
+        group = "[group:shop]\n"
         other = f"{group}priority = 7\n"
         far.conf.write_text(text.replace(*((other, group) if other in text else (group, other))))
         assert "shop: updated process group" in far.ctl("update")
@@ -205,10 +208,12 @@ def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
     reader.start()
     try:
         foreign.start()
-        flips, told = hosts.sites["far"].rpc().supervisor, reader.told
+        flips = hosts.sites["far"].rpc().supervisor
+        told = reader.told
         flips.startProcessGroup("flip", False)
         for _ in range(2):
-            count, director = len(told.ids) + 50, through(hosts, "desk")
+            count = len(told.ids) + 50
+            director = through(hosts, "desk")
             reader.wait(lambda: len(told.ids) >= count, "the flood is heard")  # noqa: B023
             hosts.signal_agent(director, signal.SIGKILL)
             count = len(told.ids) + 400  # more than can have been on their way
@@ -288,7 +293,8 @@ def test_without_a_director_a_member_shows_the_last_known_state_and_why(
     site: tuple[Cluster, Caller],
 ) -> None:
     hosts, door = site
-    far, pid = hosts.sites["far"], hosts.sites["far"].info("shop:db")["pid"]
+    far = hosts.sites["far"]
+    pid = hosts.sites["far"].info("shop:db")["pid"]
     hosts.wait_true()
     began = now()
     for name in DIRECTORS:

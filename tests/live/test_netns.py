@@ -16,7 +16,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 THREE = NAMES[:3]
 #: How long a line is bad: three times the limit, and 30 s with `make live-long`.
 BAD_LINE_S = 30.0 if LONG else 3 * LIMIT_S
-LATENCY_S, LOSS = 0.2, 0.05
+LATENCY_S = 0.2
+LOSS = 0.05
 #: What was dropped is told to operators for a minute.
 WARNED_S = 100.0
 
@@ -114,7 +115,8 @@ def test_two_that_do_not_hear_each_other_go_through_a_third(
 @pytest.mark.long("live-long")
 def test_latency_and_loss_are_nobodys_death(tmp_path: Path, keys: Path) -> None:
     with net_cluster(tmp_path, keys, NAMES) as hosts:
-        hosts.net.delay_s, hosts.net.loss = LATENCY_S, LOSS
+        hosts.net.delay_s = LATENCY_S
+        hosts.net.loss = LOSS
         hosts.start()
         for name in NAMES:
             hosts.wait_address(name, "RUNNING")

@@ -128,9 +128,12 @@ def test_a_partition_heals(tmp_path: Path, name: str, auto_fence: bool) -> None:
 
 def _lose(hosts: NetCluster, observer: Observer, partition: Partition, auto_fence: bool) -> None:
     """The others start the one program of a host anew; that host starts and stops nothing."""
-    lost, others = partition.lost, hosts.others(partition.lost)
-    before, done = observer.running(), observer.starts_and_stops(lost)
-    begin, hosts.net.cut = now(), partition.lines
+    lost = partition.lost
+    others = hosts.others(partition.lost)
+    before = observer.running()
+    done = observer.starts_and_stops(lost)
+    begin = now()
+    hosts.net.cut = partition.lines
     observer.wait_once(*others)
     print(f"its program runs twice from {now() - begin:.1f} s after the cut on")
     master, _ = observer.wait_master(others)
@@ -157,7 +160,8 @@ def test_programs_that_outlive_supervisord_are_not_doubled_without_a_server(tmp_
     """The witness is answered by the agent, then by the next supervisord: no beat says anything."""
     name = MEMBERS[0]
     with _site(tmp_path, auto_fence=False) as hosts:
-        observer, site = Observer(hosts), hosts.sites[name]
+        observer = Observer(hosts)
+        site = hosts.sites[name]
         observer.wait_whole()
         master, _ = observer.wait_master()
 
@@ -192,10 +196,12 @@ def test_a_slow_and_lossy_network_moves_nothing(tmp_path: Path, auto_fence: bool
         observer = Observer(hosts)
         observer.wait_whole()
         with observer.untouched():
-            hosts.net.delay_s, hosts.net.loss = 0.2, 0.05
+            hosts.net.delay_s = 0.2
+            hosts.net.loss = 0.05
             pause(60)
             hosts.poke(MEMBERS[0])
-            hosts.net.delay_s = hosts.net.loss = 0.0
+            hosts.net.delay_s = 0.0
+            hosts.net.loss = 0.0
             _wait_healed(observer, now())
         print(len(observer.lines("master lease released")), "times the lease was given up")
 

@@ -14,7 +14,8 @@ from tests.live.netns import NetCluster, net_cluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
-FEW, MANY = NAMES[:2], NAMES[2:]
+FEW = NAMES[:2]
+MANY = NAMES[2:]
 #: Each side has a master, who fences the other.
 FENCED = f"{QUICK}\nauto_fence = true\nquorum = 1"
 

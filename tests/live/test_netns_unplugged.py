@@ -95,10 +95,12 @@ def plug_in(hosts: NetCluster, name: str, chance: random.Random) -> None:
 def test_only_what_runs_on_an_unplugged_host_is_moved(
     tmp_path: Path, rounds: Sequence[Round]
 ) -> None:
-    file, chance = tmp_path / "rules.xml", random.Random(1)
+    file = tmp_path / "rules.xml"
+    chance = random.Random(1)
     file.write_text(RULES)
     options = f"{'' if LONG else QUICK}\nrules_file = {file}\nconciliation_strategy = SENICIDE"
-    written, keys = programs({"shop": ("database",)}), make_keys(tmp_path / "keys")
+    written = programs({"shop": ("database",)})
+    keys = make_keys(tmp_path / "keys")
     with net_cluster(tmp_path, keys, NAMES, options=options, programs=written) as hosts:
         if LONG:  # alpha would lead, had it not come last
             hosts.start(*hosts.others("alpha"))
@@ -106,7 +108,8 @@ def test_only_what_runs_on_an_unplugged_host_is_moved(
         wait_copies(hosts, DATABASE, HOMES[:1])
         master = hosts.wait_true()["master"]
         idle = [name for name in IDLE if name != master]
-        started, begun = starts(hosts), plans(hosts)
+        started = starts(hosts)
+        begun = plans(hosts)
         led = {name: masters(hosts, name) for name in NAMES}
         for number, (is_home, way) in enumerate(rounds):
             (home,) = copies(hosts, DATABASE)

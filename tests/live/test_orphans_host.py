@@ -16,7 +16,9 @@ from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, BY_SURVIVA
 from tests.live.harness import BASE, Site, alive, wait_for
 from tests.live.probe import Probe
 
-RUNNING, STOPPED, EXITED = ProcessState.RUNNING, ProcessState.STOPPED, ProcessState.EXITED
+RUNNING = ProcessState.RUNNING
+STOPPED = ProcessState.STOPPED
+EXITED = ProcessState.EXITED
 
 SLEEPER = """
     [program:sleeper]

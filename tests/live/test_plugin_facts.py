@@ -29,8 +29,12 @@ from tests.live.harness import (
 from tests.live.probe import Probe
 from tests.ports import free_port
 
-STARTING, RUNNING, BACKOFF = ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF
-STOPPED, EXITED, FATAL = ProcessState.STOPPED, ProcessState.EXITED, ProcessState.FATAL
+STARTING = ProcessState.STARTING
+RUNNING = ProcessState.RUNNING
+BACKOFF = ProcessState.BACKOFF
+STOPPED = ProcessState.STOPPED
+EXITED = ProcessState.EXITED
+FATAL = ProcessState.FATAL
 
 #: It holds none of supervisord's pipes, whose end would wake supervisord as well.
 SLEEPER = """

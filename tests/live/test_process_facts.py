@@ -12,9 +12,13 @@ from supvisors.model import ProcessState
 from tests.live.harness import Site, command_line, wait_for
 from tests.live.probe import Probe
 
-STARTING, RUNNING, BACKOFF = ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF
-STOPPING, STOPPED = ProcessState.STOPPING, ProcessState.STOPPED
-EXITED, FATAL = ProcessState.EXITED, ProcessState.FATAL
+STARTING = ProcessState.STARTING
+RUNNING = ProcessState.RUNNING
+BACKOFF = ProcessState.BACKOFF
+STOPPING = ProcessState.STOPPING
+STOPPED = ProcessState.STOPPED
+EXITED = ProcessState.EXITED
+FATAL = ProcessState.FATAL
 
 ENDS = {
     "stopped": ("sleep 1000", None, signal.SIGTERM, STOPPED),

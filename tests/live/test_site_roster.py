@@ -69,7 +69,9 @@ class Client(SupvisorsEventInterface):
     def on_process_status(self, data: dict[str, Any]) -> None:
         """Print nothing."""
 
-    on_supvisors_status = on_address_status = on_application_status = on_process_status
+    on_supvisors_status = on_process_status
+    on_address_status = on_process_status
+    on_application_status = on_process_status
 
     def on_gap(self, header: str, first: int, last: int) -> None:
         self.holes.append((header, first, last))
@@ -84,7 +86,9 @@ class Growing:
     def __init__(
         self, hosts: Cluster, stack: ExitStack, capsys: pytest.CaptureFixture[str]
     ) -> None:
-        self.hosts, self._stack, self._capsys = hosts, stack, capsys
+        self.hosts = hosts
+        self._stack = stack
+        self._capsys = capsys
 
     def conf(self, name: str) -> str:
         return str(self.hosts.sites[name].conf)
@@ -259,7 +263,8 @@ def shrink(site: Growing, plain: bytes) -> None:
 
 def replace_key(site: Growing) -> None:
     """A host that has joined changes its key; the commands for keys know all hosts."""
-    hosts, six = site.hosts, list(site.hosts.sites)
+    hosts = site.hosts
+    six = list(site.hosts.sites)
     assert rotate(True, None, site.conf("epsilon")) == 0
     site.hand_on_keys(*six)
     wait_for(lambda: rotate(False, None, site.conf("epsilon")) == 0, site.said)
@@ -277,7 +282,8 @@ def check_client(hosts: Cluster, client: Client) -> None:
     assert list(client.cluster.addresses) == ["alpha", "beta"]
     assert client.holes == []
     for name, heard in list(client.flips.items()):
-        pids, truth = list(heard), spawned(hosts.sites[name])
+        pids = list(heard)
+        truth = spawned(hosts.sites[name])
         assert pids == truth[truth.index(pids[0]) :][: len(pids)], name
 
 
@@ -318,7 +324,8 @@ def test_three_hosts_grow_to_six_and_shrink_to_two(
         site.hand_on_keys(*hosts.names)
         hosts.start()
         wait_for(lambda: len(site.pids(*hosts.names)) == 20 + 3 + 3, hosts.logs, every_s=EVERY_S)
-        first, began = site.pids(*hosts.names), now()
+        first = site.pids(*hosts.names)
+        began = now()
         with client_of(hosts.sites["beta"]) as client:
             plain = grow(site)
             six = list(hosts.sites)
@@ -346,7 +353,8 @@ def test_three_hosts_grow_to_six_and_shrink_to_two(
 def test_one_host_grows_to_two(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Without keys, and beside a supervisord that runs: no program is touched on either host."""
     with growing(tmp_path, capsys, names=["alpha"], options=STATE) as site:
-        hosts, beta = site.hosts, site.bare("beta")
+        hosts = site.hosts
+        beta = site.bare("beta")
         alone = beta.conf.read_bytes()
         hosts.start("alpha")
         beta.start()

@@ -22,7 +22,8 @@ MANY = 1100
 def test_many_connections_end_no_agent_and_part_no_hosts(tmp_path: Path) -> None:
     with cluster(tmp_path, names=("alpha", "beta"), options=QUICK) as hosts:
         hosts.start()
-        alpha, pid = hosts.sites["alpha"], hosts.sites["alpha"].agent_pid()
+        alpha = hosts.sites["alpha"]
+        pid = hosts.sites["alpha"].agent_pid()
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (FILES_MAX, FILES_MAX))
         with (
             connected_as_nobody(hosts.port("alpha"), MANY),

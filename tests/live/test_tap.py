@@ -16,7 +16,8 @@ from supvisors.model import ProcessState
 from tests.live.harness import Site, wait_for
 from tests.live.probe import CHANGED, Probe, replayed
 
-RUNNING, STOPPED = ProcessState.RUNNING, ProcessState.STOPPED
+RUNNING = ProcessState.RUNNING
+STOPPED = ProcessState.STOPPED
 
 SLEEPER = """
     [program:sleeper]

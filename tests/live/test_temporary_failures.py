@@ -40,7 +40,9 @@ def wait_check_passes(site: Site) -> None:
 
 
 def test_the_agent_starts_once_its_files_exist_and_its_ports_are_free(site: Site) -> None:
-    port, logs, rules = internal_port(), site.directory / "logs", site.directory / "rules.xml"
+    port = internal_port()
+    logs = site.directory / "logs"
+    rules = site.directory / "rules.xml"
     site.write(
         supvisors=f"""
         address_list = <alpha>127.0.0.1:{port}, <beta>127.0.0.1:{internal_port()}

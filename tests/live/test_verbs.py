@@ -11,7 +11,8 @@ from supvisors.plugin.actions import TAIL_BYTES_MAX
 from tests.live.harness import Site, alive, command_line, wait_for
 from tests.live.probe import Probe
 
-RUNNING, STOPPED = ProcessState.RUNNING, ProcessState.STOPPED
+RUNNING = ProcessState.RUNNING
+STOPPED = ProcessState.STOPPED
 
 PROGRAMS = """
     [program:sleeper]

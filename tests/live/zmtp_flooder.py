@@ -24,7 +24,9 @@ from contextlib import suppress
 from nacl.public import Box, PrivateKey, PublicKey
 from zmq.utils import z85
 
-MORE, LONG, COMMAND = 1, 2, 4
+MORE = 1
+LONG = 2
+COMMAND = 4
 SENDERS = 8
 CONNECTIONS = 5000
 
@@ -69,8 +71,10 @@ def handshake(sock: socket.socket, kind: str, keys: list[str]) -> Callable[[int,
         sock.sendall(frame(COMMAND, b"\x05READY" + metadata))
         receive_frame(sock)
         return frame
-    server, own = PublicKey(z85.decode(keys[0])), PrivateKey(z85.decode(keys[1]))
-    transient, nonces = PrivateKey.generate(), itertools.count(1)
+    server = PublicKey(z85.decode(keys[0]))
+    own = PrivateKey(z85.decode(keys[1]))
+    transient = PrivateKey.generate()
+    nonces = itertools.count(1)
 
     def sealed(box: Box, prefix: bytes, data: bytes) -> bytes:
         nonce = next(nonces).to_bytes(8)
@@ -81,8 +85,10 @@ def handshake(sock: socket.socket, kind: str, keys: list[str]) -> Callable[[int,
     sock.sendall(frame(COMMAND, b"\x05HELLO\x01\x00" + bytes(72) + hello))
     welcome = receive_frame(sock)
     opened = first.decrypt(welcome[24:], b"WELCOME-" + welcome[8:24])
-    theirs, cookie = PublicKey(opened[:32]), opened[32:]
-    box, nonce = Box(transient, theirs), os.urandom(16)
+    theirs = PublicKey(opened[:32])
+    cookie = opened[32:]
+    box = Box(transient, theirs)
+    nonce = os.urandom(16)
     vouch = Box(own, theirs).encrypt(
         bytes(transient.public_key) + bytes(server), b"VOUCH---" + nonce
     )

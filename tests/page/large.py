@@ -20,7 +20,9 @@ from supvisors.model import (
 )
 from tests.web.synthetic import SyntheticAgent
 
-PROCESSES, HOSTS, GROUP_SIZE = 10_000, 300, 100
+PROCESSES = 10_000
+HOSTS = 300
+GROUP_SIZE = 100
 
 
 def host_of(number: int) -> str:
@@ -56,7 +58,8 @@ def change(
     agent: SyntheticAgent, numbers: Iterable[int], state: ProcessState, reason: str = ""
 ) -> None:
     """Publish an event and a status for each of these processes, as an agent does."""
-    outputs, facts = [], ProcessFacts(reason=reason)
+    outputs = []
+    facts = ProcessFacts(reason=reason)
     for number in numbers:
         status = status_of(number, state)
         event = ProcessEvent(

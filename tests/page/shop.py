@@ -37,7 +37,9 @@ class Shop:
     """Starts the hosts. The loader runs for as long as the file `gate` exists."""
 
     def __init__(self, cluster: Cluster) -> None:
-        self.cluster, self.sites, self.gate = cluster, cluster.sites, cluster.directory / "gate"
+        self.cluster = cluster
+        self.sites = cluster.sites
+        self.gate = cluster.directory / "gate"
         self.door = Host(cluster.sites["gamma"])
         self.conf, self.admin = self.door.site.conf, self.door.caller("eve", Role.ADMIN)
         cluster.write("gamma", cluster.names, f"{cluster.options}\nhttp_port = {self.door.port}")
@@ -62,7 +64,8 @@ def cable(
     Args:
         make: returns a socket in the network of the door.
     """
-    is_plugged, ends = threading.Event(), [socket.create_server(("127.0.0.1", 0))]
+    is_plugged = threading.Event()
+    ends = [socket.create_server(("127.0.0.1", 0))]
     threads: list[threading.Thread] = []
 
     def begin(work: Callable[..., None], *arguments: socket.socket) -> None:

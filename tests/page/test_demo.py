@@ -59,7 +59,8 @@ class RunningDemo:
 @pytest.fixture(scope="module")
 def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
     """The README's first command; `make test-browser LONG=1` runs it in a fresh clone."""
-    directory, tree = tmp_path_factory.mktemp("stranger"), ROOT
+    directory = tmp_path_factory.mktemp("stranger")
+    tree = ROOT
     if LONG:
         succeed("git", "clone", ROOT, tree := directory / "clone")
     command = re.findall(r"```sh\n(.*)", (tree / "README.md").read_text())[0].split()

@@ -22,7 +22,9 @@ from tests.web.synthetic import SyntheticAgent, synthetic
 
 pytestmark = pytest.mark.needs("chromium", "npm")
 
-FATAL, RUNNING, STOPPED = ProcessState.FATAL, ProcessState.RUNNING, ProcessState.STOPPED
+FATAL = ProcessState.FATAL
+RUNNING = ProcessState.RUNNING
+STOPPED = ProcessState.STOPPED
 
 
 @pytest.fixture(scope="module")
@@ -135,7 +137,8 @@ def test_updates_and_a_new_snapshot_leave_the_reader_alone(
     tab.grid("Processes").evaluate("(grid) => grid.scrollTo(0, 5000 * 32)")
     tab.row("app50:p5005").click()
     tab.main.get_by_label("Search").click()
-    link, place = tab.page.url, tab.row("app50:p5005").bounding_box()
+    link = tab.page.url
+    place = tab.row("app50:p5005").bounding_box()
     change(agent, range(100), STOPPED)
     expect(tab.main).to_contain_text("100 hidden")
     agent.start_door()
@@ -186,7 +189,8 @@ def test_a_busy_timeline_begins_with_the_newest_and_says_its_holes(
             re.compile("Reason[^a-z]*app90:p9000.*the newest.*7 events missing")
         )
         date = tab.grid("Timeline").locator("time").first
-        local, utc = date.inner_text()[-8:], str(date.get_attribute("title"))[11:19]
+        local = date.inner_text()[-8:]
+        utc = str(date.get_attribute("title"))[11:19]
         assert (int(local[3:5]) - int(utc[3:5])) % 60 == 45
         box = tab.main.get_by_role("img", name="Entries over time").bounding_box()
         assert box is not None

@@ -114,7 +114,8 @@ def test_a_flood_is_skipped_in_words(context: BrowserContext, host: Host) -> Non
 
 def test_a_rotated_and_a_deleted_log_are_said(context: BrowserContext, host: Host) -> None:
     _, log = tail(context, host)
-    file, supervisor = host.site.directory / "echo.log", host.site.rpc().supervisor
+    file = host.site.directory / "echo.log"
+    supervisor = host.site.rpc().supervisor
     file.rename(f"{file}.1")
     supervisor.clearProcessLogs("echo")  # opens a new file
     say(host, b"second file\n")
@@ -148,7 +149,8 @@ def test_without_a_token_nothing_is_shown(context: BrowserContext, host: Host) -
 def test_an_address_that_leaves_the_list_leaves_the_page(
     context: BrowserContext, host: Host
 ) -> None:
-    tab, alone = Tab(context, host.alice, "hosts"), host.site.conf.read_text()
+    tab = Tab(context, host.alice, "hosts")
+    alone = host.site.conf.read_text()
     two = f"<alpha>127.0.0.1:{internal_port()}, <beta>127.0.0.1:{internal_port()}"
     for text, count in ((alone.replace("list = alpha", f"list = {two}"), 2), (alone, 1)):
         host.site.conf.write_text(text)

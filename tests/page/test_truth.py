@@ -156,7 +156,8 @@ def test_the_host_of_the_page_is_cut_from_the_others(
 ) -> None:
     (tmp_path / "keys").mkdir()
     (tmp_path / "rules.xml").write_text(RULES)
-    keys, names = make_keys(tmp_path / "keys"), ("alpha", "beta", "gamma")
+    keys = make_keys(tmp_path / "keys")
+    names = ("alpha", "beta", "gamma")
     options = f"{OPTIONS}\nrules_file = {tmp_path}/rules.xml"
     with net_cluster(tmp_path, keys, names, options=options, programs=PROGRAMS) as hosts:
         shop = Shop(hosts)

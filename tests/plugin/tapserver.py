@@ -182,7 +182,8 @@ class Tap:
 
     def hear(self, peer: Peer) -> list[dict[str, Any]]:
         """Return all that `peer` gets until there is nothing more."""
-        heard, idle = [], 0
+        heard = []
+        idle = 0
         while idle < 3:  # what is on its way in the kernel is there at once
             busy = self.loop.turn()
             lines = peer.read()

@@ -18,7 +18,8 @@ from supvisors.plugin.causes import (
     why_leaving,
 )
 
-RUNNING, RESTARTING = SupervisorStates.RUNNING, SupervisorStates.RESTARTING
+RUNNING = SupervisorStates.RUNNING
+RESTARTING = SupervisorStates.RESTARTING
 SHUTDOWN = SupervisorStates.SHUTDOWN
 
 

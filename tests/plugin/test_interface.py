@@ -142,7 +142,8 @@ def test_a_call_ends_at_its_deadline() -> None:
 
 
 def test_a_call_ends_with_the_connection_that_it_went_out_on() -> None:
-    agent, successor = Agent(), Agent()
+    agent = Agent()
+    successor = Agent()
     connected = [agent]
     calls = PendingCalls(lambda: ABSENT, lambda: connected[-1])
     ask = calls.forward("method", ())

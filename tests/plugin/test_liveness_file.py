@@ -18,7 +18,8 @@ class Beside:
     """The path of the file, and the log of the supervisords that use it."""
 
     def __init__(self, directory: Path) -> None:
-        self.path, self.log = directory / "liveness", Loop().logger
+        self.path = directory / "liveness"
+        self.log = Loop().logger
 
     def supervisord(self) -> ProbeFile:
         guard = Guard()
@@ -51,7 +52,8 @@ def test_it_follows_the_agent_and_a_cleaner(tmp_path: Path) -> None:
 
 
 def test_the_secret_is_not_written_through_a_link(tmp_path: Path) -> None:
-    beside, other = Beside(tmp_path), tmp_path / "other"
+    beside = Beside(tmp_path)
+    other = tmp_path / "other"
     other.write_text("")
     beside.path.symlink_to(other)
 

@@ -24,7 +24,8 @@ class Program:
     """The log of one program, with a writer like supervisord's and a reader like `tail -f`."""
 
     def __init__(self, path: Path) -> None:
-        self.path, self.log = path, ProgramLog(str(path), NOBODY.pw_uid)
+        self.path = path
+        self.log = ProgramLog(str(path), NOBODY.pw_uid)
         self.logger: Any = None
         self.position = 0, 0
 
@@ -48,10 +49,12 @@ class Program:
 
     def follow(self, length: int = 1000) -> str:
         """Return the new output, with `<gap>` wherever a gap is reported."""
-        text, more = "", True
+        text = ""
+        more = True
         while more:
             piece = self.log.read(length, *self.position)
-            self.position, more = (piece.offset, piece.file_id), piece.more
+            self.position = (piece.offset, piece.file_id)
+            more = piece.more
             text += "<gap>" * piece.gap + piece.text
         return text
 
@@ -70,7 +73,8 @@ def program(tmp_path: Path) -> Iterator[Program]:
     (tmp_path / "home/logs").mkdir(parents=True)
     for directory in ("home", "home/logs"):
         (tmp_path / directory).chmod(0o777)
-    program, umask = Program(tmp_path / "home/logs/app.log"), os.umask(0o022)
+    program = Program(tmp_path / "home/logs/app.log")
+    umask = os.umask(0o022)
     yield program
     os.umask(umask)
     program.stop()
@@ -290,7 +294,8 @@ def test_a_link_that_appears_between_two_system_calls_is_not_followed(
     program: Program, secret: Path, calls_before: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     program.path.write_text("hello\n")
-    real_open, calls = os.open, iter(range(1000))
+    real_open = os.open
+    calls = iter(range(1000))
 
     def open_after_attack(*arguments: Any, **options: Any) -> int:
         if next(calls) == calls_before:
@@ -326,7 +331,8 @@ def test_a_loop_of_links_is_an_error(program: Program) -> None:
 @pytest.mark.needs("root")
 @pytest.mark.parametrize("umask", [0o022, 0o077])
 def test_the_log_is_read_through_the_links_of_a_deployment(program: Program, umask: int) -> None:
-    logs, shared = program.path.parent, program.path.parents[1] / "shared"
+    logs = program.path.parent
+    shared = program.path.parents[1] / "shared"
     logs.rename(shared)
     os.chown(shared, NOBODY.pw_uid, -1)
     symlink(logs, Path("shared"))

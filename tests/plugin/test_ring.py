@@ -60,7 +60,8 @@ def test_a_record_carries_its_kind_and_its_number_and_events_count_alone() -> No
 
 @given(capacity=st.integers(1, 12), count=st.integers(0, 40))
 def test_the_ring_holds_the_end_of_all_records(capacity: int, count: int) -> None:
-    ring, twin = RecordRing(capacity), []
+    ring = RecordRing(capacity)
+    twin = []
     for number in range(1, count + 1):
         assert ring.append("event", {}) == number
         twin.append(number)

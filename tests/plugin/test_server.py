@@ -102,14 +102,16 @@ def test_a_reader_is_told_which_records_nobody_holds(
 
 def test_two_readers_do_not_disturb_each_other(tap: Tap) -> None:
     tap.append(3)
-    first, second = tap.stream([BOOT, 2]), tap.stream()
+    first = tap.stream([BOOT, 2])
+    second = tap.stream()
     assert shape(tap.hear(first)) == ["hello", (2, 3, None), 3]
     assert shape(tap.hear(second)) == ["hello", (0, 3, None), 1, 2, 3]
 
 
 def test_a_reader_that_the_ring_outran_gets_the_list_again(tmp_path: Path) -> None:
     with open_tap(tmp_path, capacity=20) as tap:
-        peer, reader = tap.stream(), Reader()
+        peer = tap.stream()
+        reader = Reader()
         tap.loop.until_idle()
         for _ in range(100):  # 4 MB, of which the ring holds 0.4 MB
             tap.append(2, fill="x" * 20_000)
@@ -129,7 +131,8 @@ def test_memory_is_bounded_while_the_reader_is_frozen(tmp_path: Path) -> None:
             tap.append(1, fill="x" * 20_000)
             tap.loop.turn()
         tap.loop.until_idle()
-        kept, frames = 0, list[dict[str, Any]]()
+        kept = 0
+        frames = list[dict[str, Any]]()
         while not any(frame["type"] == "snapshot" and frame["lost"] for frame in frames):
             frames = peer.read(65536)
             kept = peer.bytes_read
@@ -224,7 +227,8 @@ def test_a_long_line_leaves_in_parts_as_the_agent_reads(tap: Tap) -> None:
 
 def test_memory_is_bounded_while_the_agent_does_not_read_its_commands(tap: Tap) -> None:
     peer = tap.commands()
-    commands, sent = tap.listener.commands, 0
+    commands = tap.listener.commands
+    sent = 0
     assert commands is not None
     while commands.send({"type": "call", "fill": "x" * 10_000}):
         sent += 1
@@ -301,7 +305,8 @@ def test_garbage_behind_the_first_line_ends_the_connection(tap: Tap) -> None:
 
 def test_a_line_without_end_is_ended(tap: Tap) -> None:
     peer = tap.commands()
-    chunk, sent = b"x" * CHUNK_BYTES, 0
+    chunk = b"x" * CHUNK_BYTES
+    sent = 0
     while not tap.is_ended(peer):
         with contextlib.suppress(BrokenPipeError):
             sent += peer.send(chunk)

@@ -258,7 +258,8 @@ def test_a_wake_up_descriptor_that_was_there_first_stays(
 ) -> None:
     read_fd, write_fd = others_pipe
     signal.set_wakeup_fd(write_fd)
-    pipe, socket_map = SignalPipe(guard), dict[int, Any]()
+    pipe = SignalPipe(guard)
+    socket_map = dict[int, Any]()
     pipe.open(socket_map)
     assert wakeup_fd() == write_fd
     signal.raise_signal(signal.SIGUSR2)
@@ -271,7 +272,8 @@ def test_a_wake_up_descriptor_that_came_later_stays(
     guard: Guard, others_pipe: tuple[int, int]
 ) -> None:
     _, write_fd = others_pipe
-    pipe, socket_map = SignalPipe(guard), dict[int, Any]()
+    pipe = SignalPipe(guard)
+    socket_map = dict[int, Any]()
     pipe.open(socket_map)
     signal.set_wakeup_fd(write_fd)
     pipe.close()

@@ -108,7 +108,9 @@ async def opened(tmp_path: Path, *clients: tuple[str, Pair]) -> AsyncIterator[Si
 
 def test_a_client_with_a_key_hears_and_others_do_not(tmp_path: Path) -> None:
     async def run() -> None:
-        mine, peers, strangers = pair(), pair(), pair()
+        mine = pair()
+        peers = pair()
+        strangers = pair()
         async with opened(tmp_path, ("viewer", mine)) as site:
             site.store.add("beta", peers[0])
             site.auth.look()
@@ -135,7 +137,8 @@ def test_a_client_with_a_key_hears_and_others_do_not(tmp_path: Path) -> None:
 
 def test_one_key_cannot_take_the_places_of_others(tmp_path: Path) -> None:
     async def run() -> None:
-        greedy, mine = pair(), pair()
+        greedy = pair()
+        mine = pair()
         async with opened(tmp_path, ("greedy", greedy), ("viewer", mine)) as site:
             held = [site.client(greedy) for _ in range(CONNECTIONS_MAX + 30)]
             await site.until(lambda: site.port.cut_counts["too many connections"])
@@ -174,7 +177,8 @@ def test_a_client_with_a_key_is_disconnected_for_a_flood(
 
 def test_a_client_with_a_key_is_disconnected_if_it_reads_no_responses(tmp_path: Path) -> None:
     async def run() -> None:
-        mine, data = pair(), bytes(1_000_000)
+        mine = pair()
+        data = bytes(1_000_000)
         async with opened(tmp_path, ("viewer", mine)) as site:
             hostile = site.client(mine, kind=zmq.XSUB)
             for number in range(60):
@@ -191,9 +195,11 @@ def test_who_was_refused_gets_in_when_his_key_comes(tmp_path: Path) -> None:
     """The same socket, which a stock client never touches again."""
 
     async def run() -> None:
-        mine, others = pair(), pair()
+        mine = pair()
+        others = pair()
         async with opened(tmp_path, ("other", others)) as site:
-            client, other = site.client(mine), site.client(others)
+            client = site.client(mine)
+            other = site.client(others)
             assert await site.hears(other)
             await site.until(lambda: any(mine[0] in line for line in site.log.lines))
             assert not client.poll(100)
@@ -210,9 +216,11 @@ def test_who_was_refused_gets_in_when_his_key_comes(tmp_path: Path) -> None:
 
 def test_a_key_that_is_removed_acts_at_once(tmp_path: Path) -> None:
     async def run() -> None:
-        mine, others = pair(), pair()
+        mine = pair()
+        others = pair()
         async with opened(tmp_path, ("viewer", mine), ("other", others)) as site:
-            client, other = site.client(mine), site.client(others)
+            client = site.client(mine)
+            other = site.client(others)
             assert await site.hears(client)
             assert await site.hears(other)
             last = SupvisorsStatus(SupvisorsState.SHUTDOWN)  # behind all that is on its way

@@ -146,7 +146,8 @@ def test_who_sleeps_through_a_flood_ends_with_the_right_state(
     tmp_path: Path, has_journal: bool
 ) -> None:
     async def run() -> None:
-        port, source = free_port(), Source()
+        port = free_port()
+        source = Source()
         with opened(port, journal_in(tmp_path if has_journal else None)) as events:
             client = Client(port, hwm=100)
             await until(lambda: client.has_joined, client)
@@ -193,7 +194,9 @@ async def life(
 @pytest.mark.slow
 def test_a_cursor_goes_on_over_restarts_of_client_and_agent(tmp_path: Path) -> None:
     async def run() -> None:
-        source, had, cursor = Source(), list[tuple[str, str, int]](), None
+        source = Source()
+        had = list[tuple[str, str, int]]()
+        cursor = None
         for _ in range(3):
             cursor = await life(tmp_path, source, had, cursor)
         assert [number for _, _, number in had] == list(range(1, len(had) + 1))

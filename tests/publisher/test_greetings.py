@@ -66,7 +66,9 @@ class Stranger:
 
 def publish_until_closed(it: Stage, *strangers: Stranger) -> int:
     """Publish events, with a beat a second, until all are cut; return how many."""
-    began_s, heartbeats, count = time.monotonic(), 0, 0
+    began_s = time.monotonic()
+    heartbeats = 0
+    count = 0
     left = list(strangers)
 
     def publish() -> None:

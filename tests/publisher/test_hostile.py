@@ -94,7 +94,8 @@ def read_old(raw: socket.socket, data: bytes) -> None:
 
 
 def test_old_clients_hear_what_they_want(it: Stage, good: Socket) -> None:
-    everything, one = old_client(it, b"", b"event"), old_client(it, b"event")
+    everything = old_client(it, b"", b"event")
+    one = old_client(it, b"event")
     it.until(lambda: it.port._registrations._counts[b"event"] == 2)
     one.sendall(b"\0\x06\x00event\0\x06\x01event")  # away and back
     everything.sendall(b"\0\x06\x00event")

@@ -31,7 +31,8 @@ def join(it: Stage, client: Socket, header: bytes = b"supvisors") -> None:
     first: Body = SupvisorsStatus(SupvisorsState.INITIALIZATION)
     last: Body = SupvisorsStatus(SupvisorsState.SHUTDOWN)
     if header == b"event":
-        first, last = event(pid=1), event(pid=2)
+        first = event(pid=1)
+        last = event(pid=2)
     it.until_wanted(header)
     while not client.poll(20):
         it.publish(first)
@@ -80,7 +81,8 @@ def listening(port: int) -> list[str]:
     found = []
     for table in ("tcp", "tcp6"):
         for line in Path(f"/proc/net/{table}").read_text().splitlines()[1:]:
-            local, state = line.split()[1], line.split()[3]
+            local = line.split()[1]
+            state = line.split()[3]
             address, _, hexadecimal = local.rpartition(":")
             if state == "0A" and int(hexadecimal, 16) == port:
                 found.append(address)
@@ -131,7 +133,8 @@ def test_another_error_is_not_called_taken(it: Stage) -> None:
 
 
 def test_a_subscriber_that_does_not_read_holds_nobody_up(it: Stage) -> None:
-    frozen, other = it.client(b"event", hwm=1), it.client(b"supvisors")
+    frozen = it.client(b"event", hwm=1)
+    other = it.client(b"supvisors")
     join(it, other)
     it.until_wanted(b"event")
     for _ in range(MESSAGES_MAX + 20_000):

@@ -53,14 +53,18 @@ def test_bytes_per_second_are_bounded() -> None:
     waiting = RequestQueue(0.0)
     for connection in range(200):
         waiting.add(pending(connection))
-    size, now_s, sent, served = 2_400_000, 0.0, 0, 0
+    size = 2_400_000
+    now_s = 0.0
+    sent = 0
+    served = 0
     while len(waiting):
         due_s = waiting.due_s()
         assert due_s is not None
         now_s = max(now_s, due_s) + 1e-6
         while waiting.take(now_s) is not None:
             waiting.charge(size)
-            sent, served = sent + size, served + 1
+            sent = sent + size
+            served = served + 1
             assert sent <= BURST_BYTES + now_s * BYTES_PER_S + size
         waiting.served(now_s)
     assert served == 200

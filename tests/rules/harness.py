@@ -46,7 +46,8 @@ def check(data: bytes) -> ClusterRules | None:
     try:
         rules, warnings = parse_rules(data, FILE, ADDRESSES)
     except ConfigError as error:
-        rules, said = None, error.mistakes
+        rules = None
+        said = error.mistakes
         warnings = error.warnings
     else:
         said = warnings

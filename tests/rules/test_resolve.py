@@ -7,7 +7,8 @@ import pytest
 from supvisors.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
 from tests.rules.harness import FILE, book, in_application, in_program, warnings
 
-R, S = RunningFailureStrategy, StartingFailureStrategy
+R = RunningFailureStrategy
+S = StartingFailureStrategy
 MODELS = """
 <root><model name="server"><required>true</required><start_sequence>1</start_sequence>
 <expected_loading>20</expected_loading><instances>each</instances></model>

@@ -248,7 +248,8 @@ def test_who_does_not_know_the_secret_is_cut_without_a_word(place: Place, data: 
 
 def test_replayed_requests_get_only_a_challenge(place: Place) -> None:
     place.open()
-    peer, attacker = place.connect(), place.connect()
+    peer = place.connect()
+    attacker = place.connect()
     place.ask(peer)
     first, second = place.sent[peer]
     attacker.send(first)
@@ -315,7 +316,8 @@ def test_a_silent_stranger_is_cut_and_a_silent_peer_is_not(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     place.open()
-    stranger, peer = place.connect(), place.connect()
+    stranger = place.connect()
+    peer = place.connect()
     stranger.send(question(SECRET, "0" * 32)[:-1])
     place.ask(peer)
     place.witness.look()

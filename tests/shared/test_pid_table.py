@@ -63,7 +63,9 @@ def written_by_the_dead(path: Path, *entries: PidEntry, more: str = "") -> None:
 
 def test_what_lives_survives_its_writer(tmp_path: Path, begin: Begin) -> None:
     path = tmp_path / "roll"
-    one, two, three = entry(begin()), entry(begin(), "two"), entry(begin(), "three")
+    one = entry(begin())
+    two = entry(begin(), "two")
+    three = entry(begin(), "three")
     written_by_the_dead(path, one, two, three, more=f"roll.remove({two.pid})")
     assert survivors(str(path)) == (one, three)
     os.kill(one.pid, signal.SIGKILL)
@@ -153,7 +155,8 @@ def test_what_another_user_may_have_written_is_not_believed(tmp_path: Path, begi
 def test_the_file_does_not_grow_for_ever(tmp_path: Path, begin: Begin) -> None:
     ours = PidTableFile(str(tmp_path / "roll"))
     ours.rewrite()
-    stays, comes = entry(begin()), entry(begin(), "comes")
+    stays = entry(begin())
+    comes = entry(begin(), "comes")
     ours.add(stays)
     for _ in range(2 * pid_table.STALE_LINES_MAX):
         ours.add(comes)

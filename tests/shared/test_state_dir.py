@@ -14,7 +14,8 @@ from tests.intruder import NOBODY, common_directory
 
 
 def default(directory: Path, identifier: str = "lab1", uid: int | None = None) -> str | None:
-    conf, system = directory / "etc/supervisord.conf", directory / "lib/supvisors"
+    conf = directory / "etc/supervisord.conf"
+    system = directory / "lib/supvisors"
     conf.parent.mkdir(0o755, exist_ok=True)
     return default_state_dir(
         str(conf), identifier, os.geteuid() if uid is None else uid, str(system)

@@ -51,7 +51,8 @@ class SlowNetwork(Network):
     def __init__(self, scheduler: Scheduler, counts: Counts) -> None:
         super().__init__(scheduler.schedule, self._delay)
         self.byte_s: dict[str, float] = {}
-        self._scheduler, self._counts = scheduler, counts
+        self._scheduler = scheduler
+        self._counts = counts
         self._busy_until_s: dict[str, float] = {}
 
     def answer(self, sender: str, receiver: str, data: bytes) -> None:
@@ -69,7 +70,9 @@ class CrowdAgent:
     """One core and its end of the bus."""
 
     def __init__(self, name: str, crowd: Crowd) -> None:
-        self.name, self._crowd, self._scheduler = name, crowd, crowd.scheduler
+        self.name = name
+        self._crowd = crowd
+        self._scheduler = crowd.scheduler
         boot = f"{crowd.scheduler.performed:08x}{name}"
         options = CoreOptions(quorum=crowd.quorum, is_batched=True)
         self.core = Core(crowd.names, name, options, incarnation=boot)
@@ -134,7 +137,9 @@ class Crowd:
     """
 
     def __init__(self, size: int, quorum: int | None = None) -> None:
-        self.scheduler, self.counts, self.quorum = Scheduler(), Counts(), quorum
+        self.scheduler = Scheduler()
+        self.counts = Counts()
+        self.quorum = quorum
         self.network = SlowNetwork(self.scheduler, self.counts)
         self.names = [f"host{n:03}" for n in range(size)]
         self.agents: dict[str, CrowdAgent] = {}

@@ -67,7 +67,8 @@ class Deaths:
     """The judge of judges."""
 
     def __init__(self, plan: Plan, scheduler: Scheduler) -> None:
-        self._plan, self._scheduler = plan, scheduler
+        self._plan = plan
+        self._scheduler = scheduler
         self._limits = plan.limits
         self._told: dict[str, Told] = {}
 
@@ -101,13 +102,12 @@ class Deaths:
 
     def _beat(self, agent: Agent, ticked: HeartbeatReceived, heartbeat: Heartbeat) -> None:
         said = self._said(agent, ticked.address)
-        said.received_s, said.boot, said.heartbeat = (
-            self._scheduler.now_s,
-            ticked.incarnation,
-            heartbeat,
-        )
+        said.received_s = self._scheduler.now_s
+        said.boot = ticked.incarnation
+        said.heartbeat = heartbeat
         said.left = heartbeat.leaving == "supervisord"
-        said.grace_s, said.is_dead = 0.0, False
+        said.grace_s = 0.0
+        said.is_dead = False
         if heartbeat.leaving == "agent":
             said.grace_s = self._scheduler.now_s + heartbeat.grace_s / agent.host.setting.clock_rate
 

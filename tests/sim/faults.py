@@ -401,7 +401,8 @@ def _with_members(
     if rng.random() < 0.5:
         extra = (_hub_down, _server("kill server", 0.5, 20.0)) if topology is Topology.HUB else ()
         return replace(_incidents(rng, lists, extra), topology=topology, directors=directors)
-    gentle, limits = rng.random() < 0.3, PeerLimits(auto_fence=rng.random() < 0.35)
+    gentle = rng.random() < 0.3
+    limits = PeerLimits(auto_fence=rng.random() < 0.35)
     heal_s = rng.uniform(35.0, 70.0)
     times = sorted(rng.uniform(FIRST_FAULT_S, heal_s) for _ in range(rng.randrange(1, 9)))
     faults = [rng.choice(calm if gentle else wild)(rng, names, at_s) for at_s in times]

@@ -220,7 +220,8 @@ class Pause:
     def freeze(self) -> None:
         """Keep back what happens, until `thaw` was called as often."""
         if not self.frozen:
-            self._is_frozen, self._since_s = True, self._scheduler.now_s
+            self._is_frozen = True
+            self._since_s = self._scheduler.now_s
         self._depth += 1
 
     def thaw(self) -> None:
@@ -240,7 +241,8 @@ class Pause:
         self._is_frozen = False
         self.spans.append((self._since_s, self._scheduler.now_s))
         kept = [*self._arrivals, *self._timers]
-        self._timers, self._arrivals = [], []
+        self._timers = []
+        self._arrivals = []
         for action in kept:
             action()
 
@@ -256,7 +258,9 @@ class Agent:
     """
 
     def __init__(self, host: Host, boot: str, net: Net, listener: Listener) -> None:
-        self.host, self.boot, self.alive = host, boot, True
+        self.host = host
+        self.boot = boot
+        self.alive = True
         self.started_s = host.scheduler.now_s
         setting = host.setting
         self.core = setting.make_core(
@@ -286,7 +290,8 @@ class Agent:
         self._listener = listener
         self._woken_at: float | None = None
         self._wake_number = 0
-        self._wakes, self._last_wake_s = 0, -1.0
+        self._wakes = 0
+        self._last_wake_s = -1.0
         self._busy = False
         self._waiting: list[Input] = []
         self._view: ClusterView | None = None
@@ -577,9 +582,12 @@ class Host:
     ) -> None:
         history = history or History(Configuration(hosts=(), programs={}, applications={}))
         self.recorder = HostRecorder(history, setting.address, scheduler)
-        self.setting, self.scheduler, self.rng = setting, scheduler, rng
+        self.setting = setting
+        self.scheduler = scheduler
+        self.rng = rng
         self.address = setting.address
-        self._net, self._listener = net, listener
+        self._net = net
+        self._listener = listener
         self.supervisord: Supervisord | None = None
         self.agent: Agent | None = None
         self._last_agent: Agent | None = None
@@ -595,7 +603,8 @@ class Host:
         self.skew_s = rng.uniform(-2.0, 2.0)
         self.known_keys: set[tuple[str, str]] = set()
         self.abandoned = False
-        self.secret, self.has_power = "", True
+        self.secret = ""
+        self.has_power = True
         self.ip = setting.ip
         self.hardware = setting.ip.replace(".", ":")
         self.rules_file = ""
@@ -707,7 +716,8 @@ class Host:
 
     def lose_supervisord(self) -> None:
         """End supervisord alone; its agent looks after what it leaves running."""
-        supervisord, agent = self.supervisord, self.agent
+        supervisord = self.supervisord
+        agent = self.agent
         if supervisord is None or supervisord.leaving or supervisord.is_dead:
             return
         if agent is None or not agent.connected:
@@ -723,7 +733,8 @@ class Host:
         agent = self.agent
         if self.supervisord is supervisord and supervisord.idle and agent is not None:
             agent.pause.arrival(lambda: agent.leave(with_supervisord=True))
-            self.agent = self.supervisord = None
+            self.agent = None
+            self.supervisord = None
             self.recorder.exited(Ending.POWER_LOST)
 
     def kill_supervisord(self, orphan_s: float = 0.0) -> None:
@@ -869,7 +880,8 @@ class Host:
                 self._last_agent.end()
             self._take_saved_role()
             agent = Agent(self, self._identity(), self._net, self._listener)
-            self.agent = self._last_agent = agent
+            self.agent = agent
+            self._last_agent = agent
             agent.start()
 
     def connect(self, agent: Agent) -> None:

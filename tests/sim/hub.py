@@ -65,7 +65,9 @@ class Bucket:
 
     def make_anew(self) -> None:
         """Forget the key and its revisions."""
-        self.revision, self.value, self.before = 0, None, (0, None)
+        self.revision = 0
+        self.value = None
+        self.before = (0, None)
 
 
 @dataclass
@@ -95,10 +97,14 @@ class Hub:
     def __init__(
         self, rng: Random, scheduler: Scheduler, weather: Weather, hosts: Mapping[str, Host]
     ) -> None:
-        self._rng, self._scheduler, self._weather, self._hosts = rng, scheduler, weather, hosts
+        self._rng = rng
+        self._scheduler = scheduler
+        self._weather = weather
+        self._hosts = hosts
         self._dead: Counter[str] = Counter()
         self._connections: dict[str, _Connection] = {}
-        self._leader, self._elected_s = rng.choice(SERVERS), 0.0
+        self._leader = rng.choice(SERVERS)
+        self._elected_s = 0.0
         self._stream = EventRing(JOURNAL_EVENTS)
         self._outboxes: dict[str, list[Publish]] = {}
         self.bucket = Bucket()
@@ -141,7 +147,8 @@ class Hub:
                 self._check(name, connection)
 
     def _check(self, name: str, connection: _Connection) -> None:
-        agent, now_s = connection.agent, self._scheduler.now_s
+        agent = connection.agent
+        now_s = self._scheduler.now_s
         if self._weather.is_cut(name, connection.server):
             self._break(connection, self._rng.uniform(*NOTICE_S))
         elif agent.pause.frozen or (agent.said is not None and agent.said.leads):
@@ -181,7 +188,9 @@ class Hub:
 
     def _break(self, connection: _Connection, notice_s: float) -> None:
         def notice() -> None:
-            left, connection.server, connection.is_broken = connection.server, "", False
+            left = connection.server
+            connection.server = ""
+            connection.is_broken = False
             connection.agent.turn(NatsLink(False, f"{left} is gone"))
             connection.agent.later(
                 self._rng.uniform(0.0, 0.5), partial(self._try, connection, left)
@@ -211,7 +220,8 @@ class Hub:
             return ()
         connection = self._connections[receiver]
         if not self._hosts[sender].setting.is_member:
-            connection.director_s, connection.patience_s = self._scheduler.now_s, DEAF_S
+            connection.director_s = self._scheduler.now_s
+            connection.patience_s = DEAF_S
         return self._weather.law(connection.server, receiver)
 
     # --- the bucket and the stream ---------------------------------------------------------
@@ -225,7 +235,8 @@ class Hub:
 
     def lease(self, agent: Agent, operation: LeaseOutput) -> None:
         """Read or write the key; an operation that has left is applied though its agent dies."""
-        sent_s, failed = self._scheduler.now_s, LeaseResult(operation.number, "failed")
+        sent_s = self._scheduler.now_s
+        failed = LeaseResult(operation.number, "failed")
 
         def apply() -> Input:
             if not self._leader:

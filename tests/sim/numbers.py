@@ -77,7 +77,8 @@ class Numbers:
             )
 
     def _step(self, here: str, source: Source, number: int) -> None:
-        told, (address, boot) = self._of(here), source
+        told = self._of(here)
+        (address, boot) = source
         first = told.first.setdefault(address, (boot, number))
         last = told.last.get(source, first[1] - 1 if first[0] == boot else 0)
         if number != last + 1:

@@ -89,7 +89,8 @@ class StarWatch(Watch):
         leader = asked.call.leader
         if leader is None or order.call_id != asked.call.call_id:
             return
-        before, seen.taken = seen.taken, leader
+        before = seen.taken
+        seen.taken = leader
         if before is None or before == leader:
             return
         # directors that all begin anew, and do not hear this host, may use a number again
@@ -169,7 +170,8 @@ class StarWatch(Watch):
         deed = f"declares {lost.address} lost"
         self._holds(hub, agent, deed)
         self._may_judge(agent, seen, deed)
-        verdict_s, sent_s = seen.silent_s[lost.address], hub.bucket.accepted_s[agent.boot]
+        verdict_s = seen.silent_s[lost.address]
+        sent_s = hub.bucket.accepted_s[agent.boot]
         if sent_s < verdict_s:
             what = f"{agent.host.address} {deed}: SILENT at {verdict_s:.2f}, renewed {sent_s:.2f}"
             raise InvariantError("a loss needs a renewal after the verdict", what)

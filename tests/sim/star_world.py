@@ -65,7 +65,8 @@ class StarWorld(World):
         others = [name for name in (*self.hosts, *SERVERS) if name not in fault.who]
         self._cut(fault, [pair for a in fault.who for b in others for pair in ((a, b), (b, a))])
 
-    _fault_cut_off = _fault_split = _fault_partition
+    _fault_cut_off = _fault_partition
+    _fault_split = _fault_partition
 
     def _fault_flood(self, fault: Fault) -> None:
         self._floods.start(fault)

@@ -117,11 +117,13 @@ class Supervisord:
         self._is_watching_lease = False
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_dead = False
-        self._rng, self._schedule = rng, schedule
+        self._rng = rng
+        self._schedule = schedule
         self._site = site
         self._files = files
         self._recorder = recorder
-        self._wall_ns, self._tell = wall_ns, tell
+        self._wall_ns = wall_ns
+        self._tell = tell
         self._programs: dict[Key, Running] = {}
         self._ring: deque[tuple[TapRecord, tuple[ProcessInfo, ...]]] = deque(maxlen=RING_LENGTH)
         self._next_pid = rng.randrange(100, 30_000)
@@ -226,7 +228,8 @@ class Supervisord:
             self._end(key, expected=False)
 
     def _touch_managed(self, key: Key) -> None:
-        draw, runs = self._rng.random(), self.tap.known[key].state is S.RUNNING
+        draw = self._rng.random()
+        runs = self.tap.known[key].state is S.RUNNING
         if draw < self._site.manual_actions:
             self._touch(key)
         elif runs and draw < self._site.manual_actions + self._site.crashes:
@@ -298,7 +301,9 @@ class Supervisord:
         state = self.tap.known[key].state
         assert state in (S.STOPPED, S.EXITED, S.FATAL), f"{key} was admitted while {state.name}"
         restarts = program.restarts + 1 if cause == BY_AUTORESTART else 0
-        program.cause, program.restarts, program.failures = cause, restarts, 0
+        program.cause = cause
+        program.restarts = restarts
+        program.failures = 0
         program.origin = origin
         self._spawn(key)
 
@@ -379,7 +384,8 @@ class Supervisord:
         known = {group for group, _ in self._programs}
         absent = [group for group in sorted(self._site.groups) if group not in known]
         if absent:
-            group, before = self._rng.choice(absent), self._infos()
+            group = self._rng.choice(absent)
+            before = self._infos()
             infos = self._new_infos(group)
             self._append(self.tap.add(group, infos), before)
             self._know(infos)
@@ -392,7 +398,8 @@ class Supervisord:
             if info.state not in idle or info.again:
                 groups.discard(key[0])
         if groups:
-            group, before = self._rng.choice(sorted(groups)), self._infos()
+            group = self._rng.choice(sorted(groups))
+            before = self._infos()
             self._forget(group)
             self._append(self.tap.remove(group), before)
 
@@ -421,7 +428,8 @@ class Supervisord:
             before = self._infos()
             self._forget(group, stopped)
             self._append(self.tap.remove(group, caller=caller), before)
-            before, added = self._infos(), self._new_infos(group)
+            before = self._infos()
+            added = self._new_infos(group)
             self._append(self.tap.add(group, added), before)
             self._know(added)
 
@@ -527,7 +535,8 @@ class Supervisord:
         again: bool = False,
     ) -> None:
         """Let a program be in a state, and tell it."""
-        before, program = self._infos(), self._programs[key]
+        before = self._infos()
+        program = self._programs[key]
         program.turn += 1
         exited = Ending.COMPLETED if expected else Ending.CRASHED
         endings = {

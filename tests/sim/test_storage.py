@@ -36,7 +36,8 @@ from tests.sim.star_world import StarWorld
 from tests.sim.storage import Stream
 
 SITE = Site(programs={("shop", "web"): Program(autostart=1.0)})
-FIRST, SECOND = ApplicationRecord("first"), ApplicationRecord("second")
+FIRST = ApplicationRecord("first")
+SECOND = ApplicationRecord("second")
 
 
 class RealStream(Stream):
@@ -250,7 +251,8 @@ def test_deleted_stream_is_restored_by_the_master(stream: RealStream) -> None:
 @pytest.mark.slow
 def test_deleted_stream_is_restored_from_the_newest_copy(stream: RealStream) -> None:
     cluster = Cluster(stream=stream)
-    cluster.hosts["alpha"].disk.is_full = cluster.hosts["beta"].disk.is_full = True
+    cluster.hosts["alpha"].disk.is_full = True
+    cluster.hosts["beta"].disk.is_full = True
     cluster.commit(FIRST)
     cluster.pass_time(1.0)
     cluster.cut_power(*cluster.hosts)

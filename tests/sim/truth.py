@@ -290,7 +290,8 @@ def _failing(status: ApplicationStatus, lacking: Mapping[str, bool]) -> Applicat
     kinds = {lacking[name] for name in lacking if name.startswith(f"{status.application_name}:")}
     if status.state not in (ApplicationState.STARTING, ApplicationState.RUNNING):
         return status
-    major, minor = status.major_failure or True in kinds, status.minor_failure or False in kinds
+    major = status.major_failure or True in kinds
+    minor = status.minor_failure or False in kinds
     return replace(status, major_failure=major, minor_failure=minor)
 
 
@@ -307,12 +308,14 @@ def _expected(status: ProcessStatus | None, why: Why | None) -> ProcessStatus | 
 def _of_each_other(views: Mapping[str, ClusterView]) -> list[str]:
     first, *others = views
     for name in others:
-        one, other = _statuses(views[first]), _statuses(views[name])
+        one = _statuses(views[first])
+        other = _statuses(views[name])
         for key in sorted(one.keys() | other.keys()):
             if one.get(key) != other.get(key):
                 return [f"{first} shows {key} {one.get(key)}, {name} shows {other.get(key)}"]
         if views[first].intents != views[name].intents:
-            one_s, other_s = views[first].intents, views[name].intents
+            one_s = views[first].intents
+            other_s = views[name].intents
             return [
                 f"{first} knows {set(one_s) - set(other_s)}, not {name}, but the reverse of "
                 f"{set(other_s) - set(one_s)}"
@@ -329,7 +332,8 @@ def _statuses(view: ClusterView) -> Statuses:
 
 
 def _plain(status: ProcessStatus) -> tuple[object, ...]:
-    at_s, names = status.last_event_time_s, tuple(sorted(status.addresses))
+    at_s = status.last_event_time_s
+    names = tuple(sorted(status.addresses))
     return (status.state, status.expected_exit, at_s, names)
 
 

@@ -95,7 +95,9 @@ class Watch:
         weather: Weather,
         hosts: Mapping[str, Host],
     ) -> None:
-        self._plan, self._scheduler, self._weather = plan, scheduler, weather
+        self._plan = plan
+        self._scheduler = scheduler
+        self._weather = weather
         self._hosts = hosts
         self._deaths = Deaths(plan, scheduler)
         self.numbers = Numbers(hosts)
@@ -227,7 +229,8 @@ class Watch:
         heard.next_event[event.address] = at + 1
 
     def _folds_to_view(self, agent: Agent, heard: Heard) -> None:
-        view, folded = agent.core.statuses(), heard.folded
+        view = agent.core.statuses()
+        folded = heard.folded
         processes = [
             status
             for _, status in sorted(folded.processes.items())
@@ -251,7 +254,8 @@ class Watch:
 
     def _said(self, agent: Agent, heard: Heard) -> None:
         """Judge whom an agent obeys, at each of its beats."""
-        vote, master = agent.vote, agent.core.statuses().master
+        vote = agent.vote
+        master = agent.core.statuses().master
         if master is not None and (vote is None or vote.address != master):
             what = f"{agent.host.address} obeys {master} and votes for {vote}"
             raise InvariantError("an agent obeys only whom it votes for", what)
@@ -259,7 +263,8 @@ class Watch:
         if heard.obeys is None:
             return
         self._epoch_does_not_fall(agent, heard, heard.obeys)
-        before, heard.obeyed = heard.obeyed, heard.obeys
+        before = heard.obeyed
+        heard.obeyed = heard.obeys
         if before is not None and before != heard.obeys and before.address == agent.host.address:
             self._left_s[before] = self._scheduler.now_s
         first = self.masters.setdefault(heard.obeys.epoch, heard.obeys)
@@ -327,7 +332,8 @@ class Watch:
 
     def _is_apart(self, one: str, other: str) -> bool:
         """Whether one of them publishes the other as dead."""
-        first, second = self._hosts[one].agent, self._hosts[other].agent
+        first = self._hosts[one].agent
+        second = self._hosts[other].agent
         assert first is not None, "a host without an agent is restless"
         assert second is not None, "a host without an agent is restless"
         return self.state_of(first, other) in DEAD or self.state_of(second, one) in DEAD

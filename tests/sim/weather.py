@@ -23,7 +23,10 @@ class Weather:
 
     def clear(self) -> None:
         """Become fair: a local network on a quiet day."""
-        self.delay_s, self.spread_s, self.loss, self.twice = 0.001, 0.01, 0.0, 0.0
+        self.delay_s = 0.001
+        self.spread_s = 0.01
+        self.loss = 0.0
+        self.twice = 0.0
         self._cut.clear()
 
     def law(self, sender: str, receiver: str) -> Sequence[float]:

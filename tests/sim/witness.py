@@ -35,8 +35,10 @@ class Witnessing:
         is_cut: Callable[[str, str], bool],
         hosts: Mapping[str, Host],
     ) -> None:
-        self._rng, self._scheduler = rng, scheduler
-        self._is_cut, self._hosts = is_cut, hosts
+        self._rng = rng
+        self._scheduler = scheduler
+        self._is_cut = is_cut
+        self._hosts = hosts
         self._looks = 0
         #: further machines, which use the names of hosts
         self.clones: list[Host] = []
@@ -53,7 +55,8 @@ class Witnessing:
                     self._attend(agent, holder, is_holder=True)
 
     def _attend(self, agent: Agent, attended: ProbeTarget, *, is_holder: bool = False) -> None:
-        here, there = agent.host.address, attended.address
+        here = agent.host.address
+        there = attended.address
         if self._is_cut(here, there) or self._is_cut(there, here):
             return
         machines = (self._hosts[there], *self.clones)

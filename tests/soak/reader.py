@@ -137,7 +137,8 @@ class Saver(SupvisorsEventInterface):
     def on_process_event(self, data: dict[str, Any]) -> None:
         self.awake.wait()
         cursor = self.cursor
-        had, self._had = self._had, lives_of(cursor)
+        had = self._had
+        self._had = lives_of(cursor)
         ((address, boot),) = (life for life in self._had if had.get(life) != self._had[life])
         source = address, boot, self._had[address, boot]
         self._file.save(cursor, id=source)

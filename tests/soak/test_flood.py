@@ -22,7 +22,9 @@ UPDATES = 200_000 if IS_LONG else 20_000
 PROCESSES = 500
 #: Messages that wait for a client here and there.
 BUFFERS = 100
-LARGE, SMALL, NONE = 500_000_000, 1_000_000, 0
+LARGE = 500_000_000
+SMALL = 1_000_000
+NONE = 0
 #: Floods with kills at random moments, and their size.
 RUNS = 100 if IS_LONG else 1
 RUN_UPDATES = 5_000

@@ -112,7 +112,8 @@ def test_clients_that_join_a_stream_miss_nothing(source: Source) -> None:
                 joiner.close()
                 crowd.remove(joiner)
                 waits_s.append(joiner.joined_s - joiner.began_s)
-        seconds, published = time.monotonic() - began, source.number()
+        seconds = time.monotonic() - began
+        published = source.number()
     finally:
         for joiner in crowd:
             joiner.close()

@@ -231,7 +231,8 @@ def test_event_host_needs_a_key_of_this_host_and_warns_without_clients(tmp_path:
 
 def test_nobody_else_chooses_on_which_file_the_agent_writes(tmp_path: Path) -> None:
     """Whoever may put a link in the place of a directory has root's agent write where he likes."""
-    directory, log = tmp_path / "logs", Log()
+    directory = tmp_path / "logs"
+    log = Log()
     directory.mkdir()
     path = directory / "agent.log"
     logged = replace(settings(NEAR, None), logfile=str(path))

@@ -14,14 +14,16 @@ from supvisors.storage.table_format import TableFormatError
 from supvisors.system.log import Log
 
 PROMISE = Vote(3, "alpha", "1")
-HOST, SHOP = HostRecord("beta", "boot", "secret"), ApplicationRecord("shop")
+HOST = HostRecord("beta", "boot", "secret")
+SHOP = ApplicationRecord("shop")
 SNAPSHOT = SavedTable("disk", PROMISE, Batch(None, Version(3, 1), (HOST,)))
 APPENDED = SavedTable("disk", PROMISE, Batch(Version(3, 1), Version(3, 2), (SHOP,)))
 
 
 def written(directory: Path) -> tuple[bytes, bytes]:
     """Return the file after a snapshot, and after one more batch."""
-    file, path = TableFile(str(directory)), directory / FILE_NAME
+    file = TableFile(str(directory))
+    path = directory / FILE_NAME
     file.write(SNAPSHOT)
     first = path.read_bytes()
     file.write(APPENDED)

@@ -57,7 +57,8 @@ class ClusterTeller:
         names = [word for word in words if "=" not in word]
         options = dict(word.split("=", 1) for word in words if "=" in word)
         answer = getattr(self, f"do_{verb}")(*names, **options)
-        lines, self._lines = self._lines, []
+        lines = self._lines
+        self._lines = []
         return [*lines, *(answer or ())]
 
     # --- commands --------------------------------------------------------------------------

@@ -45,7 +45,9 @@ def retell(story: str, performer: Performer | None = None) -> str:
     Args:
         performer: None for a new `Teller`.
     """
-    teller, lines, answered = performer or Teller(), [], False
+    teller = performer or Teller()
+    lines = []
+    answered = False
     for line in story.splitlines():
         if line.startswith("> "):
             lines += [line, *teller.perform(line[2:])]
@@ -173,7 +175,8 @@ class Teller:
         bodies += [*view.applications, *view.processes]
         yield from map(tell_body, bodies)
         for seen in view.infos:
-            info, ended = seen.info, seen.info.exit
+            info = seen.info
+            ended = seen.info.exit
             line = f"info {info.namespec} on {seen.address}: {info.state.name} pid={info.pid}"
             yield f"{line} code={ended.code} signal={ended.signal}" if ended else line
         yield from (f"conflict {namespec}" for namespec in view.conflicts)

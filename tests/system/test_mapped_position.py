@@ -102,7 +102,8 @@ def test_it_survives_a_kill_of_its_writer(path: str) -> None:
 
 def test_it_is_whole_at_every_instant(path: str) -> None:
     """What is in the file while the writer stands still is what a kill would leave."""
-    cursor, seen = MappedPosition(path), [0]
+    cursor = MappedPosition(path)
+    seen = [0]
     with writer(path) as process:
         for _ in range(300):
             process.send_signal(signal.SIGSTOP)

@@ -15,7 +15,8 @@ def test_an_error_reaches_the_loop_while_the_task_is_still_held() -> None:
         told: list[type] = []
         loop = asyncio.get_running_loop()
         loop.set_exception_handler(lambda _, context: told.append(type(context["exception"])))
-        failing, cancelled = start_task(fail()), start_task(asyncio.sleep(1000))
+        failing = start_task(fail())
+        cancelled = start_task(asyncio.sleep(1000))
         cancelled.cancel()
         await asyncio.wait([failing, cancelled])
         return list(told)

@@ -143,7 +143,8 @@ class Host:
     """A site with a door."""
 
     def __init__(self, site: Site) -> None:
-        self.site, self.port = site, free_port()
+        self.site = site
+        self.port = free_port()
         self.anonymous = Caller(self.port)
         self.tokens = TokenStore(str(site.directory / "state"))
         self.alice = self.caller("alice", Role.OPERATE)
@@ -207,7 +208,8 @@ def hosted(directory: Path) -> Iterator[Host]:
 
 def until(messages: Iterator[Any], event: str, **keys: object) -> list[Any]:
     """Read up to a message that has these values in its data or its body."""
-    found, end_s = [], time.monotonic() + TIMEOUT_S
+    found = []
+    end_s = time.monotonic() + TIMEOUT_S
     for message in messages:
         found.append(message)
         data = message["data"]

@@ -40,9 +40,12 @@ class SyntheticAgent:
     """The agent's side runs in a thread. The pid in an event is its number."""
 
     def __init__(self, directory: Path, journal_bytes: int) -> None:
-        self.directory, self._journal_bytes = directory, journal_bytes
-        self.event_port, self.caller = free_port(), Caller(free_port())
-        self.number = self.door_pid = 0
+        self.directory = directory
+        self._journal_bytes = journal_bytes
+        self.event_port = free_port()
+        self.caller = Caller(free_port())
+        self.number = 0
+        self.door_pid = 0
         self.board = ClusterSummary("alpha", master="alpha")
         self._processes: list[tuple[str, str, bool, int, int | None]] = []
         self._door = ExitStack()
@@ -56,7 +59,8 @@ class SyntheticAgent:
             runner.run(self._serve())
 
     async def _serve(self) -> None:
-        log, limits = Log(), JournalLimits(self._journal_bytes, 7)
+        log = Log()
+        limits = JournalLimits(self._journal_bytes, 7)
         journal = None
         if self._journal_bytes:
             journal = Journal(str(self.directory), limits, log, self._loop.call_soon_threadsafe)
@@ -96,7 +100,8 @@ class SyntheticAgent:
         asyncio.run_coroutine_threadsafe(publish(), self._loop).result(TIMEOUT_S)
 
     def events(self, count: int, reason: str = "") -> None:
-        numbers, self.number = range(self.number + 1, self.number + count + 1), self.number + count
+        numbers = range(self.number + 1, self.number + count + 1)
+        self.number = self.number + count
         bodies = (
             ProcessEvent("g", "n", ProcessState.RUNNING, True, 1, n, "alpha") for n in numbers
         )

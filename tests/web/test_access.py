@@ -25,7 +25,8 @@ def test_loopback_may_watch_unless_it_is_a_proxy(host: Host) -> None:
 
 
 def test_bad_tokens_are_refused_alike_and_then_slowed(host: Host) -> None:
-    removed, exposed = host.caller("removed", Role.ADMIN), host.caller("exposed", Role.ADMIN)
+    removed = host.caller("removed", Role.ADMIN)
+    exposed = host.caller("exposed", Role.ADMIN)
     host.tokens.remove("removed")
     Path(host.tokens.directory, "exposed").chmod(0o666)
     tokens = [removed.token, exposed.token, host.caller("old", Role.ADMIN, expires_s=1).token]

@@ -68,7 +68,8 @@ def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Doors]:
 
 
 def test_a_start_goes_as_its_dry_run_said_and_names_its_caller_everywhere(doors: Doors) -> None:
-    gamma, since = doors.hosts["gamma"], now()
+    gamma = doors.hosts["gamma"]
+    since = now()
     shown = run("what-if", "start", "shop", "-c", gamma.site.conf).stdout
     planned = [line.split() for line in shown.splitlines()[1:]]
     assert planned == [["1", "start", "shop:db", "alpha"], ["2", "start", "shop:web", "beta"]]
@@ -82,7 +83,9 @@ def test_a_start_goes_as_its_dry_run_said_and_names_its_caller_everywhere(doors:
 
 
 def test_tails_follow_several_programs_of_other_hosts(doors: Doors, tmp_path: Path) -> None:
-    gamma, beta, out = doors.hosts["gamma"], doors.hosts["beta"], tmp_path / "out"
+    gamma = doors.hosts["gamma"]
+    beta = doors.hosts["beta"]
+    out = tmp_path / "out"
     words = [
         "tail",
         "-f",

@@ -135,7 +135,8 @@ def test_without_a_journal_only_the_ring_resumes() -> None:
 
 @pytest.mark.parametrize(("size", "held"), [(1, limits.RING_MESSAGES_MAX), (1_000_000, 16)])
 def test_the_ring_is_bounded(size: int, held: int) -> None:
-    ring, message = MessageRing(), StreamMessage("event", bytes(size))
+    ring = MessageRing()
+    message = StreamMessage("event", bytes(size))
     first = ring.head
     for _ in range(held):
         ring.append(message)

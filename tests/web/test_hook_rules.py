@@ -26,7 +26,8 @@ class Watcher:
     """The door of one of four hosts; `a` leads at first. Times are in s."""
 
     def __init__(self, name: str) -> None:
-        self.name, self.cluster = name, Cluster()
+        self.name = name
+        self.cluster = Cluster()
         self.watch = ClusterWatch(self.cluster, ["address", "process", "warnings"], {})
         self.told: list[Notification] = []
         for each in "abcd":

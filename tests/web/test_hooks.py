@@ -23,7 +23,8 @@ def counts(host: Host, name: str) -> Any:
 
 
 def test_a_crash_is_one_signed_message_and_a_broken_hook_is_alone(fresh: Host) -> None:
-    directory, conf = fresh.site.directory, fresh.site.conf
+    directory = fresh.site.directory
+    conf = fresh.site.conf
     (directory / "secret").write_text("sesame\n")
     (directory / "secret").chmod(0o600)
     script = "sh -c 'cat > body; echo $SUPVISORS_STATE $SUPVISORS_DESK > state.txt'"

@@ -163,7 +163,9 @@ def test_callers_without_a_token_leave_room_for_the_others(host: Host) -> None:
 
 
 def test_anonymous_dry_runs_leave_room_for_a_caller_with_a_token(host: Host) -> None:
-    path, statuses, is_over = "addresses/alpha/loss", set[int](), threading.Event()
+    path = "addresses/alpha/loss"
+    statuses = set[int]()
+    is_over = threading.Event()
 
     def flood() -> None:
         while not is_over.is_set():

@@ -171,7 +171,8 @@ def test_behind_a_proxy(proxied: Host, tmp_path: Path, language: str) -> None:
 
 @pytest.mark.needs("curl", "prometheus")
 def test_prometheus_scrapes_alerts_and_answers_the_dashboard(host: Host) -> None:
-    directory, server = host.site.directory, Caller(free_port())
+    directory = host.site.directory
+    server = Caller(free_port())
     run_shell(host, "prometheus.md")
     shutil.copy(EXAMPLES / "alerts.yml", directory)
     text = "".join(blocks("prometheus.md", "yaml")).replace("65080", str(host.port))

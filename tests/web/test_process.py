@@ -23,7 +23,8 @@ def test_nothing_runs_without_the_option_and_an_update_opens_the_door(fresh: Hos
     site = fresh.site
     site.write(PROGRAMS)
     site.start()
-    agent, camera = psutil.Process(site.agent_pid()), fresh.pid("camera")
+    agent = psutil.Process(site.agent_pid())
+    camera = fresh.pid("camera")
     assert sorted(site.children()) == sorted([agent.pid, camera])
     assert not any(each.laddr for each in agent.net_connections("unix"))
     assert "psutil" not in Path(f"/proc/{agent.pid}/maps").read_text()
@@ -40,13 +41,12 @@ def test_nothing_runs_without_the_option_and_an_update_opens_the_door(fresh: Hos
 
 
 def test_a_mistake_costs_the_door_alone_and_is_told_everywhere(fresh: Host) -> None:
-    site, words = (
-        fresh.site,
-        "http_host = '0.0.0.0': listening on this address without TLS",
-    )
+    site = fresh.site
+    words = "http_host = '0.0.0.0': listening on this address without TLS"
     fresh.write(options="http_host = 0.0.0.0")
     site.start()
-    error, agent = site.wait_state(DOOR, "FATAL")["spawnerr"], site.agent_pid()
+    error = site.wait_state(DOOR, "FATAL")["spawnerr"]
+    agent = site.agent_pid()
     for told in (error, site.log(), fresh.log(), run("check", site.conf).stdout):
         assert words in told
     fresh.poke()

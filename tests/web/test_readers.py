@@ -58,7 +58,9 @@ done
 class Cutter(socketserver.ThreadingTCPServer):
     """Passes connections on, and cuts each in the middle of a message when `round` changes."""
 
-    target = round = cuts = 0
+    target = 0
+    round = 0
+    cuts = 0
 
     def finish_request(self, near: Any, _address: Any) -> None:
         began = self.round

@@ -65,7 +65,8 @@ def test_every_route_with_every_role(fresh: Host) -> None:
     assert len(routes) > 50
     routes.sort(key=lambda route: ("/site/" in route[1], route[0]))  # questions first, the end last
     for method, path, operation in routes:
-        least, pid = needed(method, operation["operationId"]), fresh.pid()
+        least = needed(method, operation["operationId"])
+        pid = fresh.pid()
         assert operation["x-role"] == least, path
         for role, caller in callers.items():
             answer = call(caller, method, path)

@@ -72,7 +72,8 @@ def test_http_server_reconnects_to_the_same_agent_after_a_cleanup(host: Host) ->
 
 
 def test_agent_started_after_a_cleanup_repeats_no_event(host: Host) -> None:
-    supervisor, directory = host.site.rpc().supervisor, directory_of(host)
+    supervisor = host.site.rpc().supervisor
+    directory = directory_of(host)
     camera = host.pid("camera")
     host.poke()
     supervisor.stopProcess("supvisors")

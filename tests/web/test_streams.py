@@ -114,7 +114,8 @@ def test_the_pages_of_the_history_add_up(host: Host) -> None:
     while link:
         page = host.anonymous.get(link).json
         assert len(states(page["items"])) <= 7
-        items, link = [*items, *page["items"]], page["next"]
+        items = [*items, *page["items"]]
+        link = page["next"]
     assert sorted(map(str, items)) == sorted(map(str, whole["items"]))
     radio = host.anonymous.get("history?process=radio:radio").json["items"]
     assert states(radio)[-4:] == POKED

@@ -27,7 +27,8 @@ def test_tls_serves_and_a_renewal_needs_no_restart(fresh: Host) -> None:
     fresh.write(options=OPTIONS)
     fresh.site.start()
     old.wait_ready()
-    pid, warnings = fresh.pid(), fresh.site.rpc().supvisors.get_warnings
+    pid = fresh.pid()
+    warnings = fresh.site.rpc().supvisors.get_warnings
     assert asyncio.run(master_by(old)) == "alpha"
     assert (fresh.alice.status_of("me"), new.status_of("me")) == (0, 0)
     with old.connect() as silent:

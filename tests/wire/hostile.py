@@ -122,7 +122,8 @@ class World:
 
     def change(self, process: int, state: int) -> None:
         """A process changes: event, process, application."""
-        group, name = f"g{process % 2}", f"p{process}"
+        group = f"g{process % 2}"
+        name = f"p{process}"
         body = ProcessEvent(group, name, STATES[state], True, 1, 0, "alpha")
         self._numbers += 1
         self._publish_event(body, ("alpha", "b1", self._numbers))
@@ -134,7 +135,8 @@ class World:
         self._publish("application", wire.encode(application)[1])
 
     def remove(self, process: int) -> None:
-        group, name = f"g{process % 2}", f"p{process}"
+        group = f"g{process % 2}"
+        name = f"p{process}"
         if self.processes.pop(namespec(group, name), None) is None:
             return
         last = ProcessStatus(group, name, ProcessState.UNKNOWN)
@@ -157,7 +159,8 @@ class World:
 
     def overrun(self, process: int, rest: int) -> None:
         """A change does not arrive, and the journal is full: all but some of it goes."""
-        noise, self.noise = self.noise, Noise(drop=1.0)
+        noise = self.noise
+        self.noise = Noise(drop=1.0)
         self.change(process, 0)
         self.noise = noise
         self._first = max(self._first, len(self._journal) + 1 - rest)

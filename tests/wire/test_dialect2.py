@@ -286,7 +286,8 @@ def test_text_that_is_no_utf8_is_escaped() -> None:
     ],
 )
 def test_facts_out_of_range_are_refused_in_every_message(facts: ProcessFacts) -> None:
-    source, status = ("a", "b", 1), ProcessStatus("g", "p", ProcessState.STOPPED)
+    source = ("a", "b", 1)
+    status = ProcessStatus("g", "p", ProcessState.STOPPED)
     event = wire.encode(ProcessEvent("g", "p", ProcessState.STOPPED, True, 1, 0, "a"))[1]
     items = {"process": [process_item(wire.encode(status)[1], facts)]}
     positions = Positions(2, "s", 1, dict.fromkeys(SEQUENCED, 0))

@@ -65,7 +65,9 @@ def test_how_long_ago_counts_on_the_clock_of_the_publisher() -> None:
     (path,) = (path for path in FILES if path.stem == "replay-since")
     content = load(path)
     run = Run(content)
-    since_ms, now_ms = content["since_ms"], 1_700_000_000_000  # `t` of its snapshot
+    # `t` of its snapshot
+    since_ms = content["since_ms"]
+    now_ms = 1_700_000_000_000
     run.machine = Synchroniser("c1", content["headers"], ago_ms=now_ms - since_ms)
     for step in content["steps"]:
         assert run.step(step)["out"] == step["out"]

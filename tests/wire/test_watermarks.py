@@ -17,7 +17,8 @@ SOURCES = st.tuples(
 
 @given(st.lists(SOURCES))
 def test_an_event_is_new_above_all_of_its_life(sources: list[tuple[str, str, int]]) -> None:
-    high, taken = HighWatermarks(), set[tuple[str, str, int]]()
+    high = HighWatermarks()
+    taken = set[tuple[str, str, int]]()
     for address, boot, seq in sources:
         is_new = all(seq > other for a, b, other in taken if (a, b) == (address, boot))
         assert high.take((address, boot, seq)) is is_new

@@ -20,7 +20,8 @@ def frame(told: dict[str, Any]) -> bytes:
 
 def main() -> None:
     """One file for each vector and for each transcript."""
-    vectors, folder = Path(sys.argv[1]) / "vectors", Path(sys.argv[2])
+    vectors = Path(sys.argv[1]) / "vectors"
+    folder = Path(sys.argv[2])
     folder.mkdir(parents=True, exist_ok=True)
     for path in vectors.rglob("*.json"):
         content = json.loads(path.read_text())

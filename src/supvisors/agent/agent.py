@@ -125,13 +125,16 @@ class Agent:
         log: Log,
         end: asyncio.Future[int],
     ) -> None:
-        self._trace, self._log, self._end = trace, log, end
+        self._trace = trace
+        self._log = log
+        self._end = end
         self._loop = asyncio.get_running_loop()
         self._link = TapLink(tap, position, log, self._called, self._gone, end.done)
         self._context = zmq.Context()
         self._timer: asyncio.TimerHandle | None = None
         self._due_s: float | None = None
-        self._is_started = self._leaving = False
+        self._is_started = False
+        self._leaving = False
         #: what the engine has said of its hub before the core could hear it
         self._early_link: NatsLink | None = None
         self._keeper: OrphanKeeper | None = None
@@ -209,11 +212,14 @@ class Agent:
         open_log(settings, hello, self._log)
         self._hello = hello
         self._registers = SavedRecords(settings.state_dir, self._log)
-        written, found = settings, security_of(settings, hello)  # before `state_dir` is believed
+        # before `state_dir` is believed
+        written = settings
+        found = security_of(settings, hello)
         self._state_lock = lock_state_dir(settings, hello)
         settings, self._saved_directors = read_directors(written, self._registers, self._log)
         settings, self._roster = read_roster(settings, hello, self._registers, self._log)
-        self._settings_in_use, name = settings, settings.local.name
+        self._settings_in_use = settings
+        name = settings.local.name
         self._start_guard()
         rules = self._open_rules(settings, hello)
         measure = LocalStatistics(name, settings.statistics, self._local_infos).read
@@ -372,7 +378,8 @@ class Agent:
 
     def _take_roster(self, changed: RosterChanged) -> None:
         self._registers.keep(changed)
-        self._roster, before = changed.entries, self._settings_in_use
+        self._roster = changed.entries
+        before = self._settings_in_use
         self._settings_in_use = settings = with_roster(before, changed.entries)
         self._peers.perform(changed)
         self._newcomers.look()
@@ -426,7 +433,8 @@ class Agent:
             return
         if self._timer is not None:
             self._timer.cancel()
-        self._timer, self._due_s = None, due_s
+        self._timer = None
+        self._due_s = due_s
         if due_s is not None:
             self._timer = self._loop.call_later(max(0.0, due_s - now), self._wake)
 

@@ -68,7 +68,9 @@ class CommandRunner:
         registers: Callable[[], SavedRecords],
     ) -> None:
         self._registers = registers
-        self._context, self._turn, self._ask_door = context, turn, call_http_server
+        self._context = context
+        self._turn = turn
+        self._ask_door = call_http_server
         self._waiting: dict[RequestId, tuple[handlers.Deferred, Reply]] = {}
         self._worker = ForkedWorker()
         self._computing: set[asyncio.Task[None]] = set()

@@ -76,7 +76,9 @@ class ControlSocket:
         self._loop = asyncio.get_running_loop()
         self._server: asyncio.Server | None = None
         self._door: asyncio.StreamWriter | None = None
-        self._orders, self._questions, self._metrics = Throttle(), Throttle(), Throttle()
+        self._orders = Throttle()
+        self._questions = Throttle()
+        self._metrics = Throttle()
         self._asked: dict[int, Reply] = {}
         self._ids = itertools.count(1)
         self._telling: asyncio.TimerHandle | None = None
@@ -185,7 +187,9 @@ class ControlSocket:
     def _drop(self) -> None:
         if self._door is not None:
             self._door.transport.abort()
-        self._door, self._told, self._door_warnings = None, None, ()
+        self._door = None
+        self._told = None
+        self._door_warnings = ()
         for lane in (self._orders, self._questions, self._metrics):
             lane.clear()
         while self._asked:

@@ -43,7 +43,8 @@ def make_engine(
     peers = [entry for entry in settings.known if entry != settings.local]
     if settings.topology is not Topology.HUB:
         store = (keys, KeyStore(settings.state_dir)) if keys and settings.state_dir else None
-        own, others = _endpoint(settings.local), [_endpoint(entry) for entry in peers]
+        own = _endpoint(settings.local)
+        others = [_endpoint(entry) for entry in peers]
         return ZmqEngine(context, own, others, store, agent, log), None
     from supvisors.bus.nats.engine import NatsEngine
 

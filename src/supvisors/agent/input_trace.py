@@ -44,7 +44,8 @@ class InputTrace:
 
         An agent that is killed between the line and its cursor has handled that record.
         """
-        size, read_bytes = os.fstat(self._fd).st_size, 0
+        size = os.fstat(self._fd).st_size
+        read_bytes = 0
         while read_bytes < size:
             read_bytes = min(size, max(TAIL_BYTES, 4 * read_bytes))
             for line in reversed(self._tail(read_bytes).splitlines()):

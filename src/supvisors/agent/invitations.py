@@ -94,7 +94,9 @@ class Admission:
     """
 
     def __init__(self, services: AdmissionServices, has_keys: bool, log: Log) -> None:
-        self._services, self._has_keys, self._log = services, has_keys, log
+        self._services = services
+        self._has_keys = has_keys
+        self._log = log
         self._tickets: list[_Ticket] = []
         self._port: ReceptionPort | None = None
         #: the lines about refused hosts, and until when each is shown, on `time.monotonic`
@@ -213,7 +215,8 @@ class Admission:
         entry = self._services.entry(asked.name, asked.host, asked.port, asked.key)
         if not ticket.name:
             self._check_name_is_free(entry)
-        ticket.entry, ticket.answer = entry, answer
+        ticket.entry = entry
+        ticket.answer = answer
         wanted = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
         reply = partial(self._decided, ticket)
         call = Invocation(secrets.token_hex(5), wanted.verb, (), reply, "invitation")
@@ -225,7 +228,9 @@ class Admission:
         A host that chooses its own name must not obtain the rights or replace the key of a host
         that the operator has prepared for. The master rejects names that are in the roster.
         """
-        name, settings, keys = entry.name, self._services.settings(), self._services.keys()
+        name = entry.name
+        settings = self._services.settings()
+        keys = self._services.keys()
         known = keys.peers if keys is not None else {}
         if self._listed(name) or entry.key == known.get(name):
             return
@@ -251,12 +256,15 @@ class Admission:
         if ticket.is_granted:  # not within the turn, which may not have told of the roster yet
             asyncio.get_running_loop().call_soon(self._welcome_if_listed, ticket)
             return
-        answer, ticket.entry, ticket.answer = ticket.answer, None, None
+        answer = ticket.answer
+        ticket.entry = None
+        ticket.answer = None
         if answer is not None:
             self._refuse(answer, text)
 
     def _welcome_if_listed(self, ticket: _Ticket) -> None:
-        entry, answer = ticket.entry, ticket.answer
+        entry = ticket.entry
+        answer = ticket.answer
         if entry is None or answer is None or not ticket.is_granted or not self._listed(entry.name):
             return
         ticket.answer = None
@@ -269,7 +277,8 @@ class Admission:
         return next((e for e in self._services.roster() if e.name == name and not e.removed), None)
 
     def _welcome(self, name: str) -> Welcome:
-        settings, roster = self._services.settings(), tuple(self._services.roster())
+        settings = self._services.settings()
+        roster = tuple(self._services.roster())
         pairs = (line.partition(" = ") for line in shared_options(settings))
         options = {option: value for option, _, value in pairs}
         if settings.quorum_follows:

@@ -49,8 +49,12 @@ class JoinService:
         stored_rules: Callable[[], bytes | None] = lambda: None,
     ) -> None:
         self._stored_rules = stored_rules
-        self._settings, self._roster, self._order = settings, roster, order
-        self._has_keys, self._log, self._clock_s = has_keys, log, clock_s
+        self._settings = settings
+        self._roster = roster
+        self._order = order
+        self._has_keys = has_keys
+        self._log = log
+        self._clock_s = clock_s
         self._admission: Admission | None = None
 
     def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
@@ -150,7 +154,8 @@ def checked_entry(settings: Settings, keys: Keys | None, asked: RosterEntry) -> 
     Raises:
         CommandRejectedError: it cannot be added.
     """
-    name, port = asked.name, asked.port or settings.internal_port
+    name = asked.name
+    port = asked.port or settings.internal_port
     if why_not := why_invalid(name):
         raise _wrong(why_not)
     if not is_name(name):

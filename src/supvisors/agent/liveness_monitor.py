@@ -107,7 +107,8 @@ class ProbeConnection(asyncio.Protocol):
         self.is_lost = False
 
     def ask(self) -> None:
-        self._nonce, self.waits = secrets.token_hex(16), True
+        self._nonce = secrets.token_hex(16)
+        self.waits = True
         self.asked_s = asyncio.get_running_loop().time()
         mac = request_proof(self._secret, self._nonce, self._challenge, self._sequence)
         self._sequence += 1
@@ -162,7 +163,8 @@ class PeerProber:
     ) -> None:
         assert entry.port is not None, f"settings leave {entry} without a port"
         self._address = entry.name
-        self._host, self._port = entry.host, entry.port + PROBE_PORT_OFFSET
+        self._host = entry.host
+        self._port = entry.port + PROBE_PORT_OFFSET
         self._resolver = resolver
         self._take = take
         self._loop = asyncio.get_running_loop()
@@ -174,9 +176,13 @@ class PeerProber:
         #: another process listens at the reported IP address, so the next attempt uses the name
         self._skips_reported_ip = False
         self._lookup_error = ""
-        self._refusals = self._tries = self._pause_ticks = 0
-        self._is_told_gone = self._has_agent = False
-        self._reloads_until_s = self._stand_in_until_s = 0.0
+        self._refusals = 0
+        self._tries = 0
+        self._pause_ticks = 0
+        self._is_told_gone = False
+        self._has_agent = False
+        self._reloads_until_s = 0.0
+        self._stand_in_until_s = 0.0
         self._unreached_since_s = self._loop.time()
 
     @property
@@ -197,9 +203,12 @@ class PeerProber:
         if replace(attended, ask=self._attended.ask) != self._attended:  # restarted, or moved
             self._skips_reported_ip = False
             self.close()
-            self._proven_ip, self._is_told_gone, self._reloads_until_s = "", False, 0.0
+            self._proven_ip = ""
+            self._is_told_gone = False
+            self._reloads_until_s = 0.0
             self._unreached_since_s = self._loop.time()
-            self._tries = self._pause_ticks = 0
+            self._tries = 0
+            self._pause_ticks = 0
         self._has_agent |= self._attended.ask and not attended.ask  # its beats come again
         self._attended = attended
         self.look()
@@ -219,7 +228,8 @@ class PeerProber:
 
     def close(self) -> None:
         """Let go of the connection."""
-        line, self._line = self._line, None
+        line = self._line
+        self._line = None
         if line is not None:
             line.abort()
         if self._connecting is not None:
@@ -254,7 +264,8 @@ class PeerProber:
         try:
             if await (self._opened(self._proven_ip) if self._proven_ip else self._search()):
                 return
-            self._proven_ip, self._tries = "", self._tries + 1
+            self._proven_ip = ""
+            self._tries = self._tries + 1
             self._pause_ticks = min(PAUSE_TICKS_MAX, (self._tries - 1) ** 2)
             self._silent()
         except ConnectionRefusedError:
@@ -339,11 +350,15 @@ class PeerProber:
             self._take(ProbeReport(self._address, "silent"))
 
     def _heard(self, answer: ProbeResponse, ip: str) -> None:
-        self._proven_ip, self._refusals, self._tries, self._pause_ticks = ip, 0, 0, 0
+        self._proven_ip = ip
+        self._refusals = 0
+        self._tries = 0
+        self._pause_ticks = 0
         self._skips_reported_ip = False
         self._unreached_since_s = math.inf
         self._reloads_until_s = self._loop.time() + RELOAD_S if answer.reloads else 0.0
-        agent, why = _FATES.get(answer.agent, "runs"), " ".join(answer.why.split())
+        agent = _FATES.get(answer.agent, "runs")
+        why = " ".join(answer.why.split())
         self._has_agent = agent == "runs"
         if self._attended.ask or self._is_told_gone:
             self._is_told_gone = False
@@ -383,7 +398,9 @@ class LivenessMonitor:
         log: Log,
     ) -> None:
         self.secret = secret or secrets.token_hex(SECRET_BYTES)
-        self._local, self._tap, self._take = settings.local, tap, take
+        self._local = settings.local
+        self._tap = tap
+        self._take = take
         self._log = log
         self._tick_s = settings.tick_period_s
         self._problem = ""

@@ -50,7 +50,8 @@ class LocalActions:
         check_director: Callable[[int], Awaitable[str]],
     ) -> None:
         self._check_director = check_director
-        self._measure, self._upkeep = measure, upkeep
+        self._measure = measure
+        self._upkeep = upkeep
         self._supervisord = supervisord
         self._turn = turn
         self._tasks: set[asyncio.Task[None]] = set()

@@ -21,7 +21,8 @@ from supvisors.system.mapped_position import MappedPosition
 from supvisors.system.time_slice import shorten_time_slice
 
 TAP_VARIABLE = "SUPVISORS_TAP"
-EXIT_REFUSED, EXIT_ERROR = 3, 70
+EXIT_REFUSED = 3
+EXIT_ERROR = 70
 #: Not an exit status: the process replaces itself, whatever the program's `autorestart` says.
 _RESTART = -1
 

@@ -59,7 +59,8 @@ class HostMaintenance:
 
     def _reading(self, read: dict[str, Any]) -> RereadBody:
         """Return what supervisord has read, with what an update leaves to the operator."""
-        old, new = self._hello.options, read["options"]
+        old = self._hello.options
+        new = read["options"]
         options = sorted(name for name in {*old, *new} if old.get(name) != new.get(name))
         notes = [
             f"the group {name} is skipped because it contains the Supvisors agent. Hint: run "

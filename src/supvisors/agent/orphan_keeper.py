@@ -53,7 +53,8 @@ class OrphanProbeServer:
     """
 
     def __init__(self, boot: str, place: ProbeEndpoint, log: Log) -> None:
-        self._log, self._sockets = log, _SocketMap()
+        self._log = log
+        self._sockets = _SocketMap()
         self._port = ProbePort(self, boot, lambda: ("orphaned", ""))
         self._port.inherit(*place)  # the next supervisord may have the port already
         self._port.begin(self._sockets)
@@ -125,11 +126,9 @@ class OrphanKeeper:
         instructions: Instructions | None = None,
     ) -> None:
         self._address = address
-        self._boot, self._seq, self._number = (
-            snapshot.tap_boot,
-            snapshot.tap_seq,
-            snapshot.tap_number,
-        )
+        self._boot = snapshot.tap_boot
+        self._seq = snapshot.tap_seq
+        self._number = snapshot.tap_number
         self._infos = {info.namespec: info for info in snapshot.processes}
         self._runs = RunTracker(snapshot.tap_boot, time.time_ns)
         self._runs.instruct(instructions or Instructions())
@@ -357,7 +356,8 @@ class OrphanKeeper:
     ) -> None:
         group, _, process = name.partition(":")
         before = self._infos.get(name, ProcessInfo(group, process, ProcessState.STOPPED))
-        self._seq, self._number = self._seq + 1, self._number + 1
+        self._seq = self._seq + 1
+        self._number = self._number + 1
         if expected is None:
             expected = state is not ProcessState.EXITED
         change = ProcessChanged(

@@ -75,8 +75,12 @@ class PeerBus:
         agent: LocalAgent,
         witnesses: LivenessMonitor,
     ) -> None:
-        self._address, self._store, self._take = address, store, agent.take
-        self.engine, self._bus, self.witnesses = engine, engine.bus, witnesses
+        self._address = address
+        self._store = store
+        self._take = agent.take
+        self.engine = engine
+        self._bus = engine.bus
+        self.witnesses = witnesses
         self._dropped = RecentCounts()
         self._readers: set[asyncio.Task[Past]] = set()
         self._reading = asyncio.Semaphore(READERS_MAX)

@@ -44,7 +44,8 @@ class Router:
     """All that clients and operators get from one agent."""
 
     def __init__(self, services: RouterServices) -> None:
-        self._services, self._events = services, services.events
+        self._services = services
+        self._events = services.events
 
     def publish(self, output: EventOutput) -> None:
         """Take what the core has for its clients."""

@@ -212,8 +212,10 @@ def make_room(
     Raises:
         StartupError: the list does not fit into the limit of open files.
     """
-    count, uses_nats = len(settings.known), bool(settings.servers)
-    limit, has_keys = raise_limit(), keys is not None
+    count = len(settings.known)
+    uses_nats = bool(settings.servers)
+    limit = raise_limit()
+    has_keys = keys is not None
     faults = too_many_addresses(count, limit, _where(hello), has_keys=has_keys, uses_nats=uses_nats)
     if faults:
         raise StartupError(str(faults[0]))
@@ -266,10 +268,8 @@ def _open_port(
         problem = f"the agent cannot listen on {host}:{port} ({os.strerror(error.errno or 0)})"
         hint = "Assign that address to this host: 'ip address' lists the addresses that it has now"
         if error.errno == errno.EACCES:
-            hint, is_temporary = (
-                ("Choose a port that the agent's user is allowed to use, usually 1024 or above"),
-                False,
-            )
+            hint = "Choose a port that the agent's user is allowed to use, usually 1024 or above"
+            is_temporary = False
     place = _where(hello)(option)
     raise ConfigError(
         (ConfigProblem(*place, option, value, problem, hint, is_temporary=is_temporary),)

@@ -36,7 +36,9 @@ class LocalStatistics:
     def __init__(
         self, address: str, is_on: bool, processes: Callable[[], Iterable[ProcessInfo]]
     ) -> None:
-        self._address, self._is_on, self._processes = address, is_on, processes
+        self._address = address
+        self._is_on = is_on
+        self._processes = processes
         self._meter: UsageMeter | None = None
         self._lock = threading.Lock()
         self._under_way: dict[bool, asyncio.Future[str | Exception]] = {}

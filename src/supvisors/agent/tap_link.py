@@ -153,7 +153,8 @@ class TapLink:
                 f"the plugin in supervisord uses protocol version {hello.v}, but this agent uses "
                 f"{TAP_VERSION}. Hint: restart supervisord to complete the upgrade"
             )
-        self._boot, self._is_open = hello.boot, True
+        self._boot = hello.boot
+        self._is_open = True
         return hello
 
     def start(self, address: str, take: Callable[[ProcessListLoaded | TapRecord], None]) -> None:
@@ -161,8 +162,10 @@ class TapLink:
 
         Calls that came early follow.
         """
-        self._address, self._take = address, take
-        early, self._early = self._early, []
+        self._address = address
+        self._take = take
+        early = self._early
+        self._early = []
         for stream_frame in early:
             self._frame(stream_frame)
         self._serve_call()
@@ -265,7 +268,8 @@ class TapLink:
             self._early.append(stream_frame)
             return
         if isinstance(stream_frame, SnapshotFrame):
-            self._snapshot, self._missed = stream_frame, []
+            self._snapshot = stream_frame
+            self._missed = []
         elif self._snapshot is not None:
             self._missed.append(stream_frame)
         else:
@@ -275,7 +279,8 @@ class TapLink:
             self._catch_up(self._snapshot, self._missed)
 
     def _catch_up(self, snapshot: SnapshotFrame, missed: list[Record]) -> None:
-        self._snapshot, self._missed = None, []
+        self._snapshot = None
+        self._missed = []
         self._log.write(
             "warn" if snapshot.lost else "info",
             "process list received",
@@ -309,7 +314,9 @@ class TapLink:
         return transport
 
     def _drop(self) -> None:
-        transports, self._transports, self._commands = self._transports, [], None
+        transports = self._transports
+        self._transports = []
+        self._commands = None
         self._is_open = False
         self.warnings = ()
         for transport in transports:
@@ -324,7 +331,9 @@ class TapLink:
             return
         if self._is_open:
             self._drop()
-            self._snapshot, self._missed, self._early = None, [], []
+            self._snapshot = None
+            self._missed = []
+            self._early = []
             self._reconnecting = asyncio.get_running_loop().create_task(self._reconnect())
         elif self._hello is not None and not self._hello.done():
             self._hello.set_exception(_closed_by_supervisord())

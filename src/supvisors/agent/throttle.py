@@ -24,7 +24,8 @@ class Throttle:
     """The calls that wait. Made inside the running loop."""
 
     def __init__(self, share: float = TIME_SHARE) -> None:
-        self._loop, self._share = asyncio.get_running_loop(), share
+        self._loop = asyncio.get_running_loop()
+        self._share = share
         self._waiting: deque[Callable[[], None]] = deque()
         self._serving: asyncio.TimerHandle | None = None
         self._free_s = 0.0

@@ -60,7 +60,8 @@ def read_invitation(line: str) -> Invitation:
         raise ValueError(f"this is not an invitation: an invitation begins with {PREFIX}")
     try:
         whole = base64.urlsafe_b64decode(text.removeprefix(PREFIX) + "==")
-        data, check = whole[:-_CHECK_BYTES], whole[-_CHECK_BYTES:]
+        data = whole[:-_CHECK_BYTES]
+        check = whole[-_CHECK_BYTES:]
         if check == _check(data):
             return msgspec.msgpack.decode(data, type=Invitation)
     except (ValueError, msgspec.MsgspecError):

@@ -68,7 +68,8 @@ class NetworkTransport(ABC):
     def __init__(
         self, address: str, peers: Sequence[str], agent: LocalAgent, log: Log, codec: Codec | None
     ) -> None:
-        self._agent, self._log = agent, log
+        self._agent = agent
+        self._log = log
         self._loop = asyncio.get_running_loop()
         kept = MEMBER_RECORDS_MAX if agent.interest is Interest.DIRECTOR else INBOX_RECORDS_MAX
         self._session = BusSession(
@@ -213,7 +214,8 @@ class NetworkTransport(ABC):
             self._guarded(peer, lambda: self._tell(peer, self._session.take_reply(peer, envelope)))
 
     def _asked(self, peer: str, data: bytes, reply: Callable[[bytes], None]) -> None:
-        session, agent = self._session, self._agent
+        session = self._session
+        agent = self._agent
         envelope = session.open(peer, data, wall_clock_ms())
         if isinstance(envelope, ClaimEnvelope):
             self._claim_replies[peer] = reply

@@ -125,7 +125,8 @@ class BusSession:
         self._heartbeats = HeartbeatCache(self.codec)
         self._lists = lists
         self._names = names
-        self._noticed, self._kept = noticed, kept
+        self._noticed = noticed
+        self._kept = kept
         self._outbox = StreamOutbox(boot)
         self._inboxes = {peer: StreamInbox(peer, partial(self.drop, peer), kept) for peer in peers}
         self._allowances = {peer: Allowance() for peer in peers}
@@ -411,12 +412,14 @@ class BusSession:
         return RecordsReply(ask.number, ask.address, ask.boot, ask.after, records)
 
     def _list_for(self, ask: StreamRequest) -> SnapshotReply | None:
-        boot, seq = self._outbox.boot, self._outbox.seq
+        boot = self._outbox.boot
+        seq = self._outbox.seq
         if ask.address != self.address:
             inbox = self._inboxes[ask.address]
             if inbox.listed_seq is None:
                 return None
-            boot, seq = inbox.boot, inbox.listed_seq
+            boot = inbox.boot
+            seq = inbox.listed_seq
         peer_list = self._lists(ask.address, ask.had)
         if peer_list is None:
             return None

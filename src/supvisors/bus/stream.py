@@ -144,8 +144,10 @@ class StreamInbox:
         elif heartbeat.number <= self._beat_number:
             self._dropped("late heartbeat")
             return []
-        self._is_first_hand, self._doubt = True, ("", -1, 0)
-        self._beat_number, self._sent_ms = heartbeat.number, sent_ms
+        self._is_first_hand = True
+        self._doubt = ("", -1, 0)
+        self._beat_number = heartbeat.number
+        self._sent_ms = sent_ms
         self._known_seq = max(self._known_seq, last_seq)
         return [
             HeartbeatReceived(self.address, sent_ms, local_ms, boot, heartbeat),
@@ -162,7 +164,8 @@ class StreamInbox:
         An agent that outlived its supervisord may still beat when its successor has begun, and be
         taken for the later one. So a boot that was left counts again when it goes on alone.
         """
-        is_later, is_left = sent_ms > self._sent_ms, boot in self._left
+        is_later = sent_ms > self._sent_ms
+        is_left = boot in self._left
         if is_left and not is_later:
             self._dropped("sent before the agent restarted")
             return False
@@ -170,7 +173,8 @@ class StreamInbox:
             return True
         doubtful, last, count = self._doubt
         if boot != doubtful:
-            last, count = -1, 0
+            last = -1
+            count = 0
         if number > last:
             self._doubt = (boot, number, count + 1)
         if self._doubt[2] >= DOUBTS:
@@ -184,7 +188,9 @@ class StreamInbox:
         asks = dict(self._asks)  # the answers may be those of the new agent
         self.forget()
         self._asks = asks
-        self.boot, self._beat_number, self._is_first_hand = boot, -1, False
+        self.boot = boot
+        self._beat_number = -1
+        self._is_first_hand = False
 
     def record(self, boot: str, seq: int, record: StreamRecord) -> list[BusFact]:
         """Take a record of the stream; return the facts."""
@@ -248,7 +254,8 @@ class StreamInbox:
             return self._settle()
         advances = not self._is_listed or seq > self._delivered.seq
         held = self._deliver(up_to=seq) if self._is_listed else []  # no list has the end of a plan
-        self._is_listed, self._missed_after = True, None
+        self._is_listed = True
+        self._missed_after = None
         self._delivered.restart(seq)
         self._let_go(keeps_later=advances)
         return [*held, SnapshotReceived(self.address, boot, peer_list), *self._settle()]

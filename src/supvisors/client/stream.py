@@ -59,7 +59,8 @@ class EventStream:
         self._filter = event_filter
         self._curve = curve
         self._refused = 0
-        since_ms = ago_ms = None
+        since_ms = None
+        ago_ms = None
         if isinstance(since, timedelta):
             ago_ms = int(since.total_seconds() * 1000)
         elif since is not None:

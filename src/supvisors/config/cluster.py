@@ -54,7 +54,8 @@ def _server(text: str) -> str:
         )
     try:
         parts = urlsplit(text)
-        host, port = parts.hostname or "", NATS_PORT if parts.port is None else parts.port
+        host = parts.hostname or ""
+        port = NATS_PORT if parts.port is None else parts.port
     except ValueError:
         raise ValueError("a server URL has an invalid host or port") from None
     if "@" in parts.netloc:

@@ -35,7 +35,8 @@ def locate(text: str, section: str, option: str = "") -> int | None:
         if option_indent is not None and indent > option_indent:
             continue  # continues the value above
         if header := _SECTION.match(content):
-            current, option_indent = header["section"], None
+            current = header["section"]
+            option_indent = None
             if current == section and not option:
                 found = number
         elif match := _OPTION.match(content):

@@ -197,7 +197,8 @@ def _set_quorum(reading: SectionReading, values: dict[str, Any]) -> None:
 
 
 def _check_cluster(reading: SectionReading, values: Mapping[str, Any]) -> None:
-    cluster, count = values["cluster"], len(values["directors"])
+    cluster = values["cluster"]
+    count = len(values["directors"])
     for option in (f"cluster_{name}" for name in _HUB_OPTIONS):
         if reading.is_written(option) and not cluster.servers:
             reading.refuse(
@@ -331,7 +332,8 @@ def _no_local(
 
 
 def _check_ports(reading: SectionReading, values: Mapping[str, Any]) -> None:
-    event_port, internal_port = values["event_port"], values["internal_port"]
+    event_port = values["event_port"]
+    internal_port = values["internal_port"]
     if event_port - internal_port not in BUS_PORT_OFFSETS:
         return
     taken = ", ".join(str(internal_port + offset) for offset in BUS_PORT_OFFSETS)

@@ -186,7 +186,9 @@ class Core:
         digests: Digests = NO_DIGESTS,
         witness: str = "",
     ) -> None:
-        self._addresses, self._outbox, self._clock = AddressTable(names, local), Outbox(), Clock()
+        self._addresses = AddressTable(names, local)
+        self._outbox = Outbox()
+        self._clock = Clock()
         processes = ProcessTable(self._addresses, rules)
         self._publisher = StatusPublisher(processes, self._outbox)
         shared = Shared(self._addresses, processes, self._publisher, self._outbox, self._clock)
@@ -227,9 +229,12 @@ class Core:
         self._turn = Turn(
             shared, coordinator, self._sequencer, orchestrator, self._tap, self._report
         )
-        self._membership, self._system_state = coordinator.membership, coordinator.system_state
-        self._local, self._lease = self._addresses.local, coordinator.lease
-        self._limits, self._is_batched = options.limits, options.is_batched
+        self._membership = coordinator.membership
+        self._system_state = coordinator.system_state
+        self._local = self._addresses.local
+        self._lease = coordinator.lease
+        self._limits = options.limits
+        self._is_batched = options.is_batched
         #: the peers whose facts wait for a decision, and since when
         self._batch: set[str] = set()
         self._batch_s = 0.0
@@ -512,7 +517,8 @@ class Core:
             self._tell_addresses(now)
 
     def _agent_leaves(self, now: float, ends: bool) -> None:
-        self._left, self._refresh_due_s = True, None
+        self._left = True
+        self._refresh_due_s = None
         if self._tap.leaving == "shutdown" and not self._addresses.is_alone:
             self._coordinator.absences.write(self._local.name, True, self._clock.wall_ns)
         heartbeat = self._report.heartbeat(self._coordinator.heartbeats.next_number)

@@ -27,10 +27,15 @@ class Turn:
         tap: LocalTap,
         report: SelfReport,
     ) -> None:
-        self._clock, self._addresses = shared.clock, shared.addresses
-        self._coordinator, self._orchestrator = coordinator, orchestrator
-        self._system_state, self._heartbeats = coordinator.system_state, coordinator.heartbeats
-        self._sequencer, self._tap, self._report = sequencer, tap, report
+        self._clock = shared.clock
+        self._addresses = shared.addresses
+        self._coordinator = coordinator
+        self._orchestrator = orchestrator
+        self._system_state = coordinator.system_state
+        self._heartbeats = coordinator.heartbeats
+        self._sequencer = sequencer
+        self._tap = tap
+        self._report = report
 
     def finish(self, *, is_tick: bool) -> None:
         """Draw the conclusions of an input; each step needs those of the steps before it.

@@ -31,5 +31,6 @@ class Outbox:
 
     def take(self) -> list[Output]:
         """Return the outputs of the turn that ends, and begin another."""
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         return outputs

@@ -63,21 +63,32 @@ class SelfReport:
         witness: str,
         endpoint: tuple[str, int] | None,
     ) -> None:
-        self._addresses, self._local = shared.addresses, shared.addresses.local
-        self._processes, self._publisher = shared.processes, shared.publisher
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
+        self._processes = shared.processes
+        self._publisher = shared.publisher
         self._reports = shared.reports
-        self._clock, self._system_state = shared.clock, coordinator.system_state
-        self._membership, self._absences = coordinator.membership, coordinator.absences
-        self._leadership, self._directors = coordinator.leadership, coordinator.directors
-        self._coordinator, self._roster, self._endpoint = coordinator, coordinator.roster, endpoint
-        self._losses, self._detector = coordinator.losses, coordinator.detector
-        self._tap, self._orchestrator, self._witness = tap, orchestrator, witness
+        self._clock = shared.clock
+        self._system_state = coordinator.system_state
+        self._membership = coordinator.membership
+        self._absences = coordinator.absences
+        self._leadership = coordinator.leadership
+        self._directors = coordinator.directors
+        self._coordinator = coordinator
+        self._roster = coordinator.roster
+        self._endpoint = endpoint
+        self._losses = coordinator.losses
+        self._detector = coordinator.detector
+        self._tap = tap
+        self._orchestrator = orchestrator
+        self._witness = witness
         #: the roster's digests; the same with the rules in force; those without their options
         self._compared = self._digests = self._roster.digests
         self._short_digests = replace(self._digests, options=())
         self._masks = _Masks()
         self._sets = PeerSets()
-        self._named, self._names = (0, 0, 0, 0), _NO_NAMES
+        self._named = (0, 0, 0, 0)
+        self._names = _NO_NAMES
 
     @property
     def digests(self) -> Digests:
@@ -92,8 +103,12 @@ class SelfReport:
 
     def heartbeat(self, number: int) -> Heartbeat:
         """Return the heartbeat of this number."""
-        leadership, detector, membership = self._leadership, self._detector, self._membership
-        leads, digests, is_member = leadership.leads, self.digests, self._directors.is_member
+        leadership = self._leadership
+        detector = self._detector
+        membership = self._membership
+        leads = leadership.leads
+        digests = self.digests
+        is_member = self._directors.is_member
         vouched = membership.vouched & membership.judges  # none: others may hear us all the same
         # a host that is gone keeps the roster that it had, and must not keep all beats long
         is_long = membership.unlike & (vouched if self._roster.has_changed else EVERY) != 0
@@ -150,7 +165,8 @@ class SelfReport:
             self._losses.unknown if leads else 0,
         )
         if masks != self._masks:
-            self._masks, self._sets = masks, PeerSets(*map(format_mask, masks))
+            self._masks = masks
+            self._sets = PeerSets(*map(format_mask, masks))
 
     def _long_form(self) -> _Names:
         heard = self._addresses.others & ~self._masks.unheard
@@ -158,7 +174,8 @@ class SelfReport:
         masks = heard, running, self._masks.late, self._masks.unknown
         if masks != self._named:
             names = (tuple(a.name for a in self._addresses.of(mask)) for mask in masks)
-            self._named, self._names = masks, _Names(*names)
+            self._named = masks
+            self._names = _Names(*names)
         return self._names
 
     def _unheard(self) -> Mask:
@@ -259,7 +276,8 @@ class SelfReport:
     def view(self) -> ClusterView:
         """Return all that is known. The cost grows with the number of processes."""
         now = self._clock.now
-        master, vote = self._leadership.master, self._leadership.vote
+        master = self._leadership.master
+        vote = self._leadership.vote
         is_member = self._directors.is_member
         views = self._orchestrator.views
         warnings = diagnose(self._coordinator, self._local, digests=self.digests, now=now)

@@ -208,7 +208,8 @@ class Database(JournalReader):
             sqlite3.OperationalError: it cannot be written.
         """
         with as_corruption():
-            first, last = self.first(), self.last
+            first = self.first()
+            last = self.last
             bound = self.first_since(oldest_ms)
             if self._used_bytes() > bytes_max:
                 bound = max(bound, first + int((last - first + 1) * TRIMMED_PART) + 1)
@@ -274,7 +275,8 @@ def set_aside(directory: str) -> str:
 
 def _chunks(rows: Sequence[JournalRow]) -> Iterator[Sequence[JournalRow]]:
     """Yield chunks of few different lengths, since SQLite remembers a statement for each."""
-    at, size = 0, CHUNK_ROWS
+    at = 0
+    size = CHUNK_ROWS
     while at < len(rows):
         while size > len(rows) - at:
             size //= 2

@@ -74,7 +74,8 @@ class Journal:
         self._pending_history = PendingHistory()
         #: of each address, the latest event and its number
         self._latest: dict[str, tuple[tuple[str, str, int], int]] = {}
-        self._seq = self._t_ms = 0
+        self._seq = 0
+        self._t_ms = 0
         self._load()
         self.lost_count = 0
         self._lost_told = 0
@@ -279,7 +280,8 @@ class Journal:
     def _recover(self) -> None:
         """Take up what an agent that was killed had not committed, and the next number."""
         last = self._database.last
-        rows, passed = {}, []
+        rows = {}
+        passed = []
         for line in self._spool.read():
             item = item_of(line)
             if item is None:
@@ -362,7 +364,8 @@ class Journal:
         return True
 
     def _write(self) -> None:
-        spoiled, self._spoiled = self._spoiled, None
+        spoiled = self._spoiled
+        self._spoiled = None
         if spoiled is not None and spoiled[0] == self._safe[0]:
             raise spoiled[1]  # a page has shown it
         buffer = self._buffer
@@ -402,7 +405,8 @@ class Journal:
     # --- what is said ----------------------------------------------------------------------
 
     def _say_trouble(self, words: str) -> None:
-        is_new, self._trouble = words != self._trouble, words
+        is_new = words != self._trouble
+        self._trouble = words
         if is_new:
             facts = [("directory", self.directory), ("why", words)]
             what = "the event journal cannot be written; events are still delivered to clients"

@@ -56,8 +56,12 @@ class EventOutbox:
         mark: PositionFile | None,
         log: Log,
     ) -> None:
-        self._log, self._is_logged = log, False
-        self._address, self._store, self._recall, self._mark = address, store, recall, mark
+        self._log = log
+        self._is_logged = False
+        self._address = address
+        self._store = store
+        self._recall = recall
+        self._mark = mark
         marked = mark.read() if mark is not None else None
         known = list(reversed(lives().get(address, ())))
         boots = [boot for boot, _ in known]
@@ -67,9 +71,11 @@ class EventOutbox:
         self._stored = dict([marked] if marked is not None else [])
         self._recent: deque[tuple[str, PastEvent]] = deque(maxlen=RECENT_MAX)
         self._work = asyncio.Event()
-        self._trouble, self._trouble_s = "", 0.0
+        self._trouble = ""
+        self._trouble_s = 0.0
         #: events that neither the stream nor the journal has, and until when that is shown
-        self._lacking, self._lacking_until_s = 0, 0.0
+        self._lacking = 0
+        self._lacking_until_s = 0.0
         self._is_paused = False
         self._task = start_task(self._run())
 
@@ -148,11 +154,13 @@ class EventOutbox:
     def _end_trouble(self) -> None:
         if self._is_logged:
             self._log.write("info", "the NATS event stream accepts events again")
-        self._trouble, self._is_logged = "", False
+        self._trouble = ""
+        self._is_logged = False
 
     async def _write(self, boot: str) -> None:
         """Write the next events of one life; pass over those that the journal lacks."""
-        after, last = self._stored.get(boot, 0), self._last[boot]
+        after = self._stored.get(boot, 0)
+        last = self._last[boot]
         while self._recent and self._recent[0][1].number <= self._stored.get(self._recent[0][0], 0):
             self._recent.popleft()
         events: Sequence[PastEvent] = [event for life, event in self._recent if life == boot]
@@ -197,7 +205,8 @@ class EventOutbox:
 
 async def read_past(store: EventStore, wanted: PastWanted) -> Past:
     """Return the first page of what is wanted, as far as the stream has it and answers."""
-    address, boot = wanted.address, wanted.boot
+    address = wanted.address
+    boot = wanted.boot
     events: list[PastEvent] = []
     lives: tuple[tuple[str, int], ...] = ()
     with contextlib.suppress(StoreError):
@@ -208,7 +217,8 @@ async def read_past(store: EventStore, wanted: PastWanted) -> Past:
             while len(events) < PAGE_EVENTS and (
                 found := await store.first_from(address, boot, seq)
             ):
-                seq, event = found[0] + 1, _event_in(found[1])
+                seq = found[0] + 1
+                event = _event_in(found[1])
                 before = events[-1].number if events else wanted.after
                 if event is not None and event.number > before and event.body.address == address:
                     events.append(event)
@@ -217,7 +227,8 @@ async def read_past(store: EventStore, wanted: PastWanted) -> Past:
 
 async def _first_after(store: EventStore, wanted: PastWanted, last_seq: int) -> int:
     """Return the place in the stream from which on the wanted events stand, by bisection."""
-    low, high = 1, last_seq
+    low = 1
+    high = last_seq
     while low < high:
         middle = (low + high) // 2
         found = await store.first_from(wanted.address, wanted.boot, middle)

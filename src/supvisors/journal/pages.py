@@ -208,7 +208,8 @@ class PageReader:
             records.close()
 
     def _say_trouble(self, words: str) -> None:
-        is_new, self._trouble = words != self._trouble, words
+        is_new = words != self._trouble
+        self._trouble = words
         if is_new:
             facts = [("directory", self._directory), ("why", words)]
             reason = "the event journal cannot be read; clients will retry"

@@ -41,8 +41,10 @@ class PendingHistory:
             sqlite3.OperationalError: it cannot be written; everything waits on.
         """
         with self._lock:
-            passed, self._passed = self._passed, {}
-            happened, self._happened = self._happened, []
+            passed = self._passed
+            self._passed = {}
+            happened = self._happened
+            self._happened = []
         try:
             if passed:
                 database.pass_over([(*life, number) for life, number in passed.items()])
@@ -51,5 +53,6 @@ class PendingHistory:
                 database.keep(happened)
         except BaseException:
             with self._lock:
-                self._passed, self._happened[:0] = passed | self._passed, happened
+                self._passed = passed | self._passed
+                self._happened[:0] = happened
             raise

@@ -153,7 +153,8 @@ class PendingJournal:
             self._copied_count += 1
 
     def _hand_over(self) -> None:
-        on_open, self._on_open = self._on_open, None
+        on_open = self._on_open
+        self._on_open = None
         if on_open is None:
             return
         journal = self._journal

@@ -224,7 +224,8 @@ class JournalReader:
 
         Times never go back from row to row, so that halving finds it without an index.
         """
-        low, high = self.first(), self.last + 1
+        low = self.first()
+        high = self.last + 1
         while low < high:
             middle = (low + high) // 2
             found = self.time_of(middle)

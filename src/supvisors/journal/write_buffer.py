@@ -46,7 +46,8 @@ class WriteBuffer:
     def begin(self) -> None:
         """Begin to write what was gathered."""
         assert not self.writing, "they are not written yet"
-        self.writing, self.gathered = self.gathered, []
+        self.writing = self.gathered
+        self.gathered = []
 
     def end(self) -> int:
         """Forget what was written; return how long it was."""

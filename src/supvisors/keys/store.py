@@ -177,7 +177,8 @@ class KeyStore:
         Raises:
             KeysError: as `check`; a known key may not be replaced; or the write failed.
         """
-        key, path = self.check(name, text, kind), self._path_of(name, kind)
+        key = self.check(name, text, kind)
+        path = self._path_of(name, kind)
         if not replace and (known := self.others(kind).get(name)) not in (None, key):
             raise KeysError(
                 path,
@@ -253,7 +254,8 @@ class KeyStore:
         Raises:
             KeysError: as `check`, or the write failed.
         """
-        key, path = self.check(name, text), self._coming_path(name)
+        key = self.check(name, text)
+        path = self._coming_path(name)
         with as_keys_error(path, "cannot be written", WRITE):
             write_file(path, f"{key}\n".encode())
 

@@ -134,7 +134,8 @@ class Assembly:
         supervisord.options.httpservers.append((SERVER_CONFIG, listener))
         self._guard.wrap(unregister_stale_descriptors, None)(self._guard, supervisord)
         self._guard.wrap(wakeups.open, None)(supervisord.options.poller, socket_map)
-        self._listener, self._socket_map = listener, socket_map
+        self._listener = listener
+        self._socket_map = socket_map
         self._guard.wrap(self._witness.begin, None)(socket_map)
         self._directory.open(listener, socket_map)
 

@@ -60,11 +60,13 @@ class Causes:
     def starts(self, state: int) -> None:
         """It is about to be spawned, out of a state of Supervisor's."""
         if not self.by_itself:
-            self.cause, self.restarts = self._given or self._command(), 0
+            self.cause = self._given or self._command()
+            self.restarts = 0
         elif state == ProcessStates.EXITED:
             self.cause, self.restarts = BY_AUTORESTART, self.restarts + 1
         elif state != ProcessStates.BACKOFF:  # a further try belongs to the same start
-            self.cause, self.restarts = BY_AUTOSTART, 0
+            self.cause = BY_AUTOSTART
+            self.restarts = 0
 
     def stops(self, mood: int) -> None:
         """It is about to be stopped, by a supervisord of this mood."""

@@ -84,7 +84,9 @@ class GroupUpdate:
     """
 
     def __init__(self, guard: Guard, supervisord: Any, soon: Callable[[], None]) -> None:
-        self._guard, self._supervisord, self._soon = guard, supervisord, soon
+        self._guard = guard
+        self._supervisord = supervisord
+        self._soon = soon
         self._secret = secrets.token_bytes(16)
         self._run = _Run()
         self._is_hooked = False
@@ -115,7 +117,8 @@ class GroupUpdate:
 
     def progress(self) -> dict[str, Any]:
         """Return how far the last update is, and how the processes of its groups are now."""
-        run, groups = self._run, self._supervisord.process_groups
+        run = self._run
+        groups = self._supervisord.process_groups
         processes = {
             f"{step.name}:{name}": process
             for step in run.done
@@ -175,18 +178,21 @@ class GroupUpdate:
         """Go on at the end of each turn, where supervisord holds no list of its groups."""
         if self._is_hooked:
             return
-        tick, advance = self._supervisord.tick, self._guard.wrap(self._advance, False)
+        tick = self._supervisord.tick
+        advance = self._guard.wrap(self._advance, False)
 
         def tick_and_advance(*arguments: Any, **options: Any) -> Any:
             if self._run.is_under_way and not advance():
                 self._run.problem = "internal error in supervisord. Hint: see supervisord's log"
             return tick(*arguments, **options)
 
-        self._supervisord.tick, self._is_hooked = tick_and_advance, True
+        self._supervisord.tick = tick_and_advance
+        self._is_hooked = True
 
     def _advance(self) -> bool:
         """Do what can be done now for one group; return True, which an error does not."""
-        run, step = self._run, self._run.steps[0]
+        run = self._run
+        step = self._run.steps[0]
         group = self._supervisord.process_groups.get(step.name)
         if self._is_leaving() and run.deadline_s is None:
             run.problem = _LEAVING
@@ -203,7 +209,8 @@ class GroupUpdate:
 
     def _remove(self, group: Any) -> bool:
         """Stop a group, and remove it when all has stopped; return whether it is gone."""
-        run, name = self._run, group.config.name
+        run = self._run
+        name = group.config.name
         if run.deadline_s is None:
             wait_s = max((c.stopwaitsecs for c in group.config.process_configs), default=0)
             run.deadline_s = time.monotonic() + wait_s + KILL_PATIENCE_S

@@ -43,7 +43,8 @@ class Guard:
     def log_to(self, logger: Logger) -> None:
         """Log to `logger` from now on, and first what was caught before there was one."""
         self._logger = logger
-        early, self._early = self._early, []
+        early = self._early
+        self._early = []
         for text in early:
             logger.critical(text)
 

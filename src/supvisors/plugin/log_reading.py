@@ -145,7 +145,8 @@ class ProgramLog:
             try:
                 stream, size = self._open(file, rotated)
             except OSError as error:
-                failure, gap = error if self._is_open(file) else failure, True
+                failure = error if self._is_open(file) else failure
+                gap = True
                 continue
             with stream:
                 gap = gap or offset > size
@@ -190,7 +191,8 @@ class ProgramLog:
 
     def _before_write(self) -> None:
         # A truncation must be noticed now, because later output could hide it.
-        file, stream = self._observe(), self._open_stream()
+        file = self._observe()
+        stream = self._open_stream()
         if file is not None and not file.info.st_size:
             # After its own rollover Supervisor does not append, so a truncation leaves zeros.
             file.start = 0 if "a" in stream.mode else stream.tell()
@@ -297,7 +299,8 @@ def _hook(
     after: Callable[[], object] = lambda: None,
 ) -> None:
     """Surround a method of one handler with two calls, without creating a reference cycle."""
-    method, reference = getattr(type(handler), name), weakref.ref(handler)
+    method = getattr(type(handler), name)
+    reference = weakref.ref(handler)
 
     def hooked(*arguments: object) -> None:
         before()

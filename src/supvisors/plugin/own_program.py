@@ -45,8 +45,12 @@ class OwnProgram:
         self.wait_reason = ""
         self._has_reported_wait = False  # since its last start
         self.deaths = 0
-        self._born_s = self._due_s = 0.0  # on `time.monotonic`
-        self._guard, self._title, self._is_it = guard, title, is_it
+        # on `time.monotonic`
+        self._born_s = 0.0
+        self._due_s = 0.0
+        self._guard = guard
+        self._title = title
+        self._is_it = is_it
         self._supervisord: Any = None
 
     def subscribe(self, supervisord: Any) -> None:
@@ -102,7 +106,8 @@ class OwnProgram:
             self.serves()
             return True
         process.spawnerr = self.refusal
-        process.delay = process.backoff = 0
+        process.delay = 0
+        process.backoff = 0
         process.system_stop = True
         process.laststart = process.laststart or time.time()
         if (hooks := hooks_of(process)) is not None:
@@ -120,7 +125,8 @@ class OwnProgram:
                 self._has_reported_wait = False
             case ProcessStates.STOPPED:  # by an operator, who may start it with a corrected file
                 self.serves()
-                self.deaths, self._due_s = 0, 0.0
+                self.deaths = 0
+                self._due_s = 0.0
             case ProcessStates.EXITED:
                 self._died()
             case ProcessStates.BACKOFF:
@@ -162,7 +168,8 @@ class OwnProgram:
         """Let a program that `update` replaces begin anew."""
         if (self.refusal or self.deaths) and self.process() is None:
             self.serves()
-            self.deaths, self._due_s = 0, 0.0
+            self.deaths = 0
+            self._due_s = 0.0
 
 
 def _backoff_s(deaths: int) -> float:

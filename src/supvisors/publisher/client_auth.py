@@ -67,9 +67,11 @@ class ClientAuth:
         if keys is None:
             return frozenset()
         before = self._in_force
-        self._keys, self._in_force = keys, frozenset(keys.clients.values())
+        self._keys = keys
+        self._in_force = frozenset(keys.clients.values())
         self._security.reload(keys)
-        gone, came = before - self._in_force, self._in_force - before
+        gone = before - self._in_force
+        came = self._in_force - before
         facts = [("clients", len(keys.clients)), ("removed", len(gone))]
         self._log.write("info", "client keys reloaded", facts)
         return gone | {REFUSED} if came else gone

@@ -195,7 +195,8 @@ class CurvePort:
             self._is_shifted = True
             self._connections.cut(connection, Violation.NO_SUBSCRIPTION)
             return []
-        is_subscription, topic = data[:1] == b"\x01", data[1:]
+        is_subscription = data[:1] == b"\x01"
+        topic = data[1:]
         if connection >= 0 and not self._admit(connection, frame):
             return []
         self._wanted.clear()

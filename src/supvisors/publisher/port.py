@@ -331,7 +331,8 @@ class Port:
 
     def drain(self) -> list[ClientRequest]:
         self._serve(0)
-        requests, self._requests = self._requests, []
+        requests = self._requests
+        self._requests = []
         return requests
 
     def _serve(self, timeout_s: float) -> None:

@@ -107,7 +107,8 @@ class Publisher:
 
     def replay_from(self, source: ReplaySource) -> None:
         """Read replays from another journal than our own, before anything is published."""
-        self._journal, self._sources = source, SourcePositions()
+        self._journal = source
+        self._sources = SourcePositions()
 
     def attach(self, journal: Journal) -> None:
         """Read replays from a journal that was opened late, unless there is another source."""

@@ -143,7 +143,8 @@ class Registrations:
 
         The client of a request subscribes to the same topics itself, a moment before or after.
         """
-        self._lent_before, self._lent = self._lent, set()
+        self._lent_before = self._lent
+        self._lent = set()
 
     def _uncount(self, topic: bytes) -> None:
         if self._counts[topic] > 1:

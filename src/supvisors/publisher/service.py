@@ -103,7 +103,9 @@ class EventService:
             self._loop.add_reader(fileno, self._drain)
 
     def _attach(self, journal: Journal) -> None:
-        self._journal, self._pending, self._ring = journal, None, EventRing()
+        self._journal = journal
+        self._pending = None
+        self._ring = EventRing()
         self.history.attach(journal)
         self._publisher.attach(journal)
 
@@ -136,7 +138,8 @@ class EventService:
 
     def _store(self, event: Publish, t_ms: int, data: bytes) -> int | None:
         """Store a process event; return its number in the journal, or None if it has none yet."""
-        source, facts = event.source, event.facts
+        source = event.source
+        facts = event.facts
         assert source is not None, f"{event.body} has no number"
 
         def record(seq: int, record_ms: int) -> bytes:

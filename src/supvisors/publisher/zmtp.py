@@ -154,7 +154,8 @@ def _socket_type(command: bytes) -> bytes:
     """Return the Socket-Type property of a READY command, or b"" if there is none."""
     rest = command[6:] if command.startswith(b"\x05READY") else b""
     while rest:
-        name, rest = rest[1 : 1 + rest[0]], rest[1 + rest[0] :]
+        name = rest[1 : 1 + rest[0]]
+        rest = rest[1 + rest[0] :]
         end = 4 + int.from_bytes(rest[:4])
         if name.lower() == b"socket-type":
             return rest[4:end]

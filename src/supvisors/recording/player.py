@@ -74,7 +74,8 @@ class FaultyPort(Port):
         if self._faults.strikes(self._faults.duplicate):
             super().send(frames)
         if self._held is not None:
-            held, self._held = self._held, None
+            held = self._held
+            self._held = None
             super().send(held)
 
 

@@ -114,7 +114,8 @@ class _Reader:
             if name in self.aliases:
                 self._refuse_double(element.line, path)
             elif name in self.addresses:
-                problem, hint = "a host already has this name", "Rename the alias"
+                problem = "a host already has this name"
+                hint = "Rename the alias"
                 self.said.refuse(element.line, path, problem, hint)
             if name:
                 self.aliases[name] = words

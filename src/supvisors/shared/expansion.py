@@ -47,7 +47,8 @@ def expand(text: str, names: Mapping[str, object], option: str) -> str:
     """
 
     def replace(match: re.Match[str]) -> str:
-        form, name = match[0], match["name"]
+        form = match[0]
+        name = match["name"]
         if form == "%%":
             return "%"
         if name is None:

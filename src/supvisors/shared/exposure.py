@@ -66,7 +66,8 @@ def exposed(path: str, users: Collection[int], *, to_groups: bool = True) -> Exp
 
 def _passed(path: str) -> Iterator[str]:
     """Yield what the kernel passes on its way to a path, as far as that is there."""
-    at, links = "/", 0
+    at = "/"
+    links = 0
     names = path.split("/")[::-1]
     yield at
     while names:

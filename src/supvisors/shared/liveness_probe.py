@@ -167,7 +167,8 @@ class ProbeClient:
             return
         self._sequence += 1
         if self.challenge:
-            self.nonce, self.received_s = nonce, time.monotonic()
+            self.nonce = nonce
+            self.received_s = time.monotonic()
             self.say(self._owner.words())
         else:
             self.challenge = os.urandom(16).hex()
@@ -193,11 +194,13 @@ class ProbePort:
         self.problem = ""
         self._boot = boot
         self._agent = agent
-        self._host, self._port = "", 0
+        self._host = ""
+        self._port = 0
         self._socket_map: dict[int, Any] | None = None
         self._sock: socket.socket | None = None
         self._clients: list[ProbeClient] = []
-        self._is_full = self._is_inherited = False
+        self._is_full = False
+        self._is_inherited = False
 
     def begin(self, socket_map: dict[int, Any]) -> None:
         """Supervisord runs, or runs again after a reload: listen, if it is known where."""
@@ -231,14 +234,20 @@ class ProbePort:
             for client in list(self._clients):
                 client.close()
             self._close()
-            self.secret, self._host, self._port, self.problem = secret, host, port, ""
+            self.secret = secret
+            self._host = host
+            self._port = port
+            self.problem = ""
         self._is_inherited = False
         self._listen()
         return self.problem
 
     def inherit(self, secret: str, host: str, port: int) -> None:
         """Answer in the place of a supervisord that died, as soon as its agent leaves the port."""
-        self.secret, self._host, self._port, self._is_inherited = secret, host, port, True
+        self.secret = secret
+        self._host = host
+        self._port = port
+        self._is_inherited = True
 
     def look(self) -> None:
         """Cut strangers, and try again what could not be done. Called every 5 s."""

@@ -72,7 +72,8 @@ class _Walk:
         links = 0
         self.descriptors.append(os.open("/", _EXAMINE))
         while names:
-            name, directory = names.pop(), self.descriptors[0]
+            name = names.pop()
+            directory = self.descriptors[0]
             self.descriptors.append(os.open(name, _EXAMINE, dir_fd=directory))
             entry = os.fstat(self.descriptors[1])
             self._examine(os.fstat(directory), entry)

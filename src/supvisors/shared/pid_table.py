@@ -30,7 +30,8 @@ STALE_LINES_MAX: Final = 1000
 
 _BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
 #: Places in /proc/PID/stat, counted behind the name of the program.
-_STATE, _STARTED = 0, 19
+_STATE = 0
+_STARTED = 19
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,7 +179,8 @@ class PidTableFile:
         except OSError:
             os.close(fd)
             raise
-        self._fd, self._stale_lines = fd, 0
+        self._fd = fd
+        self._stale_lines = 0
 
 
 class PidTableReplacedError(Exception):
@@ -213,7 +215,8 @@ def survivors(path: str, dead_pid: int | None = None) -> tuple[PidEntry, ...]:
 def _living(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
     # the last line may have been cut off with its writer
     lines = [json.loads(line) for line in data.splitlines(keepends=True) if line[-1:] == b"\n"]
-    writer, changes = lines[0], lines[1:]
+    writer = lines[0]
+    changes = lines[1:]
     if writer.get("v") != VERSION:
         raise ValueError(f"unsupported file version, expected {VERSION}")
     if dead_pid is not None:

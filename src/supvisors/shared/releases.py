@@ -46,7 +46,8 @@ def stable_path(path: str) -> StablePath:
 
 def _link_to(release: Path, given: Path) -> Path | None:
     """Return the link that selects this directory or another release beside it."""
-    releases, top = release.parent, release.parent.parent
+    releases = release.parent
+    top = release.parent.parent
     if _target(releases / CURRENT) == release:
         return releases / CURRENT
     names = [CURRENT]

@@ -145,7 +145,8 @@ class RegisterSaver(Generic[Register]):
                 failed = registers
                 self._refused(error)
             with self._changed:
-                was_hanging, had_failed = self._is_hanging, self._failed is not None
+                was_hanging = self._is_hanging
+                had_failed = self._failed is not None
                 self._failed = failed
                 self._is_busy = False
                 self._is_hanging = was_hanging and self._wanted is not None
@@ -157,6 +158,7 @@ class RegisterSaver(Generic[Register]):
                 self._log.write("info", "state saved on retry", [("file", self._kind.file_name)])
 
     def _refused(self, error: StateError) -> None:
-        is_new, self._trouble = str(error) != self._trouble, str(error)
+        is_new = str(error) != self._trouble
+        self._trouble = str(error)
         if is_new:
             self._log.write("error", "state", [("why", error)])

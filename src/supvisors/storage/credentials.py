@@ -54,7 +54,8 @@ def _fault_of(option: str, path: str) -> tuple[str, str] | None:
     """Return problem and cure of one file, None when it is sound."""
     is_credential = option == "cluster_credentials"
     try:
-        mode, content = os.stat(path).st_mode, read_whole(os.path.realpath(path), FILE_BYTES_MAX)
+        mode = os.stat(path).st_mode
+        content = read_whole(os.path.realpath(path), FILE_BYTES_MAX)
     except OSError as error:
         if option == "cluster_ca" and os.path.isfile(path) and os.access(path, os.R_OK):
             return None  # a bundle of many authorities is long

@@ -157,11 +157,13 @@ def _no_writing(settings: Settings, path: str) -> Iterator[tuple[str, str]]:
     user = _user(settings)
     name = user.pw_name if user else _own_name()
     if not os.path.isdir(nearest):
-        problem, hint = f"{nearest} is not a directory", "Set the path of a directory"
+        problem = f"{nearest} is not a directory"
+        hint = "Set the path of a directory"
     elif _may_write(nearest, user):
         return
     else:
-        problem, hint = f"user {name} cannot write to {nearest}", f"Run 'chown -R {name} {nearest}'"
+        problem = f"user {name} cannot write to {nearest}"
+        hint = f"Run 'chown -R {name} {nearest}'"
         if nearest != path:
             hint = f"Create {path}, and make {name} its owner"
     yield (

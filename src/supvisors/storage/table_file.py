@@ -158,7 +158,8 @@ class TableWriter:
 
     def warnings(self) -> list[str]:
         """Return what is wrong with the file."""
-        now_s, writing_s = time.monotonic(), self._writing_s
+        now_s = time.monotonic()
+        writing_s = self._writing_s
         found = [self._failure, self._damage if now_s < self._damaged_s + NOTICE_S else ""]
         if writing_s is not None and now_s > writing_s + SLOW_S:
             found.append(

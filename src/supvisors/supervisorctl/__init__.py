@@ -120,7 +120,8 @@ def _explain_rejections(own: Any) -> None:
     original = own._startresult
 
     def startresult(result: dict[str, Any]) -> Any:
-        code, text = result["status"], result.get("description", "")
+        code = result["status"]
+        text = result.get("description", "")
         if code != Faults.SPAWN_ERROR or " is " not in text:  # Supervisor gives only the name
             return original(result)
         why = text.partition(" is ")[2]

@@ -79,7 +79,8 @@ class FarEnds:
         if self._asked is None:
             return None
         try:
-            near, far = sock.getsockname(), sock.getpeername()
+            near = sock.getsockname()
+            far = sock.getpeername()
             ends = [sockets.inet_pton(sock.family, end[0]).ljust(16, b"\0") for end in (far, near)]
             wanted = _WANTED.pack(sock.family, sockets.IPPROTO_TCP, 0, 0, 0xFFFFFFFF)
             wanted += _PORTS.pack(far[1], near[1], *ends) + _ANY

@@ -199,7 +199,8 @@ class _RotatingFileHandler(logging.handlers.RotatingFileHandler):
     def reopen(self) -> None:
         stream = self._open()
         with self.lock or nullcontext():
-            previous, self.stream = self.stream, stream
+            previous = self.stream
+            self.stream = stream
         if previous is not None:
             with suppress(OSError):  # its buffer cannot be written to a full disk
                 previous.close()

@@ -203,7 +203,8 @@ class ReceiveGuard:
         ]
 
     def _run(self) -> None:
-        due_s = cost_s = 0.0
+        due_s = 0.0
+        cost_s = 0.0
         try:
             while not self._is_closed:
                 signal.sigtimedwait([signal.SIGPROF], 1.0)
@@ -228,12 +229,14 @@ class ReceiveGuard:
         freed = int(sum(each.memory for each in set(before) - set(connections)))
         if charged - sum(each.memory for each in connections) > _MIB:
             _return_free_memory()
-        size, main_bytes = self._resident_bytes(), self._main_thread_bytes()
+        size = self._resident_bytes()
+        main_bytes = self._main_thread_bytes()
         added = len(set(connections) - set(before))
         explained = main_bytes - self._main_bytes + added * _CONNECTION_BYTES
         _charge(connections, size - self._size + freed, explained)
         self._lowest_size = min(self._lowest_size if charged else self._size, size)
-        self._size, self._main_bytes = size, main_bytes
+        self._size = size
+        self._main_bytes = main_bytes
         for offender in _offenders(connections, size - self._lowest_size):
             self._disconnect(offender, _MEMORY)
         self._limit_connections(connections)
@@ -261,7 +264,8 @@ class ReceiveGuard:
 
     def _read_counters(self) -> None:
         now_s = time.monotonic()
-        elapsed_s, self._scanned_s = now_s - self._scanned_s, now_s
+        elapsed_s = now_s - self._scanned_s
+        self._scanned_s = now_s
         found: dict[bytes, _Connection | None] = {}
         for sock in self._sockets():
             with contextlib.suppress(OSError, struct.error):  # not TCP, or not connected
@@ -303,7 +307,8 @@ class ReceiveGuard:
                 sock.detach()
 
     def _disconnect(self, connection: _Connection, reason: str) -> None:
-        sender, key = self._sender(connection), (connection.limit.name, reason)
+        sender = self._sender(connection)
+        key = (connection.limit.name, reason)
         with self._far.borrow(connection.fd) as sock:
             if (
                 sock is None

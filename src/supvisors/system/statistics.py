@@ -127,7 +127,8 @@ class UsageMeter:
             pids: by namespec.
         """
         before, after, window_s = self._processes.measure()
-        old, new = _families(before, pids), _families(after, pids)
+        old = _families(before, pids)
+        new = _families(after, pids)
         self._refresh_pss([each.pid for family in new.values() for each in family])
         return [
             ProcessStatistics(

@@ -33,8 +33,10 @@ OOM_SCORE_ADJUSTMENT = "1000"
 
 def main() -> int:
     """Run the door until it is told to end; return its exit status."""
-    log, parent = Log(), os.getppid()
-    desk, options = os.environ.pop(CONTROL_SOCKET_VARIABLE, ""), os.environ.pop(HTTP_VARIABLE, "")
+    log = Log()
+    parent = os.getppid()
+    desk = os.environ.pop(CONTROL_SOCKET_VARIABLE, "")
+    options = os.environ.pop(HTTP_VARIABLE, "")
     if not desk or not options:
         log.write(
             "critical",

@@ -55,7 +55,10 @@ class AgentLink:
         answer: Callable[[ControlRequest], Awaitable[object]],
         log: Log,
     ) -> None:
-        self._path, self._heard, self._answer, self._log = path, heard, answer, log
+        self._path = path
+        self._heard = heard
+        self._answer = answer
+        self._log = log
         self._writer: asyncio.StreamWriter | None = None
         self._ids = itertools.count(1)
         self._calls: dict[int, asyncio.Future[ControlResponse]] = {}
@@ -83,7 +86,8 @@ class AgentLink:
         role: Role = Role.WATCH,
     ) -> ControlResponse:
         """Return the outcome of a command, which may be a fault."""
-        number, writer = next(self._ids), self._writer
+        number = next(self._ids)
+        writer = self._writer
         if writer is None or writer.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
             return ControlResponse(number, fault=control_socket.UNAVAILABLE, text=NO_AGENT)
         answer = self._calls[number] = asyncio.get_running_loop().create_future()
@@ -151,7 +155,8 @@ class AgentLink:
             "warn", "lost the connection to the agent", [("reason", type(error).__name__)]
         )
         self._writer.transport.abort()
-        self._writer, self._warnings = None, ()
+        self._writer = None
+        self._warnings = ()
         self.abandon()
         self._heard(None)
 

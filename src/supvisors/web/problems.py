@@ -56,7 +56,8 @@ class HttpError(Exception):
 
     def __init__(self, fault: str, detail: str, headers: Mapping[str, str] | None = None) -> None:
         super().__init__(detail)
-        self.fault, self.detail = fault, detail
+        self.fault = fault
+        self.detail = detail
         self.status = STATUSES.get(fault, 409)
         self.headers = {**_HEADERS.get(self.status, {}), **(headers or {})}
 

@@ -67,7 +67,8 @@ class HttpServer:
     ) -> None:
         written = section.options.get("state_dir", "").strip()
         state_dir = written if os.path.isabs(written) else None  # else the agent refuses it
-        self._settings, self._log = settings, log
+        self._settings = settings
+        self._log = log
         self._section = section
         self._certificate: Certificate | None = None  # until the server listens
         self._retry = Retry("the HTTP server is not listening", log)
@@ -102,7 +103,8 @@ class HttpServer:
         self._feed.close()
 
     async def _listen(self, port: socket.socket | None) -> None:
-        section, settings = self._section, self._settings
+        section = self._section
+        settings = self._settings
         tls, listening = await self._retry.run(
             lambda: (load_tls(section, settings), port or open_port(section, settings))
         )
@@ -116,9 +118,13 @@ class HttpServer:
         await listener.run(listening)
 
     def _app(self) -> HttpApp:
-        feed, agent, access, carrier = self._feed, self._agent, self._access, self._carrier
+        feed = self._feed
+        agent = self._agent
+        access = self._access
+        carrier = self._carrier
         gateway = CommandGateway(agent, access, self._log)
-        events, service = EventRoutes(feed, agent, carrier), ServiceRoutes(feed, access)
+        events = EventRoutes(feed, agent, carrier)
+        service = ServiceRoutes(feed, access)
         handlers: dict[str, Handler] = {
             "stream_events": events.stream,
             "read_history": events.history,

@@ -60,7 +60,8 @@ class HookReading:
 def read_sections(collected: Mapping[str, Mapping[str, Any]]) -> tuple[ConfSection, HookReading]:
     """Return `[supvisors]` and the hooks, of the result of the plugin's `collect_http_options`."""
     sections = {name: ConfSection(name, **fields) for name, fields in collected.items()}
-    main, hooks = sections.pop(SECTION), HookReading()
+    main = sections.pop(SECTION)
+    hooks = HookReading()
     for name, section in sections.items():
         try:
             hooks.sound.append(_read_hook(section))
@@ -113,7 +114,8 @@ def open_port(section: ConfSection, settings: HttpSettings) -> socket.socket:
     Raises:
         ConfigError: it cannot be opened; its cause is the `OSError`.
     """
-    host, port = settings.host, settings.port
+    host = settings.host
+    port = settings.port
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
         return socket.create_server(
@@ -122,7 +124,8 @@ def open_port(section: ConfSection, settings: HttpSettings) -> socket.socket:
     except (OSError, ValueError) as error:
         number = getattr(error, "errno", errno.EAFNOSUPPORT)
         problem = f"the HTTP server cannot listen on {host}:{port} ({os.strerror(number)})"
-        option, hint = "http_host", "Use an IP address of this host; 'ip address' lists them"
+        option = "http_host"
+        hint = "Use an IP address of this host; 'ip address' lists them"
         if number == errno.EADDRINUSE:
             option = "http_port"
             hint = (
@@ -130,7 +133,8 @@ def open_port(section: ConfSection, settings: HttpSettings) -> socket.socket:
                 f":{port}' shows which one"
             )
         elif number == errno.EACCES:
-            option, hint = "http_port", "Choose a port that the agent's user may use"
+            option = "http_port"
+            hint = "Choose a port that the agent's user may use"
         raise section.error(option, problem, hint, is_temporary=number != errno.EACCES) from error
 
 
@@ -161,7 +165,8 @@ def _read_file(section: ConfSection, option: str, *, is_secret: bool) -> bytes:
     path = section.options[option].strip()
     try:
         with opened(path) as stream:
-            mode, data = os.fstat(stream.fileno()).st_mode, stream.read(SECRET_BYTES_MAX).strip()
+            mode = os.fstat(stream.fileno()).st_mode
+            data = stream.read(SECRET_BYTES_MAX).strip()
     except OSError as error:
         hint = "Specify a file that the agent's user can read"
         problem = f"the file cannot be read ({error.strerror})"

@@ -23,7 +23,8 @@ class Console:
     """The commands of the member `desk`, whose first request or first answer is lost."""
 
     def __init__(self, site: Site, loses: str) -> None:
-        self.director, self._loses = site.sources["d1"], loses
+        self.director = site.sources["d1"]
+        self._loses = loses
         self.answers: list[dict[str, object]] = []
         services = MemberServices(
             "desk",
@@ -42,7 +43,8 @@ class Console:
         self.answers.append(fields)
 
     def _request(self, _name: str, request: bytes, answered: Answered) -> None:
-        loses, self._loses = self._loses, ""
+        loses = self._loses
+        self._loses = ""
         if loses != "request":
             way = (lambda _data: None) if loses == "answer" else answered
             self.director.relay.serve("desk", request, way)
@@ -74,7 +76,8 @@ def test_a_console_shows_extra_arguments_only_to_the_role_view(
     tmp_path: Path, role: Role, shown: str
 ) -> None:
     async def story(site: Site) -> None:
-        console, results = Console(site, ""), list[object]()
+        console = Console(site, "")
+        results = list[object]()
 
         def send(**fields: object) -> None:
             results.append(fields["result"])
@@ -108,7 +111,8 @@ def test_an_order_that_the_director_does_not_know_fails_and_is_not_repeated(
 
 
 def test_a_member_gets_no_answer_of_another_and_only_its_last_ones() -> None:
-    orders, answers = CommandCache(), list[bytes]()
+    orders = CommandCache()
+    answers = list[bytes]()
     orders.begin("desk", "long", answers.append)
     for number in range(ANSWERS_MAX + 1):
         orders.begin("desk", str(number), answers.append)(b"done")

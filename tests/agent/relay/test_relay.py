@@ -90,7 +90,9 @@ class Site:
         self.sources = {name: Source(name or "m", directory) for name in ("d1", "d2", "")}
         self.heard = ["d1"]
         self.told: list[EventOutput] = []
-        self.has_clients, self.requests, self.lose = True, 0, 0
+        self.has_clients = True
+        self.requests = 0
+        self.lose = 0
         host = RelayHost(
             self.directors,
             self._request,
@@ -156,7 +158,8 @@ def test_another_director_adds_what_was_missed_and_nothing_twice(tmp_path: Path)
         await site.follow("d1")
         site.say(*map(event, range(1, 11)))
         await until(lambda: len(site.numbers) == 10)
-        site.heard, site.told[:] = [], []
+        site.heard = []
+        site.told[:] = []
         site.sources["d2"].say(*map(event, range(11, 601)), event(1, "b2"), application("new"))
         await site.follow("d2")
         assert site.numbers == [*range(11, 601), 1]
@@ -187,7 +190,9 @@ def test_a_cursor_goes_on_by_its_date_in_the_journal_of_another_director(
 
     async def story(site: Site) -> None:
         site.say(*(event(1, f"life-{number}") for number in range(6)))
-        d1, pages, old_ms = site.sources["d1"].events, list[PageRead | None](), wall_clock_ms()
+        d1 = site.sources["d1"].events
+        pages = list[PageRead | None]()
+        old_ms = wall_clock_ms()
         await until(lambda: wall_clock_ms() > old_ms + 20)
         await until(lambda: all((s.events.own_position or ("", 0))[1] == 6 for s in both(site)))
         await site.follow("d1")
@@ -310,7 +315,8 @@ def test_a_member_asks_and_only_a_console_orders(
     tmp_path: Path, member: str, method: str, age_ms: int, words: str
 ) -> None:
     async def story(site: Site) -> None:
-        director, answers = site.sources["d1"], list[bytes]()
+        director = site.sources["d1"]
+        answers = list[bytes]()
         request = RunCommand(method, ["shop", True], "ann", wall_clock_ms() - age_ms)
         director.relay.serve(member, as_json(request), answers.append)
         await until(lambda: answers or director.calls)
@@ -333,7 +339,8 @@ def test_a_console_that_is_not_admitted_issues_no_command(
     tmp_path: Path, standing: Standing, words: str, is_queued: bool
 ) -> None:
     async def story(site: Site) -> None:
-        director, answers = site.sources["d1"], list[bytes]()
+        director = site.sources["d1"]
+        answers = list[bytes]()
         request = RunCommand("stop_application", ["shop", True], "ann", wall_clock_ms(), "key")
         director.standing = Standing.ADMITTED if is_queued else standing
         director.relay.serve("desk", as_json(request), answers.append)
@@ -347,7 +354,9 @@ def test_a_console_that_is_not_admitted_issues_no_command(
 
 def test_a_removed_member_receives_no_events(tmp_path: Path) -> None:
     async def story(site: Site) -> None:
-        director, refused, served = site.sources["d1"], list[bytes](), list[bytes]()
+        director = site.sources["d1"]
+        refused = list[bytes]()
+        served = list[bytes]()
         director.standing = Standing.REMOVED
         director.relay.serve("gone", as_json(Follow("1", 0)), refused.append)
         director.standing = Standing.ADMITTED
@@ -363,7 +372,8 @@ def test_a_director_sends_extra_arguments_only_to_a_console(
     tmp_path: Path, member: str, shown: str
 ) -> None:
     async def story(site: Site) -> None:
-        director, answers = site.sources["d1"], list[bytes]()
+        director = site.sources["d1"]
+        answers = list[bytes]()
         request = RunCommand("why", ["shop:db"], "ann", wall_clock_ms())
         director.relay.serve(member, as_json(request), answers.append)
         await until(lambda: director.calls)

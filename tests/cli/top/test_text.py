@@ -12,7 +12,8 @@ from supvisors.cli.top.text import cell, fit, plain, width_of, wrap
 @given(st.text("ab 日🙂\x1b\n\u202e\u0301["), st.integers(2, 12))
 @example("日本語", 4)
 def test_any_text_fits_and_is_printable(text: str, width: int) -> None:
-    exact, wrapped = [fit(plain(text) * 2, width), (cell(text, width),)], wrap(text, width)
+    exact = [fit(plain(text) * 2, width), (cell(text, width),)]
+    wrapped = wrap(text, width)
     assert {width_of(line) for line in exact} == {width}
     assert all(width_of(line) <= width for line in wrapped)
     assert all(part.isprintable() for line in (*exact, *wrapped) for part, _ in line)

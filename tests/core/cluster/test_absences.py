@@ -62,7 +62,8 @@ def test_marks_of_absence_alone_do_not_lower_the_quorum() -> None:
 
 def test_hosts_that_were_shut_down_with_this_one_are_waited_for_as_at_any_start() -> None:
     core = Core(SIX, LOCAL, incarnation="1")
-    it, evening = Stage(core, {}), 10 * SITE_END_NS
+    it = Stage(core, {})
+    evening = 10 * SITE_END_NS
     left = {LOCAL: evening, "beta": evening - SITE_END_NS, "gamma": evening + 5}
     saved = [Absence(name, True, stamp, name) for name, stamp in left.items()]
     saved += [Absence(name, True, 7, name) for name in SIX[3:5]]  # long before
@@ -85,7 +86,8 @@ def test_a_beat_ends_an_absence() -> None:
     it = stage("beta", "gamma")
     beta = it.peers["beta"]
     it.turn(beta.ticked(1, leaving="supervisord", absences=(Absence("beta", True, 7, "beta"),)))
-    beta.boot, beta.number = "2", 0
+    beta.boot = "2"
+    beta.number = 0
     beta.heartbeat = replace(beta.heartbeat, absences=(Absence("beta", False, 8, "beta"),))
     it.seconds(1)
     assert it.core.view().absences == (Absence("beta", False, 8, "beta"),)
@@ -101,7 +103,9 @@ def test_who_comes_back_costs_nobody_the_quorum_before_it_can_count() -> None:
     it.seconds(10)
     assert it.core.view().master == LOCAL, "two of the three that are expected"
     it.forget()
-    console.boot, console.number, console.heartbeats = "2", 0, True
+    console.boot = "2"
+    console.number = 0
+    console.heartbeats = True
     console.heartbeat = replace(
         console.heartbeat, heard=(), absences=(replace(left, absent=False, stamp=8),)
     )

@@ -41,7 +41,8 @@ SITES = st.lists(voters("a"), min_size=1, max_size=3).flatmap(
 @given(voters("d"), SITES, st.integers(0, 255))
 def test_whatever_was_cast_before(me: Voter, cast: list[Voter], usable: int) -> None:
     table = AddressTable(NAMES, me.address)
-    ballots, usable = Ballots(table), usable & table.others
+    ballots = Ballots(table)
+    usable = usable & table.others
     for peer, kind in zip(table.peers * 2, cast, strict=True):
         ballots.cast(peer, replace(kind, address=peer.name))
 

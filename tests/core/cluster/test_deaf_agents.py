@@ -11,7 +11,8 @@ from tests.core.taps import tap
 
 
 def test_its_good_bye_says_that_it_is_absent() -> None:
-    it, own = stage("beta", "gamma", met=False), tap(LOCAL)
+    it = stage("beta", "gamma", met=False)
+    own = tap(LOCAL)
     it.turn(own.loaded())
     it.turn(own.leaving("shutdown"))
     (last,) = of(SendHeartbeat, it.turn(AgentLeaving(True)))

@@ -105,7 +105,8 @@ def test_nobody_wins_without_the_quorum() -> None:
 
 
 def test_a_vote_ends_with_the_agent_that_it_is_for() -> None:
-    me, beta = voter("alpha->beta@1"), replace(voter("beta"), incarnation="2")
+    me = voter("alpha->beta@1")
+    beta = replace(voter("beta"), incarnation="2")
     chosen = choose(me, [beta], rank=RANK, epoch=1, may_elect=True)
     assert chosen == Vote(2, "alpha", "1")
 
@@ -148,7 +149,8 @@ def test_agents_of_one_view_come_to_one_master(
         voters[name] = Voter(name, "1", cast, own, cast.epoch if own and cast is not None else 0)
     for _ in range(8):
         for name in rng.sample(names, len(names)):
-            me, others = voters[name], [v for n, v in voters.items() if n != name]
+            me = voters[name]
+            others = [v for n, v in voters.items() if n != name]
             seen = max((v.vote.epoch for v in voters.values() if v.vote is not None), default=0)
             vote = choose(me, others, rank=RANK, epoch=seen, may_elect=True)
             me = replace(me, vote=vote, leads=me.leads and vote == me.vote)
@@ -161,7 +163,8 @@ def test_agents_of_one_view_come_to_one_master(
 
 def test_two_masters_agree_on_who_stays_though_one_does_not_hear_a_follower() -> None:
     """Else each would outbid the other without end."""
-    first, second = Vote(1, "alpha", "1"), Vote(2, "beta", "1")
+    first = Vote(1, "alpha", "1")
+    second = Vote(2, "beta", "1")
     alpha = Voter("alpha", "1", first, leads=True, counts=2)
     beta = Voter("beta", "1", second, leads=True, counts=3)
     gamma = Voter("gamma", "1", second, follows=True, counts=2)

@@ -26,7 +26,8 @@ def test_an_order_raises_the_register() -> None:
 
 
 def test_a_fence_is_lifted_even_where_none_is_known() -> None:
-    here, there = Fences(), Fences([Fence("beta", 0, True)])
+    here = Fences()
+    there = Fences([Fence("beta", 0, True)])
     assert here.order("beta", False, "alpha")
     there.merge(here.all())
     assert not there.is_fenced("beta")
@@ -40,7 +41,8 @@ def test_an_unfence_voids_fences_that_come_late() -> None:
 
 @given(registers, registers)
 def test_agents_that_merge_in_another_order_agree(one: list[Fence], other: list[Fence]) -> None:
-    first, second = Fences(), Fences()
+    first = Fences()
+    second = Fences()
     first.merge([*one, *other])
     second.merge([*other, *one])
     assert first.all() == second.all()

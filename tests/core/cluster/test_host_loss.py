@@ -96,7 +96,8 @@ def test_a_host_that_tells_of_itself_again_replaces_all_that_was_concluded() -> 
 
 def test_a_host_that_is_found_is_not_lost_any_more_for_a_follower() -> None:
     it = follower()
-    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta = it.peers["beta"]
+    gamma = it.peers["gamma"]
     gamma.heartbeats = False
     beta.heartbeat = replace(beta.heartbeat, heard=(LOCAL,))
     it.turn(beta.got(loss_of(it, "gamma")))
@@ -111,7 +112,8 @@ def test_a_host_that_is_found_is_not_lost_any_more_for_a_follower() -> None:
 
 def test_a_joiner_learns_what_is_lost_from_its_masters_list() -> None:
     it = stage("beta", "gamma", met=False)
-    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta = it.peers["beta"]
+    gamma = it.peers["gamma"]
     gamma.tap.change("shop", "web", S.RUNNING, wall_ns=5)
     gamma.heartbeats = False
     beta.heartbeat = replace(beta.heartbeat, vote=Vote(2, "beta", "1"), leads=True, obeyed=2)
@@ -124,7 +126,8 @@ def test_a_joiner_learns_what_is_lost_from_its_masters_list() -> None:
 
 def test_a_new_master_says_again_what_was_declared() -> None:
     it = follower()
-    gamma, beta = it.peers["gamma"], it.peers["beta"]
+    gamma = it.peers["gamma"]
+    beta = it.peers["beta"]
     gamma.heartbeats = False
     beta.heartbeat = replace(beta.heartbeat, heard=(LOCAL,))
     lost = loss_of(it, "gamma")
@@ -139,7 +142,8 @@ def test_a_new_master_says_again_what_was_declared() -> None:
 
 def test_a_master_that_never_met_a_host_takes_the_word_of_who_did() -> None:
     it = stage("beta", "gamma", met=False)
-    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta = it.peers["beta"]
+    gamma = it.peers["gamma"]
     gamma.heartbeats = False
     gamma.tap.change("shop", "web", S.RUNNING, wall_ns=5)
     it.turn(tap(LOCAL).loaded())
@@ -168,7 +172,8 @@ def test_a_follower_tells_its_master_once_of_a_host_that_it_never_met() -> None:
 
 def test_a_joiner_learns_what_runs_where_only_the_agent_is_down() -> None:
     it = stage("beta", "gamma", met=False)
-    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta = it.peers["beta"]
+    gamma = it.peers["gamma"]
     gamma.tap.change("shop", "web", S.RUNNING, wall_ns=5)
     gamma.heartbeats = False
     it.turn(tap(LOCAL).loaded())

@@ -134,14 +134,16 @@ def test_the_restart_of_an_agent_that_the_quorum_needs_unseats_nobody() -> None:
     it.seconds(8)
     beta = it.peers["beta"]
     voted = beta.heartbeat
-    beta.boot, beta.number = "2", 0
+    beta.boot = "2"
+    beta.number = 0
     beta.heartbeat = replace(voted, vote=None, obeyed=0, heard=())
     it.seconds(1)
     beta.heartbeat = voted
     it.seconds(8)
     assert it.core.view().master == LOCAL
     assert states(it.outputs) == []
-    beta.boot, beta.number = "3", 0
+    beta.boot = "3"
+    beta.number = 0
     beta.heartbeat = replace(voted, heard=())  # it never hears us
     it.seconds(3)
     assert states(it.outputs) == ["INITIALIZATION"]
@@ -179,7 +181,8 @@ def test_of_two_masters_that_meet_the_one_that_more_follow_stays() -> None:
 def test_mastership_ends_with_the_agent_that_had_it() -> None:
     it = follower()
     beta = it.peers["beta"]
-    beta.boot, beta.number = "2", 0
+    beta.boot = "2"
+    beta.number = 0
     beta.heartbeat = replace(beta.heartbeat, vote=None, leads=False, obeyed=0, heard=())
     it.seconds(1)
     assert it.core.view().master == LOCAL

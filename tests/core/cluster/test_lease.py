@@ -54,8 +54,10 @@ class Bench:
 
     def __init__(self, key: Key | None = None, rank: int = 0, epoch: int = 0) -> None:
         self.shared = shared_of("beta")
-        self.lease, self.key = Lease(self.shared, "1", rank), key or Key()
-        self.may_hold, self.epoch = True, epoch
+        self.lease = Lease(self.shared, "1", rank)
+        self.key = key or Key()
+        self.may_hold = True
+        self.epoch = epoch
         self.fate: Fate = Key.perform
         self.fates: list[Fate] = []
         self.writes: list[tuple[float, WriteLease]] = []
@@ -131,7 +133,8 @@ def test_a_key_that_is_renewed_is_never_taken() -> None:
 
 
 def _is_overtaken(key: Key, operation: LeaseOutput) -> LeaseResult:
-    key.revision, key.value = key.revision + 1, OTHER
+    key.revision = key.revision + 1
+    key.value = OTHER
     return key.perform(operation)
 
 
@@ -177,7 +180,8 @@ def test_the_time_of_a_lease_counts_from_the_sending() -> None:
 
 def test_an_answer_after_its_time_renews_nothing() -> None:
     bench = holder()
-    bench.fates, bench.fate = [silence], silence
+    bench.fates = [silence]
+    bench.fate = silence
     _, write = bench.run(5.0).writes[-1]
     bench.lease.hear(bench.key.perform(write))
     assert bench.run(30.0).terms[1:] == [(CONFIRM_S + HOLD_S, None)]

@@ -144,7 +144,8 @@ def test_a_witness_that_only_a_peer_reaches_counts_for_a_time(goes_on: bool) -> 
 @pytest.mark.parametrize("cause", ["supervisord died", "agent is orphaned", "host left"])
 def test_follower_applies_an_early_automatic_fence_once_the_host_is_silent(cause: str) -> None:
     it = third_in_line()
-    master, gamma = it.peers["beta"], it.peers["gamma"]
+    master = it.peers["beta"]
+    gamma = it.peers["gamma"]
     master.heartbeat = replace(
         master.heartbeat, fences=(Fence("gamma", 0, True, "beta", auto=True),)
     )

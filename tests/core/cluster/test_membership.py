@@ -191,7 +191,8 @@ def test_a_supervisord_that_says_good_bye_is_silent_at_once_and_stays_so() -> No
 
 def test_beats_that_come_late_or_twice_change_nothing() -> None:
     it = stage("beta")
-    late, newer = it.peers["beta"].ticked(1_000), it.peers["beta"].ticked(2_000)
+    late = it.peers["beta"].ticked(1_000)
+    newer = it.peers["beta"].ticked(2_000)
     it.turn(newer)
     assert it.turn(late) == []
     assert it.turn(newer) == []
@@ -199,7 +200,8 @@ def test_beats_that_come_late_or_twice_change_nothing() -> None:
 
 def test_an_agent_that_was_started_again_is_loaded_again_and_stays_running() -> None:
     it = stage("beta")
-    it.peers["beta"].boot, it.peers["beta"].number = "2", 0
+    it.peers["beta"].boot = "2"
+    it.peers["beta"].number = 0
     outputs = it.turn(it.peers["beta"].ticked(1))
     assert of(FetchStream, outputs) == [FetchStream("beta", "2", whole=True)]
     it.turn(it.peers["beta"].fetched())

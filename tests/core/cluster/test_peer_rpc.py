@@ -30,7 +30,9 @@ class Made:
 
     def __init__(self) -> None:
         shared = shared_of("beta")
-        self.outbox, self.local, self.clock = shared.outbox, shared.addresses.local, shared.clock
+        self.outbox = shared.outbox
+        self.local = shared.addresses.local
+        self.clock = shared.clock
         self.local.state = AddressState.RUNNING
         self.calls = PeerCalls(shared, "a")
         self.at(100.0).heartbeat(7)
@@ -76,7 +78,8 @@ def test_a_call_for_a_peer_carries_what_it_is_judged_by() -> None:
 
 def test_each_call_has_one_outcome() -> None:
     made = Made()
-    first, second = made.ask(BETA), made.ask(BETA)
+    first = made.ask(BETA)
+    second = made.ask(BETA)
     assert first != second
     made.at(101.0).answered(BETA, CallResult(first, "FAILED", "why"))
     made.at(101.0).answered(BETA, CallResult(first))

@@ -51,7 +51,8 @@ from tests.core.fixed_rules import FixedRules
 from tests.core.roles import DOWN, UP, RoleStage, director, member
 from tests.core.stage import LOCAL, of, published, reasons
 
-HUB, STAR = Topology.HUB, Topology.STAR
+HUB = Topology.HUB
+STAR = Topology.STAR
 A = AddressState
 both = pytest.mark.parametrize("topology", [STAR, HUB])
 all_three = pytest.mark.parametrize("topology", Topology)
@@ -144,7 +145,8 @@ def test_the_master_tells_a_member_the_desired_state_of_its_own_processes(
     topology: Topology,
 ) -> None:
     stage = director(topology)
-    m0, m1 = stage.peers["m0"], stage.peers["m1"]
+    m0 = stage.peers["m0"]
+    m1 = stage.peers["m1"]
     stage.turn(m1.got(m1.tap.add("lab", [ProcessInfo("lab", "probe", ProcessState.STOPPED)])))
     before = of(SendHeartbeat, stage.seconds(1))[-1].heartbeat.desired_version
     stage.turn(MasterRequest(1, Request("disable", ("shop:web", "lab:probe"))))

@@ -146,7 +146,9 @@ def test_the_lives_of_a_supervisord_that_were_missed_are_told_one_after_the_othe
     it = stage("beta")
     beta = it.peers["beta"]
     it.turn(changed(beta, "web", S.RUNNING))
-    beta.tap.boot, beta.tap.seq, beta.tap.number = "b3", 0, 0
+    beta.tap.boot = "b3"
+    beta.tap.seq = 0
+    beta.tap.number = 0
     miss(it, 1)
     assert asked(load(it)) == [("beta", "beta", "b1", 1)]
     it.turn(changed(beta, "web", S.STOPPED))
@@ -166,7 +168,9 @@ def test_more_lives_than_are_told_apart_are_told_all_the_same() -> None:
     it = stage("beta")
     beta = it.peers["beta"]
     it.turn(changed(beta, "web", S.RUNNING))
-    beta.tap.boot, beta.tap.seq, beta.tap.number = "b9", 0, 0
+    beta.tap.boot = "b9"
+    beta.tap.seq = 0
+    beta.tap.number = 0
     miss(it, 1)
     load(it)
     lives = tuple((f"b{n}", 1) for n in range(9, 0, -1))

@@ -105,7 +105,8 @@ def test_a_host_that_beats_is_not_lost_because_its_list_is_late() -> None:
     gamma.heartbeats = False
     it.peers["beta"].heartbeats = False
     it.seconds(6)  # without the quorum nobody is declared lost
-    gamma.heartbeats = it.peers["beta"].heartbeats = True
+    gamma.heartbeats = True
+    it.peers["beta"].heartbeats = True
     it.seconds(1)
     it.turn(it.peers["beta"].fetched())
     vote = of(SendHeartbeat, it.seconds(1))[-1].heartbeat.vote
@@ -129,7 +130,8 @@ def bereaved() -> Stage:
 
 def test_a_list_has_one_page_of_the_lost_and_an_old_asker_gets_all() -> None:
     it = bereaved()
-    whole, page = it.core.peer_list(LOCAL), it.core.peer_list(LOCAL, HostSets())
+    whole = it.core.peer_list(LOCAL)
+    page = it.core.peer_list(LOCAL, HostSets())
     assert whole is not None
     assert page is not None
     assert (len(whole.lost), whole.left_out) == (39, None)
@@ -137,21 +139,21 @@ def test_a_list_has_one_page_of_the_lost_and_an_old_asker_gets_all() -> None:
 
 
 def test_a_joiner_asks_for_page_after_page_until_it_knows_all_that_are_lost() -> None:
-    master, joiner = bereaved(), stage(*NAMES, met=False)
+    master = bereaved()
+    joiner = stage(*NAMES, met=False)
     for name in NAMES[1:]:
         joiner.peers[name].heartbeats = False
     teller = joiner.peers[NAMES[0]]
     teller.heartbeat = replace(teller.heartbeat, peers=PeerSets())
     joiner.turn(tap(LOCAL).loaded())
-    outputs, pages = joiner.seconds(1), 0
+    outputs = joiner.seconds(1)
+    pages = 0
     while fetches := of(FetchStream, outputs):
         assert joiner.state(teller.name) is A.CHECKING
         page = master.core.peer_list(LOCAL, fetches[0].had)
         assert page is not None
-        outputs, pages = (
-            joiner.turn(teller.fetched(lost=page.lost, left_out=page.left_out)),
-            pages + 1,
-        )
+        outputs = joiner.turn(teller.fetched(lost=page.lost, left_out=page.left_out))
+        pages = pages + 1
     assert (pages, joiner.state(teller.name)) == (3, A.RUNNING)
     known = joiner.core.peer_list(teller.name)
     assert known is not None
@@ -179,11 +181,14 @@ def test_a_list_is_not_asked_for_again_while_others_come_in() -> None:
 
 def test_a_request_that_was_lost_is_repeated_though_lists_of_others_never_end() -> None:
     it = stage("beta", "gamma")
-    beta, gamma = it.peers["beta"], it.peers["gamma"]
-    beta.boot, beta.number = "2", 0
+    beta = it.peers["beta"]
+    gamma = it.peers["gamma"]
+    beta.boot = "2"
+    beta.number = 0
     for life in range(20):
         it.forget()
-        gamma.boot, gamma.number = f"life {life}", 0
+        gamma.boot = f"life {life}"
+        gamma.number = 0
         it.seconds(2)
         it.turn(gamma.fetched())
     it.seconds(4)
@@ -191,11 +196,13 @@ def test_a_request_that_was_lost_is_repeated_though_lists_of_others_never_end() 
 
 
 def test_a_page_that_comes_twice_or_tells_nothing_new_brings_no_request() -> None:
-    master, joiner = bereaved(), stage(*NAMES, met=False)
+    master = bereaved()
+    joiner = stage(*NAMES, met=False)
     teller = joiner.peers[NAMES[0]]
     teller.heartbeat = replace(teller.heartbeat, peers=PeerSets())
     joiner.seconds(1)
-    had, counts = HostSets(), []
+    had = HostSets()
+    counts = []
     for _ in range(3):
         page = master.core.peer_list(LOCAL, had)
         assert page is not None

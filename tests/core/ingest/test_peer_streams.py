@@ -129,7 +129,8 @@ def test_what_a_peer_that_fetches_is_answered() -> None:
     it = stage("beta")
     beta = it.peers["beta"]
     it.turn(changed(beta, "web", S.RUNNING))
-    of_beta, of_us = it.core.peer_list("beta"), it.core.peer_list(LOCAL)
+    of_beta = it.core.peer_list("beta")
+    of_us = it.core.peer_list(LOCAL)
     assert of_beta is not None
     assert (of_beta.tap_seq, [p.state for p in of_beta.processes]) == (1, [S.RUNNING])
     assert of_us == PeerSnapshot("b1", 0, (), tap_number=0)

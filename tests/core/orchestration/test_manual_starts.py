@@ -23,7 +23,9 @@ from tests.core.fixed_rules import FixedRules
 from tests.core.managed import Managed
 from tests.core.obeying import Obeying
 
-DB, WEB, TOOL = "shop:db", "shop:web", "free:tool"
+DB = "shop:db"
+WEB = "shop:web"
+TOOL = "free:tool"
 PHASES = sorted(set(Phase) - CONCLUDED_PHASES)
 
 

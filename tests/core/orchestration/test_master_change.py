@@ -11,7 +11,8 @@ from supvisors.model import ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
 from tests.core.obeying import Obeying
 
-LOAD, WEB = "shop:load", "shop:web"
+LOAD = "shop:load"
+WEB = "shop:web"
 RULES = {
     LOAD: ProcessRule(required=True, start_sequence=1, wait_exit=True, addresses=("gamma",)),
     WEB: ProcessRule(required=True, start_sequence=2, addresses=("gamma", "beta")),

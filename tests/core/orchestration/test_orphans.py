@@ -41,7 +41,9 @@ def come_back(it: Managed, address: str = "beta") -> None:
     """Let another supervisord of that host take over what ran."""
     peer = it.peers[address]
     it.turn(peer.ticked(1, leaving="agent", grace_s=15))
-    peer.heartbeat, peer.boot, peer.tap.boot = replace(peer.heartbeat, orphaned=False), "2", "new"
+    peer.heartbeat = replace(peer.heartbeat, orphaned=False)
+    peer.boot = "2"
+    peer.tap.boot = "new"
     it.seconds(1)
     it.turn(peer.fetched())
     it.seconds(1)
@@ -157,7 +159,8 @@ def test_supervisord_and_agent_that_die_together_are_said_to_have() -> None:
     it.seconds(1)
     assert it.obey() == ["start shop:web at gamma"]
     assert [w for w in it.core.view().warnings if "died and its agent is unreachable" in w]
-    peer.boot, peer.heartbeats = "2", True
+    peer.boot = "2"
+    peer.heartbeats = True
     it.seconds(1)
     assert not [w for w in it.core.view().warnings if "died" in w]
 

@@ -19,7 +19,8 @@ from supvisors.model import ProcessState as S
 from tests.core.managed import Managed, ranks
 from tests.core.stage import LOCAL
 
-WEB, DB = "shop:web", "shop:db"
+WEB = "shop:web"
+DB = "shop:db"
 
 
 def warnings(it: Managed, about: str = "") -> list[str]:

@@ -130,7 +130,8 @@ def test_a_host_that_does_not_obey_yet_is_asked_when_it_does() -> None:
     it.wish("drained", "gamma")
     it.come_back("gamma")
     gamma = it.peers["gamma"]
-    obedient, gamma.heartbeat = gamma.heartbeat, replace(gamma.heartbeat, vote=None)
+    obedient = gamma.heartbeat
+    gamma.heartbeat = replace(gamma.heartbeat, vote=None)
     it.seconds(1)
     it.wish("auto", "gamma")
     it.seconds(5)

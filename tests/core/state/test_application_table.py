@@ -98,7 +98,8 @@ def test_only_what_starts_or_runs_can_fail(
 
 def test_a_status_is_given_when_it_is_new_or_changed_only() -> None:
     applications = ApplicationTable()
-    stopped, running = status("web", "STOPPED"), status("web", "RUNNING")
+    stopped = status("web", "STOPPED")
+    running = status("web", "RUNNING")
 
     count(applications, OPTIONAL, None, stopped)
     assert applications.refresh("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)
@@ -109,7 +110,8 @@ def test_a_status_is_given_when_it_is_new_or_changed_only() -> None:
 
 def test_an_application_without_a_process_is_stopped_then_forgotten() -> None:
     applications = ApplicationTable()
-    running, fatal = status("web", "RUNNING"), status("db", "FATAL")
+    running = status("web", "RUNNING")
+    fatal = status("db", "FATAL")
     count(applications, OPTIONAL, None, running)
     count(applications, REQUIRED, None, fatal)
     applications.refresh("shop")

@@ -18,7 +18,8 @@ def info(state: S, *, cause: str = "plan", **fields: object) -> ProcessInfo:
 
 
 def lived(*infos: ProcessInfo) -> Process:
-    process, before = Process("shop", "web"), None
+    process = Process("shop", "web")
+    before = None
     for each in infos:
         remember(process, ALPHA, before, each)
         before = each

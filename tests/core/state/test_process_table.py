@@ -128,7 +128,8 @@ def test_what_a_lost_host_says_itself_ends_what_was_forced() -> None:
 
 def test_the_order_in_which_hosts_are_lost_and_processes_removed_is_of_no_account() -> None:
     """A verdict counts as soon as the process is nowhere, whenever that is."""
-    first, second = ProcessTable(ADDRESSES, NO_RULES), ProcessTable(ADDRESSES, NO_RULES)
+    first = ProcessTable(ADDRESSES, NO_RULES)
+    second = ProcessTable(ADDRESSES, NO_RULES)
     for processes in (first, second):
         processes.replace(ALPHA, [info("RUNNING", 5)])
         processes.replace(BETA, [info("RUNNING", 6)])
@@ -167,7 +168,8 @@ def test_a_list_is_believed_about_a_pid_only_where_there_is_a_process() -> None:
 
 
 def test_how_the_last_run_ended_is_kept_until_the_next_end() -> None:
-    first, second = ExitFacts(code=1), ExitFacts(signal=9)
+    first = ExitFacts(code=1)
+    second = ExitFacts(signal=9)
     ended = info_after(change("EXITED", exit_facts=first), None)
     again = info_after(change("STARTING", pid=5), ended)
     assert (ended.exit, again.exit) == (first, first)

@@ -10,7 +10,9 @@ import ctypes
 import json
 import sys
 
-SUB, SUBSCRIBE, RCVMORE = 2, 6, 13
+SUB = 2
+SUBSCRIBE = 6
+RCVMORE = 13
 #: Longer than any frame of dialect 1.
 FRAME_BYTES = 100_000
 
@@ -25,7 +27,8 @@ def main(library: str, port: str, *topics: str) -> None:
         assert zmq.zmq_setsockopt(sock, SUBSCRIBE, data, ctypes.c_size_t(len(data))) == 0
     assert zmq.zmq_connect(sock, f"tcp://127.0.0.1:{port}".encode()) == 0
     buffer = ctypes.create_string_buffer(FRAME_BYTES)
-    more, size = ctypes.c_int(), ctypes.c_size_t(ctypes.sizeof(ctypes.c_int))
+    more = ctypes.c_int()
+    size = ctypes.c_size_t(ctypes.sizeof(ctypes.c_int))
     frames: list[str] = []
     while True:
         length = zmq.zmq_recv(sock, buffer, ctypes.c_size_t(FRAME_BYTES), 0)

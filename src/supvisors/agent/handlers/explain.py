@@ -91,7 +91,8 @@ def process_facts(context: CommandContext, named: str) -> object:
 
 def _facts(where: ProcessOnAddress, clocks: Mapping[str, int]) -> dict[str, object]:
     """Return what one address says of one process; null is what there is not."""
-    info, lost = where.info, where.lost
+    info = where.info
+    lost = where.lost
     end = info.exit or _NO_EXIT
     changed_ms = local_date_ms(info.event_ns, clocks.get(where.address, 0))
     return {

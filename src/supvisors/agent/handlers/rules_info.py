@@ -27,7 +27,8 @@ def process_rules(context: CommandContext, named: str) -> object:
 
 
 def _process_rule(context: CommandContext, status: ProcessStatus) -> dict[str, object]:
-    application, name = status.application_name, status.process_name
+    application = status.application_name
+    name = status.process_name
     return {
         "application_name": application,
         "process_name": name,

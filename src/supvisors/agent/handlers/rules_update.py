@@ -90,7 +90,8 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
     starting = []
     conflicting = []
     for status in view.processes:
-        group, name = status.application_name, status.process_name
+        group = status.application_name
+        name = status.process_name
         namespec = lookup.name_of(status)
         if not new.is_managed(group) or namespec in held:
             continue

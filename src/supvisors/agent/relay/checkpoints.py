@@ -34,7 +34,8 @@ class Checkpoints:
     def __init__(
         self, saved: Iterable[Checkpoint], save: Callable[[tuple[Checkpoint, ...]], None]
     ) -> None:
-        self._all, self._save = list(saved), save
+        self._all = list(saved)
+        self._save = save
 
     @property
     def last_ms(self) -> int:

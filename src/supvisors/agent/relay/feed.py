@@ -75,7 +75,8 @@ class ClusterFeed:
         is_partial: Callable[[], bool],
     ) -> None:
         self._is_partial = is_partial
-        self._journal, self._board = journal, board
+        self._journal = journal
+        self._board = board
         self._loop = asyncio.get_running_loop()
         self._state = PublishedState(lives)
         self._followers: dict[str, _Follower] = {}
@@ -105,7 +106,8 @@ class ClusterFeed:
             self._followers[member] = _Follower(asked.session, count=asked.number)
             self._restart(self._followers[member])
         follower = self._followers[member]
-        follower.asked_s, follower.wants_summary = self._loop.time(), asked.board
+        follower.asked_s = self._loop.time()
+        follower.wants_summary = asked.board
         if asked.number == follower.count - 1:  # the last answer was lost
             answer(follower.last)
         elif asked.number == follower.count:
@@ -148,7 +150,9 @@ class ClusterFeed:
             self._flush_soon(is_due=False)
 
     def _send(self, follower: _Follower) -> None:
-        answer, snapshot, backlog = follower.waiting, follower.snapshot, follower.backlog
+        answer = follower.waiting
+        snapshot = follower.snapshot
+        backlog = follower.backlog
         assert answer is not None, "only a follower that waits is sent a batch"
         is_snapshot = bool(snapshot) or follower.lives is not None
         if is_snapshot:
@@ -167,6 +171,9 @@ class ClusterFeed:
             board if board is not follower.board else None,
             follower.is_partial,
         )
-        follower.lives, follower.waiting, follower.board = None, None, board
-        follower.count, follower.last = follower.count + 1, as_json(batch)
+        follower.lives = None
+        follower.waiting = None
+        follower.board = board
+        follower.count = follower.count + 1
+        follower.last = as_json(batch)
         answer(follower.last)

@@ -107,7 +107,9 @@ class FeedFollower:
         log: Log,
     ) -> None:
         self._checkpoints = checkpoints
-        self._host, self._tick_s, self._log = host, tick_s, log
+        self._host = host
+        self._tick_s = tick_s
+        self._log = log
         own, directors = names
         self._own = own
         first = zlib.crc32(own.encode()) % len(directors)  # members spread over the directors
@@ -194,7 +196,8 @@ class FeedFollower:
                     facts = [("director", source.name or None), ("why", why)]
                     self._log.write("info", "event feed ended", facts)
                 has_listeners = has_listeners or self.is_ready
-                self.source, self.is_ready = None, False
+                self.source = None
+                self.is_ready = False
                 self._turn_from(source)
                 await asyncio.sleep(0 if self._host.directors() or source is OWN else LOOK_S)
             self._wanted.clear()
@@ -213,7 +216,8 @@ class FeedFollower:
 
     async def _choose(self) -> ReachableDirector:
         while True:
-            now, best = self._loop.time(), self.director()
+            now = self._loop.time()
+            best = self.director()
             is_settled = now >= self._began_s + PREFERRED_TICKS * self._tick_s
             if best is not None and (is_settled or best.name == self._order[0]):
                 return best
@@ -237,7 +241,8 @@ class FeedFollower:
             ):
                 self._host.tell(output)
             if batch.ends_snapshot:
-                self.is_ready, catches_up = True, True
+                self.is_ready = True
+                catches_up = True
             # a position stands for all events before it, so it waits while some are under way
             self.safe = batch.journal or self.safe
             if batch.journal is not None:  # our own journal brings nothing new of other hosts

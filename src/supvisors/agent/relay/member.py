@@ -79,13 +79,15 @@ class MemberCommands:
     """Forwards the commands of one member. Made inside the running loop."""
 
     def __init__(self, follower: FeedFollower, services: MemberServices) -> None:
-        self._follower, self._services = follower, services
+        self._follower = follower
+        self._services = services
         self._loop = asyncio.get_running_loop()
         self._forwarded: dict[str, _Forwarded] = {}
 
     def run(self, call: Invocation) -> None:
         """Do a command here, or have a director do it."""
-        spec, director = ROUTED.get(call.method), self._follower.director()
+        spec = ROUTED.get(call.method)
+        director = self._follower.director()
         is_plain = all(isinstance(param, str | int) for param in call.params)
         if spec is None or not is_plain or self._is_own(call):
             self._services.run(call)
@@ -113,7 +115,8 @@ class MemberCommands:
         """
         heard = {each.incarnation for each in self._services.directors()} if self._forwarded else ()
         for key, each in list(self._forwarded.items()):
-            acts, waited_s = ROUTED[each.call.method].acts, self._loop.time() - each.sent_s
+            acts = ROUTED[each.call.method].acts
+            waited_s = self._loop.time() - each.sent_s
             is_late = waited_s >= (LIMIT_S + 10 if acts else QUESTION_TIMEOUT_S)
             if not is_late and each.director.incarnation in heard:
                 if acts and waited_s >= AWAIT_S:
@@ -137,7 +140,8 @@ class MemberCommands:
         if board is None:
             return None
         warnings = (*board.warnings, *self._services.own_facts()[0])
-        address, stream = self._services.address, self._services.stream()
+        address = self._services.address
+        stream = self._services.stream()
         return msgspec.structs.replace(board, address=address, stream=stream, warnings=warnings)
 
     def _is_own(self, call: Invocation) -> bool:

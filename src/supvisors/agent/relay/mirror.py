@@ -118,7 +118,8 @@ class ClusterMirror:
 
     def take(self, item: FeedItem) -> list[EventOutput]:
         """Return what clients are told of an item."""
-        body, source = item.body, item.source
+        body = item.body
+        source = item.source
         if source is not None:
             event = Publish(item.event, source, item.facts) if item.event else EventsBegin(*source)
             return [event] if self._state.take(event) else []

@@ -55,7 +55,9 @@ class RelayRouter(Router):
         log: Log,
     ) -> None:
         super().__init__(services)
-        self._settings, self._peers, self._address = settings, peers, settings.local.name
+        self._settings = settings
+        self._peers = peers
+        self._address = settings.local.name
         used = RelayServices(
             services.events,
             services.run,
@@ -89,7 +91,9 @@ class RelayRouter(Router):
             self._outbox.set_paused(True)
 
     def _be_member(self, log: Log) -> None:
-        services, events, core = self._services, self._events, self._services.core
+        services = self._services
+        events = self._events
+        core = self._services.core
 
         def changed() -> None:
             events.serve_waiting()
@@ -134,7 +138,8 @@ class RelayRouter(Router):
             self._events.keep(output)
         self._relay.take(output)
         if self._outbox is not None and isinstance(output, Publish):
-            source, body = output.source, output.body
+            source = output.source
+            body = output.body
             if source is not None and source[0] == self._address and isinstance(body, ProcessEvent):
                 self._outbox.take(source[1], PastEvent.of(source[2], body, output.facts))
 
@@ -165,7 +170,8 @@ class RelayRouter(Router):
     def cluster(self) -> dict[str, object]:
         """Return topology, role and server of this agent, as `status` shows them."""
         role = "member" if self._member is not None else "director"
-        topology, server = self._settings.topology.value, self._peers.engine.server
+        topology = self._settings.topology.value
+        server = self._peers.engine.server
         directors = list(self._services.core.director_names)
         return {
             "topology": topology,

@@ -104,7 +104,9 @@ class RelayService:
     def __init__(
         self, address: str, consoles: Collection[str], tick_s: float, services: RelayServices
     ) -> None:
-        self._address, self._consoles, self._services = address, consoles, services
+        self._address = address
+        self._consoles = consoles
+        self._services = services
         self._order_ms = ORDER_TICKS * tick_s * 1000 + ORDER_MS
         told = services.events.told.items()
         self._feed = ClusterFeed(
@@ -113,11 +115,14 @@ class RelayService:
             {host: lives for host, lives in told if host == address or not services.is_member},
             services.is_partial,
         )
-        self._feeds, self._questions, self._orders = Throttle(FEED_SHARE), Throttle(), Throttle()
+        self._feeds = Throttle(FEED_SHARE)
+        self._questions = Throttle()
+        self._orders = Throttle()
         self._taken = CommandCache()
         self._waiting: Counter[str] = Counter()
         self._refused: set[str] = set()
-        self._board, self._board_due_s = ClusterSummary(), 0.0
+        self._board = ClusterSummary()
+        self._board_due_s = 0.0
 
     def take(self, output: EventOutput) -> None:
         """Take what the core has for its clients."""
@@ -152,9 +157,11 @@ class RelayService:
         """Reject the request of a removed or fenced member, and return whether it is one."""
         standing = self._services.standing(member)
         if standing is Standing.REMOVED:
-            cause, fix = "was removed from the cluster", f"cluster add {member}"
+            cause = "was removed from the cluster"
+            fix = f"cluster add {member}"
         elif standing is Standing.FENCED:
-            cause, fix = "is fenced", f"unfence {member}"
+            cause = "is fenced"
+            fix = f"unfence {member}"
         else:
             return False
         if isinstance(asked, RunCommand):
@@ -204,7 +211,8 @@ class RelayService:
                 self._run(member, asked, answer)
 
     def _run(self, member: str, asked: RunCommand, answer: Answered) -> None:
-        spec, reply = ROUTED.get(asked.method), partial(_reply, answer)
+        spec = ROUTED.get(asked.method)
+        reply = partial(_reply, answer)
         is_admitted = self._services.standing(member) is Standing.ADMITTED
         if spec is None or spec.name in OWN_COMMANDS:
             text = (
@@ -264,12 +272,10 @@ def _send_page(answer: Answered, page: PageRead | None) -> None:
 def _reply(answer: Answered, *, result: object = None, fault: str = "", text: str = "") -> None:
     data = as_json(result)
     if len(data) > ANSWER_BYTES_MAX - _ENVELOPE_BYTES:
-        data, fault, text = (
-            b"null",
-            "FAILED",
-            (
-                "the response is too large to send between hosts. Hint: run the command on a "
-                "director host (one that is listed in the 'directors' option)"
-            ),
+        data = b"null"
+        fault = "FAILED"
+        text = (
+            "the response is too large to send between hosts. Hint: run the command on a "
+            "director host (one that is listed in the 'directors' option)"
         )
     answer(as_json(ControlResponse(0, msgspec.Raw(data), fault, text)))

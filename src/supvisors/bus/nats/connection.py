@@ -108,7 +108,10 @@ class NatsConnection:
         dropped: Callable[[str], None],
         log: Log,
     ) -> None:
-        self._options, self._identity, self._changed, self._log = options, identity, changed, log
+        self._options = options
+        self._identity = identity
+        self._changed = changed
+        self._log = log
         self._dropped = dropped
         self._subscriber = subscriber
         self._member_subscriber = member_subscriber
@@ -126,7 +129,10 @@ class NatsConnection:
         self._work = asyncio.Event()
         self._claimed_s = self._rival_s = -CLAIM_PERIOD_S
         self._rival = ""
-        self._has_echo = self._has_spoken = self._is_closed = self._owes_claim = False
+        self._has_echo = False
+        self._has_spoken = False
+        self._is_closed = False
+        self._owes_claim = False
         self._connected_s = 0.0
         self._failures: dict[str, str] = {}
         self.server = ""
@@ -356,7 +362,8 @@ class NatsConnection:
 
     def _go_down(self, why: str) -> None:
         if self.server:
-            self.server, self._down_s = "", self._loop.time()
+            self.server = ""
+            self._down_s = self._loop.time()
             if not self._is_closed:
                 self._report(NatsLink(False, why))
 
@@ -373,7 +380,8 @@ class NatsConnection:
         if wait_s > 0:
             self._loop.call_later(wait_s, self._come_up)
             return
-        self.server, self._has_spoken = self._url, True
+        self.server = self._url
+        self._has_spoken = True
         self._servers.connected(self._url)
         self._failures.clear()
         self._log.write("info", "connected to a NATS server", [("server", self.server)])
@@ -388,7 +396,8 @@ class NatsConnection:
     def _look(self) -> None:
         """Looks are counted, not timed: an agent that was frozen has not read its socket yet."""
         self._looking = self._loop.call_later(self._options.inactivity_s / LOOKS, self._look)
-        client, now = self._client, self._loop.time()
+        client = self._client
+        now = self._loop.time()
         if client is None:
             return
         if self._members is not None:
@@ -411,7 +420,8 @@ class NatsConnection:
         return RIVAL_PERIOD_S if self._rival else CLAIM_PERIOD_S
 
     def _claim(self) -> None:
-        self._claimed_s, self._owes_claim = self._loop.time(), False
+        self._claimed_s = self._loop.time()
+        self._owes_claim = False
         claim = _Claim(
             self._identity.boot, socket.gethostname(), self._age_ms, self._identity.place()
         )
@@ -428,14 +438,17 @@ class NatsConnection:
         except (msgspec.MsgspecError, UnicodeError, RecursionError):
             self._dropped("cannot decode the message in which an agent announces its host name")
             return
-        name, host = self._identity.name, " ".join(claim.host.split())[:100] or "another host"
+        name = self._identity.name
+        host = " ".join(claim.host.split())[:100] or "another host"
         if claim.boot == self._identity.boot:
             self._has_echo = True
             self._come_up()
         elif claim.place != self._identity.place():
             return
         elif (claim.age_ms, claim.boot) > (self._age_ms, self._identity.boot):
-            is_new, self._rival, self._rival_s = not self._rival, host, self._loop.time()
+            is_new = not self._rival
+            self._rival = host
+            self._rival_s = self._loop.time()
             self._go_down("another agent already uses this host's name")
             if is_new:
                 self._log.write(

@@ -53,11 +53,14 @@ class NatsEngine:
         agent: LocalAgent,
         log: Log,
     ) -> None:
-        self._options, self._address, self._take = options, address, agent.handle_nats
+        self._options = options
+        self._address = address
+        self._take = agent.handle_nats
         self.bus = NatsTransport(
             options, address, peers, directors, replace(agent, handle_nats=self._changed), log
         )
-        self._connection, subjects = self.bus.connection, Subjects(options.site)
+        self._connection = self.bus.connection
+        subjects = Subjects(options.site)
         self.events = DurableStream(self._connection, subjects)
         is_director = agent.interest is Interest.DIRECTOR
         self._store = LeaseStore(self._connection, subjects) if is_director else None

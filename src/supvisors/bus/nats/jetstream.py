@@ -161,7 +161,8 @@ class DurableStream:
     """The process events of all hosts; see `journal/outbox.py`. Its methods raise `StoreError`."""
 
     def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:
-        self._connection, self._subjects = connection, subjects
+        self._connection = connection
+        self._subjects = subjects
 
     async def append(self, source: tuple[str, str, int], data: bytes) -> None:
         """Return when an event is stored; one that was stored a moment ago is not stored again."""
@@ -171,12 +172,14 @@ class DurableStream:
 
     async def last(self, address: str, boot: str) -> StoredMessage | None:
         """Return the last event of one life of a supervisord."""
-        stream, subject = self._subjects.event_stream, self._subject(address, boot)
+        stream = self._subjects.event_stream
+        subject = self._subject(address, boot)
         return await get_message(self._connection, stream, last_by_subj=subject)
 
     async def first_from(self, address: str, boot: str, seq: int) -> StoredMessage | None:
         """Return its first event that has this number in the stream, or a higher one."""
-        stream, subject = self._subjects.event_stream, self._subject(address, boot)
+        stream = self._subjects.event_stream
+        subject = self._subject(address, boot)
         return await get_message(self._connection, stream, seq=seq, next_by_subj=subject)
 
     def _subject(self, address: str, boot: str) -> str:
@@ -187,7 +190,8 @@ class LeaseStore:
     """The key of the lease, and the care for both streams. Made inside the running loop."""
 
     def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:
-        self._connection, self._subjects = connection, subjects
+        self._connection = connection
+        self._subjects = subjects
         #: the subject of the key, as the bucket has it; '' before that was seen
         self._key = ""
         self._is_sound = False
@@ -296,7 +300,8 @@ class LeaseStore:
         )
 
     def _judge_servers(self, cluster: _Cluster) -> None:
-        now, stale = time.monotonic(), (each.name for each in cluster.replicas if not each.current)
+        now = time.monotonic()
+        stale = (each.name for each in cluster.replicas if not each.current)
         self._stale_s = {name: self._stale_s.get(name, now) for name in stale}
         if gone := [name for name, since_s in self._stale_s.items() if now >= since_s + STALE_S]:
             name = " ".join(min(gone).split())[:100]
@@ -313,7 +318,8 @@ class LeaseStore:
             self._connection.troubles.end("gone")
 
     def _judge_events(self, events: _Config) -> None:
-        troubles, name = self._connection.troubles, self._subjects.event_stream
+        troubles = self._connection.troubles
+        name = self._subjects.event_stream
         if events.storage != "file":
             troubles.say(
                 "events",
@@ -330,7 +336,8 @@ class LeaseStore:
             troubles.end("events")
 
     def _take_key(self, bucket: _Config) -> None:
-        troubles, plain = self._connection.troubles, self._subjects.key("master")
+        troubles = self._connection.troubles
+        plain = self._subjects.key("master")
         secret = re.compile(rf"{re.escape(plain)}\.[0-9a-f]{{1,64}}")
         key = next(filter(secret.fullmatch, bucket.subjects), plain)
         if self._key not in ("", key):
@@ -352,7 +359,8 @@ class LeaseStore:
         self._key = key
 
     def _judge(self, bucket: _Config) -> None:
-        troubles, name = self._connection.troubles, self._subjects.bucket
+        troubles = self._connection.troubles
+        name = self._subjects.bucket
         if not self._is_sound:
             line = (
                 f"the NATS bucket {name} is stored in memory, where a server restart would erase "
@@ -375,7 +383,8 @@ class LeaseStore:
 
     async def _find(self, what: str, config: dict[str, Any]) -> Answer | None:
         """Return a stream as it is, made if need be; None, and in time a line, when that fails."""
-        connection, name = self._connection, config["name"]
+        connection = self._connection
+        name = config["name"]
         try:
             try:
                 found = await ask(connection, api("INFO", name), b"")

@@ -49,7 +49,8 @@ class RoleUser(NamedTuple):
 
 def permissions(site: str, name: str, directors: Sequence[str]) -> Permissions:
     """Return the subjects on which one host may `publish`, and to which it may `subscribe`."""
-    subjects, own = Subjects(site), token_of(name)
+    subjects = Subjects(site)
+    own = token_of(name)
     peers = ["*"] if name in directors else [token_of(director) for director in directors]
     # Never a direct get: it sends a stored payload to any subject that the asker names.
     publish = [

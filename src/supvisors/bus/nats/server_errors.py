@@ -168,10 +168,8 @@ class NatsWarnings:
         """Show a line in the place of the last one of its kind."""
         shown = len(self.lines()) - ("more" in self._said)
         if kind not in self._said and shown >= WARNINGS_MAX:
-            kind, line = (
-                "more",
-                ("further NATS problems are not shown. Hint: fix the listed ones first"),
-            )
+            kind = "more"
+            line = "further NATS problems are not shown. Hint: fix the listed ones first"
         if kind not in self._said:
             self._log.write("warn", "NATS problem", [("message", line)])
         self._said[kind] = line, time.monotonic() + RECENT_S

@@ -166,7 +166,8 @@ class TableStream:
         data = encode_batch(write.batch)
         size = min(PART_BYTES_MAX, self._connection.bytes_max - HEADER_BYTES)
         starts = range(0, len(data), size)
-        subject, sequence = self._subject, write.sequence
+        subject = self._subject
+        sequence = write.sequence
         for index, start in enumerate(starts):
             part = _PART.pack(index, len(starts)) + data[start : start + size]
             expected = {"Nats-Expected-Last-Subject-Sequence": str(sequence)}

@@ -273,7 +273,8 @@ class NatsTransport(NetworkTransport):
             return
         peer = self._names.get(token) or self._admit(token)
         if peer in self._directors:
-            self._director_s, self._patience_s = self._loop.time(), self._least_patience_s
+            self._director_s = self._loop.time()
+            self._patience_s = self._least_patience_s
         self._heard(peer, message.data)
 
     def _admit(self, token: str) -> str:

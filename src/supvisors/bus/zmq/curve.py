@@ -152,7 +152,8 @@ class CurveSecurity:
             frame: as a socket that `server` armed received it, with `copy=False`.
         """
         try:
-            name, key = frame.get("User-Id"), frame.get(KEY_PROPERTY)
+            name = frame.get("User-Id")
+            key = frame.get(KEY_PROPERTY)
         except zmq.ZMQError:  # the connection has no such property
             return None
         return str(name) if self._resolver[BUS_DOMAIN].get(str(key)) == name else None
@@ -191,7 +192,8 @@ class CurveSecurity:
 
     def changed_over(self) -> dict[str, str]:
         """Return which peers were found, since the last call, to use the key they change to."""
-        found, self._changed_over = self._changed_over, {}
+        found = self._changed_over
+        self._changed_over = {}
         return found
 
     def take_removal_reports(self) -> list[str]:
@@ -248,7 +250,9 @@ class CurveSecurity:
 
     def _judge(self, frames: list[bytes]) -> list[bytes]:
         """Return status, its text, User-Id and properties of a connection that is asked for."""
-        domain, ip, mechanism = frames[2], frames[3].decode("ascii", "replace"), frames[5]
+        domain = frames[2]
+        ip = frames[3].decode("ascii", "replace")
+        mechanism = frames[5]
         if mechanism != b"CURVE" or len(frames[6]) != 32:
             return [b"400", b"no key", b"", b""]
         key = z85.encode(frames[6]).decode("ascii")

@@ -73,7 +73,9 @@ class ZmqEngine:
         agent: LocalAgent,
         log: Log,
     ) -> None:
-        self._context, self._own, self._log = context, own, log
+        self._context = context
+        self._own = own
+        self._log = log
         self._loop = asyncio.get_running_loop()
         self._key_look: asyncio.TimerHandle | None = None
         self._recent = RecentCounts()

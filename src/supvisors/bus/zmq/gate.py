@@ -208,7 +208,8 @@ class OwnUsers:
     def _judge(self, begun: list[bytes], until_s: float) -> None:
         if self._asked.socket.closed:
             return
-        has_strangers, now_s = self._gate.look(), self._loop.time()
+        has_strangers = self._gate.look()
+        now_s = self._loop.time()
         if has_strangers and now_s < until_s:
             self._loop.call_later(LOOK_S, self._judge, begun, until_s)
             return

@@ -36,7 +36,8 @@ class HandshakeMonitor:
     """
 
     def __init__(self, socket: Socket, heard: Callable[[int, int], None]) -> None:
-        self._socket, self._heard = socket, heard
+        self._socket = socket
+        self._heard = heard
         self._loop = asyncio.get_running_loop()
         self._pair: Socket | None = None
         #: descriptor and inode of the last connection that was made
@@ -63,7 +64,8 @@ class HandshakeMonitor:
 
     def close(self) -> None:
         """Let go of the descriptors now; a closed socket is freed only with its context then."""
-        pair, self._pair = self._pair, None
+        pair = self._pair
+        self._pair = None
         if pair is None:
             return
         if not self._socket.closed:

@@ -78,7 +78,8 @@ class PeerLink:
         log: Log,
         silence_s: float = SILENCE_S,
     ) -> None:
-        self._context, self._topic = local.context, local.topic
+        self._context = local.context
+        self._topic = local.topic
         self._own = local.endpoint.name
         self._peer = peer
         self._resolver = resolver
@@ -172,7 +173,9 @@ class PeerLink:
             why = f"{error.strerror}. Hint: raise minfds in [supervisord], and restart supervisord"
             self._fail("cannot create a socket to connect to another host", why)
             return
-        self._retry_s, self._failure, self._is_silent = LOOKUP_RETRY_S, "", True
+        self._retry_s = LOOKUP_RETRY_S
+        self._failure = ""
+        self._is_silent = True
         self._timer = self._loop.call_later(self._silence_s, self._check_silence)
 
     def _not_found(self, why: str) -> None:
@@ -233,10 +236,12 @@ class PeerLink:
         for reader in (self._stream, self._asks):
             if reader is not None:
                 reader.close()
-        self._stream = self._asks = None
+        self._stream = None
+        self._asks = None
 
     def _take_stream(self, frames: list[zmq.Frame]) -> None:
-        self._is_silent, self._heard_s = False, self._loop.time()
+        self._is_silent = False
+        self._heard_s = self._loop.time()
         self._heard(self._peer.name, _only(frames))
 
     def _take_answer(self, frames: list[zmq.Frame]) -> None:

@@ -143,7 +143,8 @@ def disconnect_sender(frame: zmq.Frame, port: int) -> None:
 
 def _ends(sock: sockets.socket) -> tuple[int, str] | None:
     """Return our port and the peer's IP address, or None if this is no TCP connection."""
-    own, peer = sock.getsockname(), sock.getpeername()
+    own = sock.getsockname()
+    peer = sock.getpeername()
     return (own[1], _plain_ip(peer[0])) if isinstance(own, tuple) else None
 
 

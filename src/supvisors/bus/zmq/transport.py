@@ -86,7 +86,8 @@ class ZmqTransport(NetworkTransport):
         lookup: Lookup = system_lookup,
         codec: Codec | None = None,
     ) -> None:
-        own, security = local.endpoint, local.security
+        own = local.endpoint
+        security = local.security
         elsewhere = [end.host for end in (own, *peers) if not end.is_loopback]
         if peers and security is None and elsewhere:
             raise NotLoopbackError(elsewhere)
@@ -282,7 +283,8 @@ class ZmqTransport(NetworkTransport):
             take(peer, data)
 
     def _take_frames(self, frames: list[zmq.Frame]) -> None:
-        routing_id, data = frames[0], frames[-1]
+        routing_id = frames[0]
+        data = frames[-1]
         peer = self._sender(routing_id, data)
         if not self._is_allowed(peer, sum(map(len, frames))):
             disconnect_sender(data, self._local.endpoint.ask_port)

@@ -100,7 +100,8 @@ def start(
         target = _target(where, name, "--here" if here else _process_option(address, extra_args))
         method, params = _call("start", target, strategy, extra_args, address)
         if here:
-            method, params = "start_args", [target, extra_args]
+            method = "start_args"
+            params = [target, extra_args]
         is_started = True
         try:
             _send(where, name, method, params, wait=not no_wait, as_json=as_json)
@@ -263,7 +264,8 @@ def restart(
                 _check_stop_order(where, name, target)
             method, params = _call("restart", target, strategy, extra_args, address)
         else:
-            method, params = "rolling_restart", [namespec, rolling]
+            method = "rolling_restart"
+            params = [namespec, rolling]
         _send(where, name, method, params, wait=not no_wait, as_json=as_json)
         may_have_idle_hosts = not no_wait and address is None
         if may_have_idle_hosts and not any(

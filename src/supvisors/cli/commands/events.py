@@ -183,7 +183,8 @@ class _Line:
 
     def __init__(self, socket: zmq.Socket[bytes]) -> None:
         events = zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_DISCONNECTED
-        self._socket, self._monitor = socket, socket.get_monitor_socket(events)
+        self._socket = socket
+        self._monitor = socket.get_monitor_socket(events)
         self._is_up = False
         self._ends = 0
 
@@ -262,7 +263,8 @@ def _listen(
     poller.register(interrupt, zmq.POLLIN)
     poller.register(stdout, zmq.POLLERR)  # the reader of a pipe may leave while all is quiet
     hint_time = time.monotonic() + HINT_DELAY_S
-    shown, malformed = 0, itertools.count(1)
+    shown = 0
+    malformed = itertools.count(1)
     watch = MissedEvents(feed.socket.subscribe, feed.event_filter.takes)
     while count is None or shown < count:
         now = time.monotonic()
@@ -277,7 +279,8 @@ def _listen(
             return True
         if feed.socket not in ready:
             continue
-        hint_time, hearing.is_there = math.inf, True
+        hint_time = math.inf
+        hearing.is_there = True
         frames = feed.socket.recv_multipart()
         if watch.take(frames) or frames[0] not in feed.headers:
             continue

@@ -208,7 +208,8 @@ def _print_versions(results: dict[str, Any]) -> None:
 
 
 def _version_cells(said: Any) -> tuple[str, ...]:
-    supervisord, installed = said["supervisord"] or "?", said["supervisor_package"]
+    supervisord = said["supervisord"] or "?"
+    installed = said["supervisor_package"]
     if installed not in ("", supervisord):
         supervisord += f" ({installed} installed)"
     ours = (said["package"] or "?", said["agent"], said["plugin"])

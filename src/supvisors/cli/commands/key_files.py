@@ -157,7 +157,9 @@ def _checked(site: KeyTarget, file: str, collected: KeyFile) -> dict[str, Line]:
     """
     keys: dict[str, Line] = {}
     for line in collected.lines:
-        where, name, line_keys = line.where, line.name, line.value.split()
+        where = line.where
+        name = line.name
+        line_keys = line.value.split()
         if len(line_keys) not in (1, 2):
             problem = f"expected a host name and its key, but found {len(line_keys) + 1} fields"
             raise CommandError(f"{where}: {problem}", _AGAIN)

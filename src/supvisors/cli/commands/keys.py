@@ -129,7 +129,8 @@ def list_keys(conf: ConfOption = None, as_json: JsonOption = False) -> None:
     site = key_target_of(conf)
     local = site.settings.local.name
     with site.open() as store:
-        held, pending = store.peers(), store.coming()
+        held = store.peers()
+        pending = store.coming()
         if store.has_own():
             held[local] = store.public()
         if (rotation := KeyRotation(store)).is_begun():

@@ -240,7 +240,8 @@ def _users(collected: KeyFile) -> dict[str, str]:
     users: dict[str, str] = {}
     names: dict[str, str] = {}
     for line in collected.lines:
-        name, user = line.name, line.value
+        name = line.name
+        user = line.value
         if problem := _problem(name, user):
             raise CommandError(f"{line.where}: {problem}", _AGAIN)
         if users.setdefault(name, user) != user:

@@ -104,7 +104,8 @@ def rotate(
 
 def _peers(site: KeyTarget) -> list[KeyProbeTarget]:
     """Return the other addresses, with the keys that are held for them."""
-    held, coming = site.store.peers(), site.store.coming()
+    held = site.store.peers()
+    coming = site.store.coming()
     peers = []
     for entry in site.settings.addresses:
         if entry != site.settings.local:

@@ -137,7 +137,8 @@ def show_status(
     if "cluster" in found:
         console.print(Text(printable(_cluster(found["cluster"])), QUIET))
     intents = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
-    rules, copies = found.get("rules", {}), _held_copies(intents)
+    rules = found.get("rules", {})
+    copies = _held_copies(intents)
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
     # A host that has just joined or returned is RUNNING shortly before its absence is cleared.

@@ -163,7 +163,8 @@ def _follow(logs: dict[str, Read], length: int, line_count: int | None, as_json:
 
     for name in logs:
         threading.Thread(target=poll, args=[name], daemon=True).start()
-    width, unfinished = max(map(len, logs)), dict.fromkeys(logs, "")
+    width = max(map(len, logs))
+    unfinished = dict.fromkeys(logs, "")
     reader_left = select.poll()
     reader_left.register(sys.stdout.fileno(), select.POLLERR)
     while not reader_left.poll(0):
@@ -191,7 +192,9 @@ def _lines(unfinished: str, piece: OutputBody) -> tuple[list[str], str]:
 
 def _pieces(read: Read, length: int, pause_s: float) -> Iterator[OutputBody | str]:
     """Yield the pieces of one log for ever, and a sentence for each new obstacle."""
-    offset, file, obstacle = -length, "", ""
+    offset = -length
+    file = ""
+    obstacle = ""
     while True:
         try:
             piece = read(str(offset), OUTPUT_BYTES_MAX, file)
@@ -201,7 +204,9 @@ def _pieces(read: Read, length: int, pause_s: float) -> Iterator[OutputBody | st
                 yield obstacle
             time.sleep(4 * pause_s)
             continue
-        offset, file, obstacle = piece["offset"], piece["file"], ""
+        offset = piece["offset"]
+        file = piece["file"]
+        obstacle = ""
         if piece["gap"]:
             yield (
                 f"some output may be missing: the log on {piece['address']} was truncated or "

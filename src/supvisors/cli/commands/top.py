@@ -57,7 +57,8 @@ def top(
     if find_spec("textual") is None:
         problem = "'supvisors top' requires Textual, which is not installed"
         raise CommandError(problem, extra_hint("top"))
-    event_port, curve = port or port_of(conf), curve_of(server_key, key)
+    event_port = port or port_of(conf)
+    curve = curve_of(server_key, key)
     is_local = host in (EVENT_HOST, "localhost") and curve is None
     server = _server(conf) if is_local else "with --host or --server-key, only events are available"
     try:

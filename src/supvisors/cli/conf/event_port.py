@@ -46,7 +46,8 @@ SecondsOption = Annotated[
 
 def port_of(conf: str | None) -> int:
     """Return the `event_port` of a configuration, its default where nothing is written."""
-    option, default = _option(), default_port()
+    option = _option()
+    default = default_port()
     file = conf_file.find(conf) if conf is not None else conf_file.find_default()
     if file is None:
         return default

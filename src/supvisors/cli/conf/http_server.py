@@ -51,10 +51,8 @@ def _without_effect(reading: ConfReading, settings: Settings | None) -> Iterator
     options = [name for name in reading.collected.options if name.startswith(HTTP_PREFIX)]
     hooks = [name for name in reading.door if name != SECTION]
     if "http_port" not in options:
-        problem, hint = (
-            "this has no effect because the Supvisors HTTP server is not enabled",
-            f"Set http_port in [{SECTION}]",
-        )
+        problem = "this has no effect because the Supvisors HTTP server is not enabled"
+        hint = f"Set http_port in [{SECTION}]"
         for section, option in [*((SECTION, o) for o in options), *((h, "") for h in hooks)]:
             yield problem_at(
                 reading, section, option, problem, hint, value_of(reading, section, option)

@@ -36,7 +36,8 @@ class KeyTarget:
         Raises:
             CommandError: with what is wrong with the keys.
         """
-        owner, directory = owner_of(self.settings), self.settings.state_dir
+        owner = owner_of(self.settings)
+        directory = self.settings.state_dir
         if makes and owner is not None and directory is not None:
             try:
                 make_for(owner, directory)

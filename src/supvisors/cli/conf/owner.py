@@ -35,13 +35,17 @@ def owner_of(settings: Settings) -> Owner | None:
     if settings.user is not None:
         is_number = settings.user.isdigit()
         user = pwd.getpwuid(int(settings.user)) if is_number else pwd.getpwnam(settings.user)
-        uid, gid, groups = user.pw_uid, user.pw_gid, os.getgrouplist(user.pw_name, user.pw_gid)
+        uid = user.pw_uid
+        gid = user.pw_gid
+        groups = os.getgrouplist(user.pw_name, user.pw_gid)
     else:
         try:
             info = os.stat(settings.state_dir or "")
         except OSError:
             return None
-        uid, gid, groups = info.st_uid, info.st_gid, [info.st_gid]
+        uid = info.st_uid
+        gid = info.st_gid
+        groups = [info.st_gid]
     return Owner(uid, gid, tuple(groups)) if uid != 0 else None
 
 
@@ -51,7 +55,9 @@ def acting_as(owner: Owner | None) -> Iterator[None]:
     if owner is None:
         yield
         return
-    uid, gid, groups = os.geteuid(), os.getegid(), os.getgroups()
+    uid = os.geteuid()
+    gid = os.getegid()
+    groups = os.getgroups()
     os.setgroups(owner.groups)
     os.setegid(owner.gid)
     os.seteuid(owner.uid)
@@ -71,7 +77,8 @@ def make_for(owner: Owner, directory: str) -> None:
     Raises:
         OSError: it cannot be made.
     """
-    above, missing = directory, list[str]()
+    above = directory
+    missing = list[str]()
     while not os.path.lexists(above):
         above, name = os.path.split(above)
         missing.append(name)

@@ -44,7 +44,8 @@ def examine_ports(
         if server["family"] == socket.AF_UNIX:
             faults += _socket_file(reading, server)
             continue
-        section, value = server["section"], f"{server['host']}:{server['port']}"
+        section = server["section"]
+        value = f"{server['host']}:{server['port']}"
         error = _error_of(server["host"], server["port"])
         if error is None or error.errno == errno.EACCES:
             continue  # supervisord may be run by another user
@@ -161,7 +162,9 @@ def _listening(port: int) -> Iterator[str]:
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
         for line in Path(table).read_text().splitlines()[1:]:
             columns = line.split()
-            local, state, inode = columns[1], columns[3], columns[9]
+            local = columns[1]
+            state = columns[3]
+            inode = columns[9]
             if state == _LISTENS and int(local.rpartition(":")[2], 16) == port:
                 yield f"socket:[{inode}]"
 

@@ -95,7 +95,8 @@ def examine_section(reading: ConfReading) -> SectionFindings:
     # a supervisord that runs as root raises the hard limit to its `minfds`
     limit = max(hard_limit(), reading.minfds)
     has_keys = state_dir.keys is not None or bool(state_dir.faults)
-    count, uses_nats = len(sound.known), bool(sound.servers)
+    count = len(sound.known)
+    uses_nats = bool(sound.servers)
     faults += too_many_addresses(count, limit, where, has_keys=has_keys, uses_nats=uses_nats)
     faults += nats_problems(sound, where) if uses_nats else ()
     return SectionFindings(

@@ -141,7 +141,8 @@ def _with_running_state_dir(reading: ConfReading, supervisord_user: str) -> Conf
     with contextlib.suppress(OSError, ValueError):
         trusted.add(os.stat(reading.file).st_uid)
         trusted.add(name_to_uid(supervisord_user or "0"))
-    collected, own = reading.collected, reading.instance
+    collected = reading.collected
+    own = reading.instance
     for _, running in pid_table_files.find(trusted):
         is_ours = running.is_same(own) and not set(running.conf).isdisjoint(own.conf)
         is_unchanged = running.state_dir_option == collected.state_dir_option

@@ -93,7 +93,8 @@ def as_problems(complaint: SupervisorComplaint, reading: ConfReading) -> list[Co
     if parsing is not None:
         return _unreadable_lines(parsing)
     if (expansion := _cause(complaint.error, ExpansionError)) is not None:
-        words, fix = expansion.problem, expansion.fix
+        words = expansion.problem
+        fix = expansion.fix
         section, option = _unexpanded_option(expansion, complaint, reading)
     else:
         words = without_environment(" ".join(map(str, complaint.error.args)))

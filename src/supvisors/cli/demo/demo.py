@@ -212,9 +212,11 @@ def _command() -> str:
 def _run(
     console: Console, running: Sequence[SupervisordHost], interrupt: Interrupt, deadline: float
 ) -> None:
-    now, tell = time.monotonic(), partial(_tell, console)
+    now = time.monotonic()
+    tell = partial(_tell, console)
     plan = DemoScript(steps_for(running), [host.name for host in running], tell, now)
-    next_turn, heard_by = now + WORKER_PERIOD_S, now + START_TIMEOUT_S
+    next_turn = now + WORKER_PERIOD_S
+    heard_by = now + START_TIMEOUT_S
     with _subscribed(running[0].event_port) as events:
         while now < deadline and not interrupt.asked:
             if events.poll(POLL_MS):

@@ -66,8 +66,10 @@ def steps_for(hosts: Sequence[DemoHost]) -> list[DemoStep]:
     """
     if len(hosts) == 1:
         return []
-    lost, frozen = hosts[1], hosts[-1]
-    running, silent = AddressState.RUNNING, AddressState.SILENT
+    lost = hosts[1]
+    frozen = hosts[-1]
+    running = AddressState.RUNNING
+    silent = AddressState.SILENT
     return [
         DemoStep(
             f"kills {lost.name}: kill -9 of its supervisord, its agent and all its programs",
@@ -143,7 +145,8 @@ class DemoScript:
         if step is not None and self._states[step.address] is step.state:
             after_s = now - self._since_s
             self._tell(f"{step.address} is reported as {step.state.name} after {after_s:.1f} s")
-            self._awaited, self._since_s = None, now
+            self._awaited = None
+            self._since_s = now
             if not self._steps:
                 self._tell("all demo steps are done; the hosts keep running until you press Ctrl-C")
         if self._awaited is None and self._steps and self._may_begin(self._steps[0]):

@@ -57,7 +57,10 @@ class DemoTour:
         tell: Callable[[str], None],
         pause_s: float,
     ) -> None:
-        self._hosts, self._site, self._tell, self._pause_s = hosts, site, tell, pause_s
+        self._hosts = hosts
+        self._site = site
+        self._tell = tell
+        self._pause_s = pause_s
 
     async def until(self, holds: Callable[[StatusBody], object]) -> StatusBody:
         """Return the first status of which something holds; raise `TimeoutError`."""

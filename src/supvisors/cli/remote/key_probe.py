@@ -59,7 +59,8 @@ class _Call:
     ) -> None:
         self.name = name
         self.again_s = 0.0
-        self._context, self._url = context, url
+        self._context = context
+        self._url = url
         self._keys = key.encode(), *(half.encode() for half in pair)
         self._open()
 
@@ -69,7 +70,8 @@ class _Call:
         self._socket.setsockopt(zmq.IPV6, int(socket.has_dualstack_ipv6()))
         server, public, secret = self._keys
         self._socket.curve_serverkey = server
-        self._socket.curve_publickey, self._socket.curve_secretkey = public, secret
+        self._socket.curve_publickey = public
+        self._socket.curve_secretkey = secret
         # pyzmq names it by a descriptor, and the name of the last one may not be free yet
         endpoint = f"inproc://supvisors.probe.{secrets.token_hex(8)}"
         self._monitor = self._socket.get_monitor_socket(_EVENTS, endpoint)

@@ -88,7 +88,8 @@ class _Transport(SupervisorTransport):  # type: ignore[misc]
             connection = original()
             if isinstance(connection, UnixStreamHTTPConnection):
                 connection, file = _UnixConnection("localhost"), connection.socketfile
-                connection.socketfile, connection.caller = file, server.caller
+                connection.socketfile = file
+                connection.caller = server.caller
             connection.timeout = timeout_s
             connection.response_class = self._begin_response  # type: ignore[assignment]
             return connection

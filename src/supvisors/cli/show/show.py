@@ -45,7 +45,8 @@ def show(console: Console, frames: Sequence[bytes]) -> Body | None:
 
 def line(body: Body, clock: str) -> Text:
     """Return the line of a body that arrived at `clock`: time, header, subject, state, rest."""
-    subject, rest = _subject(body), _rest(body)
+    subject = _subject(body)
+    rest = _rest(body)
     style = BAD if _is_bad(body) else STYLES.get(body.state.name, BUSY)
     return Text.assemble(
         (f"{clock}  ", QUIET),

@@ -64,6 +64,7 @@ def _drawn(console: Console, draw: Callable[[Console], None]) -> Text:
         note = console.render_str(
             f"… {excess + 1} more lines: pass names to show fewer", style=QUIET
         )
-        head, tail = lines[: console.height - 1 - half], lines[len(lines) - half :]
+        head = lines[: console.height - 1 - half]
+        tail = lines[len(lines) - half :]
         return Text("\n").join([*map(Text.from_ansi, head), note, *map(Text.from_ansi, tail)])
     return Text.from_ansi("\n".join(lines))

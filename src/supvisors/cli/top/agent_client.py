@@ -59,11 +59,14 @@ class AgentClient:
     """
 
     def __init__(self, server: Server | str, reader: PortReader, *, is_read_only: bool) -> None:
-        self._server, self._reader, self._is_read_only = server, reader, is_read_only
+        self._server = server
+        self._reader = reader
+        self._is_read_only = is_read_only
         self.board = _NO_BOARD
         self.history: queue.SimpleQueue[list[HistoryEntryBody]] = queue.SimpleQueue()
         self._problem = server if isinstance(server, str) else ""
-        self._due_s, self._history_s = math.inf, now_s() - HISTORY_S
+        self._due_s = math.inf
+        self._history_s = now_s() - HISTORY_S
         self._poller = Poller(self._poll)
 
     @property
@@ -127,7 +130,8 @@ class AgentClient:
         return " ".join(warnings)
 
     def _poll(self) -> float:
-        began_s, stream = now_s(), self._reader.stream
+        began_s = now_s()
+        stream = self._reader.stream
         if isinstance(self._server, str) or not stream:
             return PAUSE_MIN_S / 5
         try:
@@ -138,7 +142,9 @@ class AgentClient:
             self._problem = str(error)
             return PAUSE_MIN_S
         pause_s = pause_after(began_s)
-        self._problem, self._history_s, self._due_s = "", began_s, now_s() + pause_s + STALE_S
+        self._problem = ""
+        self._history_s = began_s
+        self._due_s = now_s() + pause_s + STALE_S
         return pause_s
 
 

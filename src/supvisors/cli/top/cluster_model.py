@@ -89,10 +89,13 @@ class ClusterModel:
     """
 
     def __init__(self, reader: PortReader, agent: AgentClient) -> None:
-        self.reader, self.agent = reader, agent
-        self.timeline, self.index = Timeline(), SortedProcesses(Cluster())
+        self.reader = reader
+        self.agent = agent
+        self.timeline = Timeline()
+        self.index = SortedProcesses(Cluster())
         self.has_joined = False
-        self.notice = self._stream = ""
+        self.notice = ""
+        self._stream = ""
         self._malformed_count = 0
         self.update()
 
@@ -128,7 +131,8 @@ class ClusterModel:
             case Vanished(group, name) if namespec(group, name) in self.index.words:
                 self.index.remove(namespec(group, name))
             case Joined():
-                self.index, self.has_joined = SortedProcesses(self.cluster), True
+                self.index = SortedProcesses(self.cluster)
+                self.has_joined = True
             case Gap() | Missed():
                 # a gap in the journal's past has the date of the event that shows it
                 date_ms = following.t if isinstance(following, Event) else None

@@ -56,12 +56,14 @@ class Controller:
     """
 
     def __init__(self, site: ClusterModel) -> None:
-        self.site, self.views = site, views_of(site)
+        self.site = site
+        self.views = views_of(site)
         self.view = self.views["o"]
         self.panel: Panel | None = None
         self.confirmation: Confirmation | None = None
         self.orders: list[GivenOrder] = []
-        self.prefix = self.hint = ""
+        self.prefix = ""
+        self.hint = ""
         self.has_quit = False
 
     def press(self, key: str, page_rows: int) -> None:

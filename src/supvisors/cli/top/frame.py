@@ -44,7 +44,8 @@ _DONE: Final = {
 
 def frame(controller: Controller, width: int, height: int) -> list[Line]:
     """Return exactly `height` lines of exactly `width` cells."""
-    site, asked = controller.site, controller.confirmation
+    site = controller.site
+    asked = controller.confirmation
     messages = [*_question(site, asked, width)] if asked else [*_messages(controller, width)]
     if messages:
         messages = [plain("─" * width, QUIET), *messages[: max(3, height // 2)]]
@@ -56,7 +57,9 @@ def frame(controller: Controller, width: int, height: int) -> list[Line]:
 
 
 def _header(site: ClusterModel, width: int) -> Line:
-    hosts, status, board = len(site.cluster.addresses), site.cluster.supvisors, site.board
+    hosts = len(site.cluster.addresses)
+    status = site.cluster.supvisors
+    board = site.board
     master = (f"★ {board['master']}", BOLD) if board["master"] else ("no master", BAD)
     parts = [
         state_span(status.state) if status is not None else ("? UNKNOWN", BUSY),
@@ -73,7 +76,8 @@ def _header(site: ClusterModel, width: int) -> Line:
 
 
 def _tabs(controller: Controller, width: int) -> Line:
-    board, tabs = controller.site.board, []
+    board = controller.site.board
+    tabs = []
     counts = {"l": len(board["plans"]), "c": len(board["conflicts"])}
     for key, view in controller.views.items():
         title = f"{view.title} {counts[key]}" if counts.get(key) else view.title
@@ -82,7 +86,8 @@ def _tabs(controller: Controller, width: int) -> Line:
 
 
 def _filter(controller: Controller, width: int) -> Line:
-    view, cursor = controller.view, "▏" if controller.prefix == "/" else ""
+    view = controller.view
+    cursor = "▏" if controller.prefix == "/" else ""
     shown, total = view.counts
     typed = view.filter.text + cursor
     left = (
@@ -98,7 +103,8 @@ def _filter(controller: Controller, width: int) -> Line:
 
 
 def _body(controller: Controller, width: int, height: int) -> list[Line]:
-    view, panel = controller.view, controller.panel
+    view = controller.view
+    panel = controller.panel
     is_split = panel is not None and width >= SPLIT_WIDTH
     view_width = width // 2 - 1 if is_split else width
     waiting = [(), plain("  Waiting for the agent")]
@@ -124,7 +130,8 @@ def _padded(lines: Sequence[Line], height: int) -> list[Line]:
 
 
 def _messages(controller: Controller, width: int) -> Iterator[Line]:
-    site, orders = controller.site, controller.orders
+    site = controller.site
+    orders = controller.orders
     spans = [(controller.hint, BUSY)]
     if site.has_joined and not site.is_live:
         spans.append((f"▲ {site.freshness}: showing the {LAST_KNOWN} state", BUSY))
@@ -168,7 +175,8 @@ def _question(site: ClusterModel, asked: Confirmation, width: int) -> Iterator[L
         hosts = ", ".join(status.addresses)
         now = f"It is running on {hosts}." if hosts else "It is not running."
     else:
-        now, then = "It no longer exists.", ""
+        now = "It no longer exists."
+        then = ""
     question = f"{asked.verb.capitalize()} {name}{_where(asked.verb, asked.host)}?"
     yield from wrap(question + ("  (↓ ↑ choose a host)" if asked.hosts[1:] else ""), width, BOLD)
     yield from wrap(f"{now} {then}", width)

@@ -20,7 +20,8 @@ class LogBuffer:
 
     def __init__(self) -> None:
         self._lines: deque[Span] = deque(maxlen=LINES_MAX)
-        self._open, self._length = "", 0
+        self._open = ""
+        self._length = 0
 
     def lines(self) -> list[Span]:
         """Return all lines, with the one that has no end yet."""
@@ -46,7 +47,8 @@ class LogBuffer:
 
     def _end_line(self) -> None:
         self._lines += self._open_lines()
-        self._open, self._length = "", 0
+        self._open = ""
+        self._length = 0
 
 
 def note_span(text: str) -> Span:

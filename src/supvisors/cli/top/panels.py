@@ -69,8 +69,10 @@ class Panel(ABC):
     """A text that scrolls."""
 
     def __init__(self, title: str, subject: Subject | None) -> None:
-        self.title, self.subject = title, subject
-        self._top = self._top_max = 0
+        self.title = title
+        self.subject = subject
+        self._top = 0
+        self._top_max = 0
         self._poller: Poller | None = None
 
     @abstractmethod
@@ -106,7 +108,8 @@ class DetailPanel(Panel):
     """All that events and board tell of one subject, uncut."""
 
     def __init__(self, site: ClusterModel, subject: Subject) -> None:
-        self._site, (self._kind, self._name) = site, subject
+        self._site = site
+        (self._kind, self._name) = subject
         super().__init__("Details" if self._kind == "text" else f"Details of {self._name}", subject)
 
     def content(self, width: int) -> Sequence[Line]:
@@ -116,7 +119,8 @@ class DetailPanel(Panel):
         if self._kind != "process":
             lines += self._members(width)
         lines += [(), plain("Timeline", BOLD)]
-        name, entries = self._name, self._site.timeline.newest_first()
+        name = self._name
+        entries = self._site.timeline.newest_first()
         own = (e for e in entries if name in e.words and is_named(name, [e.words]))
         for entry in islice(own, EVENTS_MAX):
             words = entry.words.removeprefix(f"{name} ")
@@ -124,7 +128,8 @@ class DetailPanel(Panel):
         return lines
 
     def _facts(self) -> Iterator[tuple[str, Span]]:
-        site, name = self._site, self._name
+        site = self._site
+        name = self._name
         table = TABLE_OF[self._kind](site)
         cells = dict(zip((column[0] for column in table.columns), table.cells(name), strict=False))
         if (status := site.cluster.processes.get(name)) is not None:
@@ -141,7 +146,8 @@ class DetailPanel(Panel):
                 yield "Warning", (warning, BUSY)
 
     def _members(self, width: int) -> list[Line]:
-        table, known = ProcessRows(self._site), self._site.cluster.processes
+        table = ProcessRows(self._site)
+        known = self._site.cluster.processes
         if self._kind == "host":
             names = [name for name in table.rows() if self._name in known[name].addresses]
         else:
@@ -159,7 +165,8 @@ class _AskingPanel(Panel):
 
     def __init__(self, title: str, agent: AgentClient, name: str) -> None:
         super().__init__(title, ("process", name))
-        self._agent, self._name = agent, name
+        self._agent = agent
+        self._name = name
         self._problem = "loading"
         self._read_s = self._due_s = now_s()
         self._poller = Poller(self._poll)
@@ -174,7 +181,9 @@ class _AskingPanel(Panel):
         except CommandError as error:
             self._problem = str(error)
             return PAUSE_MIN_S
-        self._read_s, self._due_s, self._problem = now_s(), now_s() + pause_s + STALE_S, ""
+        self._read_s = now_s()
+        self._due_s = now_s() + pause_s + STALE_S
+        self._problem = ""
         return pause_s
 
     def _trouble(self, width: int) -> Sequence[Line]:
@@ -194,7 +203,8 @@ class WhyPanel(_AskingPanel):
         super().__init__(f"State of {name} explained", agent, name)
 
     def content(self, width: int) -> Sequence[Line]:
-        lines, found = list(self._trouble(width)), self._found
+        lines = list(self._trouble(width))
+        found = self._found
         if found is None:
             return lines
         state = state_span(ProcessState(found["statecode"]), found["expected_exit"])
@@ -222,8 +232,11 @@ class TailPanel(_AskingPanel):
     """The output of a process. It follows the end, and stands still while it is scrolled back."""
 
     def __init__(self, agent: AgentClient, name: str, channel: str = "stdout") -> None:
-        self._channel, self._buffer = channel, LogBuffer()
-        self._offset, self._file, self._behind_count = -TAIL_BYTES, "", 0
+        self._channel = channel
+        self._buffer = LogBuffer()
+        self._offset = -TAIL_BYTES
+        self._file = ""
+        self._behind_count = 0
         self._latest: list[Span] = []
         self._shown: list[Span] = []
         self._follows = True
@@ -261,12 +274,15 @@ class TailPanel(_AskingPanel):
         self._buffer.write(piece["text"])
         if self._file not in ("", piece["file"]) and not piece["gap"]:
             self._buffer.note("the log was rotated")
-        self._offset, self._file = piece["offset"], piece["file"]
+        self._offset = piece["offset"]
+        self._file = piece["file"]
         self.title = f"Tail of {self._name} · {self._channel} on {piece['address']}"
         self._behind_count = self._behind_count + 1 if piece["more"] else 0
         if self._behind_count > BEHIND_PIECES_MAX:
             self._buffer.note("some output was skipped because the process writes too fast")
-            self._offset, self._file, self._behind_count = -TAIL_BYTES, "", 0
+            self._offset = -TAIL_BYTES
+            self._file = ""
+            self._behind_count = 0
         self._latest = self._buffer.lines()
         return TAIL_PAUSE_S / 5 if piece["more"] else TAIL_PAUSE_S
 

@@ -49,9 +49,14 @@ class PortReader:
     """
 
     def __init__(self, host: str, port: int, curve: Curve | None) -> None:
-        self.host, self._port, self._curve = host, port, curve
-        self.is_behind = self.is_cut = self._knows_journal = False
-        self.hint, self.malformed_count = "", 0
+        self.host = host
+        self._port = port
+        self._curve = curve
+        self.is_behind = False
+        self.is_cut = False
+        self._knows_journal = False
+        self.hint = ""
+        self.malformed_count = 0
         self._heard_s = self._empty_s = now_s()
         self._context = zmq.Context()
         self._open(Synchroniser(secrets.token_hex(8), [PROCESS_EVENT_HEADER]))
@@ -94,7 +99,8 @@ class PortReader:
         self._context.term()
 
     def _read_batch(self) -> list[Notification]:
-        news, ends_s = [], now_s() + BATCH_S
+        news = []
+        ends_s = now_s() + BATCH_S
         self.is_behind = True
         while (read_s := now_s()) < ends_s:
             try:
@@ -104,12 +110,15 @@ class PortReader:
             except WireError:
                 self.malformed_count += 1
             except zmq.Again:
-                self.is_behind, self._empty_s = False, read_s
+                self.is_behind = False
+                self._empty_s = read_s
                 return news + self._perform(self._machine.wake(read_s))
         return news
 
     def _open(self, machine: Synchroniser) -> None:
-        self._machine, self.cluster, self.is_cut = machine, machine.cluster, False
+        self._machine = machine
+        self.cluster = machine.cluster
+        self.is_cut = False
         endpoint = endpoint_of(self.host, self._port)
         self._socket = connected(self._context, endpoint, self._curve, zmq.XSUB)
         self._monitor = self._socket.get_monitor_socket(

@@ -144,7 +144,8 @@ class ApplicationRows(ViewTable[str]):
     def cells(self, row: str) -> Line:
         if (status := self.site.cluster.applications.get(row)) is None:
             return (row, ""), GONE
-        index, minor = self.site.index, "minor failure" if status.minor_failure else ""
+        index = self.site.index
+        minor = "minor failure" if status.minor_failure else ""
         return (
             (row, ""),
             state_span(status.state),
@@ -182,11 +183,13 @@ class ProcessRows(ViewTable[str]):
         site = self.site
         if (status := site.cluster.processes.get(row)) is None:
             return (row, ""), GONE
-        facts, date_s = site.cluster.facts.get(row, ProcessFacts()), status.last_event_time_s
+        facts = site.cluster.facts.get(row, ProcessFacts())
+        date_s = status.last_event_time_s
         state = state_span(status.state, status.expected_exit)
         since: Span = (age_text(time.time() - date_s) if date_s else "—", "")
         if not (site.is_live and site.silent.isdisjoint(status.addresses)):
-            state, since = (state[0], QUIET), (LAST_KNOWN, BUSY)
+            state = (state[0], QUIET)
+            since = (LAST_KNOWN, BUSY)
         return (
             (row, ""),
             state,

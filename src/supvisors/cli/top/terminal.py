@@ -42,7 +42,8 @@ class _Lines(Widget):
 
     def draw(self) -> None:
         width, height = self.size
-        before, self._lines = self._lines, frame(self._controller, width, height)
+        before = self._lines
+        self._lines = frame(self._controller, width, height)
         changed = [y for y, line in enumerate(self._lines) if before[y : y + 1] != [line]]
         if changed:
             self.refresh(*(Region(0, y, width, 1) for y in changed))
@@ -63,7 +64,8 @@ class TopApp(App[None], inherit_bindings=False):
     def __init__(self, controller: Controller) -> None:
         super().__init__(ansi_color=True)
         self.theme = "ansi-dark"
-        self._controller, self._lines = controller, _Lines(controller)
+        self._controller = controller
+        self._lines = _Lines(controller)
 
     def compose(self) -> ComposeResult:
         yield self._lines

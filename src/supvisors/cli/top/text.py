@@ -50,7 +50,8 @@ def fit(line: Line, width: int) -> Line:
     if width <= 0:
         return ()
     is_cut = width_of(line) > width
-    spans, left = [], width - is_cut
+    spans = []
+    left = width - is_cut
     for raw, style in line:
         text = printable(raw)
         size = cell_len(text)
@@ -66,7 +67,8 @@ def ends(left: Line, right: Line, width: int) -> Line:
 
 def cell(text: str, width: int, style: str = "") -> Span:
     """Return a cell with a space after it. A long name loses its middle, and keeps its number."""
-    text, room = printable(text), width - 1
+    text = printable(text)
+    room = width - 1
     if cell_len(text) > room:
         end = set_cell_size(text[::-1], room // 2)[::-1]
         text = f"{set_cell_size(text, room - room // 2 - 1)}…{end}"
@@ -76,7 +78,8 @@ def cell(text: str, width: int, style: str = "") -> Span:
 @lru_cache(maxsize=2048)
 def wrap(text: str, width: int, style: str = "") -> tuple[Line, ...]:
     """Return a text in lines, broken at spaces where it has some."""
-    lines, width = [""], max(2, width)
+    lines = [""]
+    width = max(2, width)
     for word in re.findall(r" *[^ ]+", printable(text)):
         if cell_len(lines[-1]) + cell_len(word) <= width:
             lines[-1] += word

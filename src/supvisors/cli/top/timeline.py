@@ -49,10 +49,12 @@ class Timeline:
         return sorted([*self._others, *self._events], key=attrgetter("date_ms"))[::-1]
 
     def add_event(self, event: Event) -> None:
-        body, facts = event.body, event.facts or ProcessFacts()
+        body = event.body
+        facts = event.facts or ProcessFacts()
         ended = exit_text(facts) if body.state in _ENDS else ""
         why = " · ".join(filter(None, (f"on {body.address}", ended or facts.reason)))
-        name, state = namespec(body.group, body.name), state_span(body.state, body.expected)
+        name = namespec(body.group, body.name)
+        state = state_span(body.state, body.expected)
         self._events.append(
             TimelineEntry(event.t, name, state, why, has_failed(body.state, body.expected))
         )
@@ -62,7 +64,8 @@ class Timeline:
         for entry in batch:
             if tuple(entry.values()) not in self._last_batch:
                 is_wrong = entry.get("failure", False)  # an agent that was not restarted lacks it
-                name, what = entry["who"] or "Supvisors", (entry["what"], BAD if is_wrong else "")
+                name = entry["who"] or "Supvisors"
+                what = (entry["what"], BAD if is_wrong else "")
                 self._others.append(
                     TimelineEntry(entry["date_ms"], name, what, entry["why"], is_wrong)
                 )

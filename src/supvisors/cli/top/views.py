@@ -42,10 +42,13 @@ class ScreenView(ABC):
     """
 
     def __init__(self, title: str) -> None:
-        self.title, self.filter, self.counts = title, RowFilter(), (0, 0)
+        self.title = title
+        self.filter = RowFilter()
+        self.counts = (0, 0)
         self._rows: list[Any] = []
         self._selected: Any = None
-        self._index = self._top = 0
+        self._index = 0
+        self._top = 0
         self._has_moved = False
 
     @property
@@ -62,11 +65,15 @@ class ScreenView(ABC):
         if self._rows:
             begin = -1 if self._selected is None else self._index
             self._index = max(0, min(len(self._rows) - 1, begin + step))
-            self._selected, self._has_moved = self._rows[self._index], True
+            self._selected = self._rows[self._index]
+            self._has_moved = True
 
     def set_filter(self, row_filter: RowFilter) -> None:
         """Take another filter, and begin at the top with no selection."""
-        self.filter, self._selected, self._index, self._top = row_filter, None, 0, 0
+        self.filter = row_filter
+        self._selected = None
+        self._index = 0
+        self._top = 0
 
 
 class TableView(ScreenView):
@@ -85,18 +92,21 @@ class TableView(ScreenView):
 
     def lines(self, width: int, height: int) -> list[Line]:
         self._load()
-        table, room = self._table, max(1, height - 1)
+        table = self._table
+        room = max(1, height - 1)
         least = max(0, self._index - room + 1)
         top = 0 if len(self._rows) <= room else max(least, min(self._top, self._index))
         if self._has_moved:  # a message that takes room for a while does not scroll for good
-            self._top, self._has_moved = top, False
+            self._top = top
+            self._has_moved = False
         window = self._rows[top : top + room]
         lines = [_row_line(table, row, width, row == self._selected) for row in window]
         heading = (("  ", ""), *table.heading(width - 2))
         return [heading, *(lines or [_empty_line(table, self.counts[1])])]
 
     def _load(self) -> None:
-        every, before = self._table.rows(), self._rows
+        every = self._table.rows()
+        before = self._rows
         self._rows = self.filter.apply(self._table, every)
         self.counts = len(self._rows), len(every)
         if self._selected is not None:
@@ -105,7 +115,8 @@ class TableView(ScreenView):
                 places = (after[row] for row in reversed(before[: self._index]) if row in after)
                 self._rows.insert(next(places, 0), self._selected)
             index = self._rows.index(self._selected)
-            self._top, self._index = self._top + index - self._index, index
+            self._top = self._top + index - self._index
+            self._index = index
 
 
 class TimelineView(TableView):
@@ -197,7 +208,8 @@ def _shares(wanted: Sequence[int], room: int) -> list[int]:
 
 def _rule(title: Line, table: ViewTable[Any], width: int) -> Line:
     """Return the line above a part of the overview; it names the columns that hold numbers."""
-    heading, rule = table.heading(width - 2), ""
+    heading = table.heading(width - 2)
+    rule = ""
     for number in range(2, len(heading) - 1):
         begin = width_of(heading[:number]) + 1 - width_of(title)
         rule = f"{rule.ljust(begin, '─')} {heading[number][0].strip()} "

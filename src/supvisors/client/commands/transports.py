@@ -60,7 +60,8 @@ def over_http(url: str, token: str | None, tls: ssl.SSLContext | None) -> Send:
                 fault = "NO_ANSWER"
                 connection.request(spec.method, parts.path.rstrip("/") + path, body, headers)
                 with connection.getresponse() as response:
-                    status, answer = response.status, json.load(response)
+                    status = response.status
+                    answer = json.load(response)
         except (OSError, HTTPException, ValueError) as error:
             text = (
                 f"no valid response from {url} ({error}). Hint: check the URL and the HTTP server"

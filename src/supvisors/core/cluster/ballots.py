@@ -43,7 +43,8 @@ class Ballots:
         Args:
             own: the last vote of this agent.
         """
-        firsts, named = 0, [own.address] if own is not None else []
+        firsts = 0
+        named = [own.address] if own is not None else []
         for (vote, *_), group in self._groups.items():
             if voting := group & peers:
                 firsts |= lowest(voting)

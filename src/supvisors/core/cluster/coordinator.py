@@ -70,8 +70,10 @@ class Coordinator:
         roster: Roster,
         on_loss: LossObserver,
     ) -> None:
-        self._local, self._clock = shared.addresses.local, shared.clock
-        self.roster, self.topology = roster, mastership.topology
+        self._local = shared.addresses.local
+        self._clock = shared.clock
+        self.roster = roster
+        self.topology = mastership.topology
         self.system_state = SystemState(shared.outbox)
         self.absences = Absences(shared)
         self.witnesses = LivenessProbes(
@@ -260,7 +262,8 @@ class Coordinator:
             self.director_changes.force()
 
     def _find_master(self, usable: Mask, has_quorum: bool) -> bool:
-        leadership, assembled = self.leadership, self.membership.assembled
+        leadership = self.leadership
+        assembled = self.membership.assembled
         if self.own_name.is_suspended:
             usable = 0
         if self.directors.is_member:

@@ -62,7 +62,8 @@ def diagnose(
 
 
 def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iterator[str]:
-    membership, absences = coordinator.membership, coordinator.absences
+    membership = coordinator.membership
+    absences = coordinator.absences
     names = {p.name for p in membership.peers if p.state is AddressState.RUNNING}
     agents = {agent.address: agent for agent in coordinator.detector.known_away() if agent.agent}
     for peer in membership.peers:
@@ -95,7 +96,9 @@ def why_no_master(coordinator: Coordinator) -> str:
     """Return why this host has no master, and what an operator can do about it."""
     if coordinator.own_name.is_suspended:
         return next(coordinator.own_name.warnings())
-    membership, directors, lease = coordinator.membership, coordinator.directors, coordinator.lease
+    membership = coordinator.membership
+    directors = coordinator.directors
+    lease = coordinator.lease
     if membership.is_cut_off:
         return (
             "no master: no NATS server responds, so automatic starts and failover are suspended. "
@@ -119,7 +122,8 @@ def why_no_master(coordinator: Coordinator) -> str:
             "for good, run 'supvisors cluster recover' here"
         )
     if lease is None or not coordinator.has_quorum or not membership.assembled:
-        voters, size = coordinator.quorum.voters, coordinator.quorum.size
+        voters = coordinator.quorum.voters
+        size = coordinator.quorum.size
         count = (membership.present & voters).bit_count()
         return coordinator.leadership.why_no_master(count, voters.bit_count(), size)
     if lease.seen is not None and lease.seen.holder:
@@ -152,7 +156,8 @@ def _comparable(peer: Address, coordinator: Coordinator, ours: Digests) -> Diges
 def _about(
     peer: Address, membership: Membership, running: set[str], digests: Digests, now: float
 ) -> Iterator[str]:
-    unheard_s, relay = now - peer.liveness.received_s, peer.liveness.relay
+    unheard_s = now - peer.liveness.received_s
+    relay = peer.liveness.relay
     if relay is not None:
         left_s = membership.believed_until_s(peer) - now
         end = (
@@ -252,7 +257,8 @@ def _about_agent(away: Away, received_s: float, now: float) -> str:
                 "Hint: start supervisord on that host, and check the network to that host"
             )
         case "stopped":
-            how, hint = "stopped by an operator", "run 'supervisorctl start supvisors' on that host"
+            how = "stopped by an operator"
+            hint = "run 'supervisorctl start supvisors' on that host"
         case "refused":
             how = f"failed to start: {away.why}"
             hint = "fix the error on that host, then run 'supervisorctl start supvisors'"
@@ -260,7 +266,8 @@ def _about_agent(away: Away, received_s: float, now: float) -> str:
             how = f"it keeps crashing: {away.why}"
             hint = "run 'supervisorctl tail supvisors' on that host to see why"
         case _:
-            how, hint = "running but unreachable", "check the network to that host"
+            how = "running but unreachable"
+            hint = "check the network to that host"
     return (
         f"the agent on {away.address} is down ({how}), but its supervisord is alive. The host's "
         f"process states {heard}. Hint: {hint}"

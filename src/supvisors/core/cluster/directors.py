@@ -67,7 +67,8 @@ class Directors:
         topology: Topology = Topology.MESH,
         consoles: Iterable[str] = (),
     ) -> None:
-        self.names, self.consoles = tuple(names), frozenset(consoles)
+        self.names = tuple(names)
+        self.consoles = frozenset(consoles)
         self.has_members = topology is not Topology.MESH
         self.is_member = self.has_members and local not in self.names
         self._local = local

@@ -67,11 +67,18 @@ class Enrolment:
         losses: HostLosses,
         witnesses: LivenessProbes,
     ) -> None:
-        self._addresses, self._processes = shared.addresses, shared.processes
+        self._addresses = shared.addresses
+        self._processes = shared.processes
         self._reports = shared.reports
-        self._clock, self._outbox, self._publisher = shared.clock, shared.outbox, shared.publisher
-        self._roster, self._directors, self._membership = roster, directors, membership
-        self._absences, self._losses, self._witnesses = absences, losses, witnesses
+        self._clock = shared.clock
+        self._outbox = shared.outbox
+        self._publisher = shared.publisher
+        self._roster = roster
+        self._directors = directors
+        self._membership = membership
+        self._absences = absences
+        self._losses = losses
+        self._witnesses = witnesses
         #: the members that beat on the hub and are not in the roster, with their endpoints
         self._applicants: dict[str, tuple[str, int]] = {}
         self._moved: dict[str, tuple[str, int]] = {}
@@ -149,7 +156,8 @@ class Enrolment:
 
     def admit(self, leads: bool) -> None:
         """As the master: add the members that have beaten since the last tick, all at once."""
-        applicants, self._applicants = self._applicants, {}
+        applicants = self._applicants
+        self._applicants = {}
         new = [name for name in sorted(applicants) if self._roster.get(name) is None]
         taken = self._names_by_skeleton() if new else {}
         self.rejected = {}
@@ -187,7 +195,8 @@ class Enrolment:
     def take(self, request: Request) -> str:
         """Add an address; return why not, '' when it was done."""
         (name,) = request.names
-        entry, peer = request.entry, self._addresses.get(name)
+        entry = request.entry
+        peer = self._addresses.get(name)
         assert entry is not None, "the bus checks it"
         if peer is not None and request.argument == ONLY_NEW:
             return f"the name {name} is already in use. Hint: choose another name with --name"

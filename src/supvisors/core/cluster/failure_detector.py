@@ -38,9 +38,13 @@ class FailureDetector:
         witnesses: LivenessProbes,
         lease: Lease | None = None,
     ) -> None:
-        self._clock, self._local, self._limits = shared.clock, shared.addresses.local, limits
-        self._membership, self._leadership = membership, leadership
-        self._losses, self._witnesses = losses, witnesses
+        self._clock = shared.clock
+        self._local = shared.addresses.local
+        self._limits = limits
+        self._membership = membership
+        self._leadership = leadership
+        self._losses = losses
+        self._witnesses = witnesses
         self._lease = lease
         #: the hosts whose loss waits for a renewal: since when, and when they were heard last
         self._suspects: dict[Address, tuple[float, float]] = {}
@@ -57,7 +61,8 @@ class FailureDetector:
             changed: the peers of which anything may have changed since the last call.
             is_new: the master is another one than before.
         """
-        now, wall_ns = self._clock.now, self._clock.wall_ns
+        now = self._clock.now
+        wall_ns = self._clock.wall_ns
         self._judged_s = now
         if not has_quorum:
             self._quorum_s = None

@@ -31,7 +31,8 @@ class HeartbeatSender:
     """
 
     def __init__(self, addresses: Sized, outbox: Outbox) -> None:
-        self._addresses, self._outbox = addresses, outbox
+        self._addresses = addresses
+        self._outbox = outbox
         self._last: Heartbeat | None = None
         self._last_s = float("-inf")
         self.due_s: float | None = None
@@ -79,7 +80,8 @@ class HeartbeatSender:
         """Say that it is the last one."""
         if not self._is_alone:
             self._say(now, replace(heartbeat, leaving=leaving, grace_s=grace_s))
-        self._last = self.due_s = None
+        self._last = None
+        self.due_s = None
 
     @property
     def sent_state(self) -> SupvisorsState | None:
@@ -97,5 +99,7 @@ class HeartbeatSender:
         return self._last.number + 1 if self._last is not None else 1
 
     def _say(self, now: float, heartbeat: Heartbeat) -> None:
-        self._last, self._last_s, self.due_s = heartbeat, now, None
+        self._last = heartbeat
+        self._last_s = now
+        self.due_s = None
         self._outbox.emit(SendHeartbeat(heartbeat))

@@ -46,12 +46,18 @@ class HostLosses:
     """
 
     def __init__(self, shared: Shared, membership: Membership, on_loss: LossObserver) -> None:
-        self._addresses, self._membership, self._on_loss = shared.addresses, membership, on_loss
-        self._processes, self._clock = shared.processes, shared.clock
-        self._publisher, self._outbox = shared.publisher, shared.outbox
+        self._addresses = shared.addresses
+        self._membership = membership
+        self._on_loss = on_loss
+        self._processes = shared.processes
+        self._clock = shared.clock
+        self._publisher = shared.publisher
+        self._outbox = shared.outbox
         self.known: dict[str, HostLost] = {}
         #: the hosts of `known`; those whose own lists came; those whose lists came from others
-        self._lost = self._loaded = self._adopted = 0
+        self._lost = 0
+        self._loaded = 0
+        self._adopted = 0
         #: the hosts whose loss a peer has announced, and for each of them the peers that have
         self._claimed = 0
         self._claimants: dict[Address, Mask] = {}
@@ -107,7 +113,8 @@ class HostLosses:
             kept: the hosts of earlier pages that are still lost.
             leads: this agent is the master, who tells the others of a host that is back.
         """
-        before, names = peer.claims.lost, (host.name for host in self._addresses.of(kept))
+        before = peer.claims.lost
+        names = (host.name for host in self._addresses.of(kept))
         peer.claims.lost = {name: before[name] for name in names if name in before}
         for record in lost:
             self.hear(peer, record)
@@ -164,7 +171,8 @@ class HostLosses:
         """As a follower: show what the master has declared, and tell it what it does not know."""
         self._testify(master, wall_ns)
         if master is not self._heeded:
-            self._heeded, self._unheeded = master, self._claimed
+            self._heeded = master
+            self._unheeded = self._claimed
         for peer in self._addresses.of(self._unheeded):
             lost = master.claims.lost.get(peer.name)
             if lost is not None and peer is not master and lost != self.known.get(peer.name):

@@ -52,7 +52,8 @@ class Leadership:
         directors: Directors,
         roster: Roster,
     ) -> None:
-        self._addresses, self._clock = shared.addresses, shared.clock
+        self._addresses = shared.addresses
+        self._clock = shared.clock
         self._roster = roster
         self._ballots = Ballots(shared.addresses)
         #: the peers whose address list is not ours
@@ -66,7 +67,8 @@ class Leadership:
         self._outbox = shared.outbox
         self._epoch = 0
         #: the highest epoch that an address without a vote has obeyed, and those that were believed
-        self._floor = self._believed = 0
+        self._floor = 0
+        self._believed = 0
         #: the highest one that a director has obeyed, which may have no master now
         self._directors_obeyed = 0
         #: the directors that were usable when those were believed
@@ -101,10 +103,12 @@ class Leadership:
         """
         if usable & directors != self._believed_among:
             changed |= self._believed
-            self._believed, self._believed_among = 0, usable & directors
+            self._believed = 0
+            self._believed_among = usable & directors
         for peer in self._addresses.of(changed & ~directors & ~self._believed):
             if peer.heartbeat is not None and peer.heartbeat.obeyed > self.highest_epoch:
-                self._floor, self._believed = peer.heartbeat.obeyed, self._believed | peer.bit
+                self._floor = peer.heartbeat.obeyed
+                self._believed = self._believed | peer.bit
 
     @property
     def highest_epoch(self) -> int:
@@ -132,7 +136,8 @@ class Leadership:
         vote = max(claims, key=lambda claim: claim.epoch, default=None)
         if vote != self.vote:
             self._note_vote(vote)
-        self.vote, self.leads = vote, vote is not None and vote == held
+        self.vote = vote
+        self.leads = vote is not None and vote == held
         return self._obey(voters)
 
     def elect(
@@ -155,7 +160,8 @@ class Leadership:
         is_orphaned = self._local.state is AddressState.SILENT
         may_lead = self._directors.may(self._local.name) and not is_orphaned
         may_lead = may_lead and not self._roster.has_left
-        me, vote = self._me(has_quorum and may_lead), None
+        me = self._me(has_quorum and may_lead)
+        vote = None
         if self._local.state is AddressState.RUNNING or is_orphaned:
             rank: Rank = self._index if alike else str
             epoch = max(self._epoch, self._floor)
@@ -171,7 +177,8 @@ class Leadership:
         return self._obey(voters)
 
     def _obey(self, voters: Sequence[Voter]) -> bool:
-        before, vote = self.master, self.vote
+        before = self.master
+        vote = self.vote
         self.master = self._master(voters)
         if self.master is not None and vote is not None:
             highest = self.highest_epoch_obeyed
@@ -189,13 +196,16 @@ class Leadership:
         It may have missed the election of another one, whose followers are heard in a moment. Until
         then it neither acts nor goes on in a new epoch.
         """
-        own, now = self.vote, self._clock.now
+        own = self.vote
+        now = self._clock.now
         if not self.leads or own is None or chosen is None or not _is_of_one(own, chosen):
-            self._doubted_s, self.has_rival = None, False
+            self._doubted_s = None
+            self.has_rival = False
             return chosen
         is_challenged = any(v.claim is not None and v.claim.epoch > own.epoch for v in voters)
         if chosen == own and not is_challenged:
-            self._doubted_s, self.has_rival = None, False
+            self._doubted_s = None
+            self.has_rival = False
             return chosen
         if self._doubted_s is None:
             self._doubted_s = now
@@ -210,7 +220,8 @@ class Leadership:
         Those stay with theirs until the masters have settled it: the one that more follow takes a
         new epoch above both.
         """
-        own, now = self.vote, self._clock.now
+        own = self.vote
+        now = self._clock.now
         claims = [claim for voter in (me, *voters) if (claim := voter.claim) is not None]
         rivals = [claim for claim in claims if claim != own]
         if own is None or own not in claims or not rivals:

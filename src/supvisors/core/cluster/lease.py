@@ -67,11 +67,14 @@ class Lease:
     ) -> None:
         self._directors = directors
         self._is_forced = False
-        self._clock, self._outbox = shared.clock, shared.outbox
+        self._clock = shared.clock
+        self._outbox = shared.outbox
         self._own = shared.addresses.local.name, incarnation
         self._rank_s = rank * RANK_S
         self._under_way: _Operation | None = None
-        self._count = self._revision = self._highest = 0
+        self._count = 0
+        self._revision = 0
+        self._highest = 0
         #: the revision may be another one: nothing was read yet, or a write has no outcome
         self._is_unsure = True
         #: the token that we hold, or that we have written and not confirmed; else None
@@ -82,7 +85,8 @@ class Lease:
         self._is_hurried = False
         self.held: Vote | None = None
         self.seen: LeaseValue | None = None
-        self.seen_s = self.renewed_s = NEVER
+        self.seen_s = NEVER
+        self.renewed_s = NEVER
         self.due_s: float | None = None
 
     @property
@@ -130,7 +134,8 @@ class Lease:
             self._is_unsure = True  # it may have done so in a new bucket, with our revision
             self._next_s = now
         if self._under_way is not None and now >= self._under_way.sent_s + ANSWER_TIMEOUT_S:
-            self._under_way, self._is_unsure = None, True
+            self._under_way = None
+            self._is_unsure = True
         if now >= self._known_s + HOLD_S:  # another bucket may have the same revision by now
             self._is_unsure = True
         if self._under_way is None and now >= self._turn_s(may_hold):
@@ -142,7 +147,8 @@ class Lease:
         operation = self._under_way
         if operation is None or operation.number != result.number:
             return
-        now, self._under_way = self._clock.now, None
+        now = self._clock.now
+        self._under_way = None
         if result.outcome != "done":
             self._is_unsure = True
             self._next_s = now + (POLL_S / 2 if result.outcome == "failed" else 0.0)
@@ -227,7 +233,8 @@ class Lease:
             if self.held is None:
                 self._is_forced = False
                 self._outbox.note("master lease acquired", ("token", value.token))
-            self.held, self.renewed_s = Vote(value.token, *self._own), operation.sent_s
+            self.held = Vote(value.token, *self._own)
+            self.renewed_s = operation.sent_s
             self._next_s = operation.sent_s + (0.0 if self._is_hurried else RENEW_S)
 
     def _see(self, revision: int, value: LeaseValue | None, sent_s: float) -> None:
@@ -240,7 +247,9 @@ class Lease:
             self._outbox.note(
                 "master lease not found; its NATS bucket was deleted or recreated", level="warn"
             )
-        self._revision, self.seen, self._is_unsure = revision, value, False
+        self._revision = revision
+        self.seen = value
+        self._is_unsure = False
         if self._token is not None and not self._is_ours:
             self._step_down(
                 "the master lease no longer exists in NATS"
@@ -253,4 +262,5 @@ class Lease:
         if self.held is not None:
             facts = ("token", self.held.epoch), ("why", why)
             self._outbox.note("master lease released", *facts, level="warn")
-        self.held = self._token = None
+        self.held = None
+        self._token = None

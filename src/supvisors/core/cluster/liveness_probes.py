@@ -64,7 +64,9 @@ class LivenessProbes:
         inactivity_s: float,
         machine_of: Callable[[Address], Machine | None],
     ) -> None:
-        self._addresses, self._clock, self._outbox = shared.addresses, shared.clock, shared.outbox
+        self._addresses = shared.addresses
+        self._clock = shared.clock
+        self._outbox = shared.outbox
         self._tick_s = tick_s
         self._machine_of = machine_of
         self._inactivity_s = inactivity_s
@@ -91,7 +93,8 @@ class LivenessProbes:
             is_due: it is for this agent to do so.
         """
         if is_due != self._is_due:
-            self._is_due, changed = is_due, changed | self._addresses.others
+            self._is_due = is_due
+            changed = changed | self._addresses.others
         news = [peer for peer in self._addresses.of(changed) if self._hold(peer)]
         if news:
             self._outbox.emit(MonitorProbes(tuple(map(self._held.__getitem__, sorted(self._held)))))
@@ -129,10 +132,13 @@ class LivenessProbes:
     def hear(self, told: ProbeReport) -> None:
         """Take note of what a witness said."""
         witness = self._known.setdefault(told.address, _Witness())
-        before, was_gone = witness.last, witness.gone_s > NEVER
+        before = witness.last
+        was_gone = witness.gone_s > NEVER
         match told.answer:
             case "lives":
-                witness.lives_s, witness.gone_s, witness.last = self._clock.now, NEVER, told
+                witness.lives_s = self._clock.now
+                witness.gone_s = NEVER
+                witness.last = told
                 self.answering |= self._addresses.mask([told.address])
             case "gone":
                 witness.gone_s = self._clock.now

@@ -90,12 +90,20 @@ class Membership(Reachability):
         roster: Roster,
     ) -> None:
         super().__init__(shared, limits.tick_period_s, limits.inactivity_s, directors)
-        self._local, self._limits, self._roster = shared.addresses.local, limits, roster
-        self._absences, self._witnesses = absences, witnesses
-        self._publisher, self._outbox = shared.publisher, shared.outbox
+        self._local = shared.addresses.local
+        self._limits = limits
+        self._roster = roster
+        self._absences = absences
+        self._witnesses = witnesses
+        self._publisher = shared.publisher
+        self._outbox = shared.outbox
         self.fences = Fences()
         self._expiries = Deadlines()
-        self._away = self._fencing = self.unlike = self.leaving = self.answering = 0
+        self._away = 0
+        self._fencing = 0
+        self.unlike = 0
+        self.leaving = 0
+        self.answering = 0
         self.departing = 0
         self._start_s = 0.0
         # the lists of members may be late when a large site starts, while their beats are in time
@@ -243,7 +251,9 @@ class Membership(Reachability):
 
         Nearly all beats are of this kind, and each agent hears one of every peer in a second.
         """
-        heartbeat, last, live = received.heartbeat, peer.heartbeat, peer.liveness
+        heartbeat = received.heartbeat
+        last = peer.heartbeat
+        live = peer.liveness
         if (
             last is None
             or peer.state is not AddressState.RUNNING
@@ -256,7 +266,8 @@ class Membership(Reachability):
         ):
             return False
         peer.date(received.remote_ms, received.local_ms)
-        peer.heartbeat, live.received_s = heartbeat, self._clock.now
+        peer.heartbeat = heartbeat
+        live.received_s = self._clock.now
         if not peer.report.unheard & self._local.bit:
             live.reaches_us_s = live.received_s
         if peer in self._steady:
@@ -318,7 +329,9 @@ class Membership(Reachability):
 
     def judge(self) -> None:
         """Take note of what did not come; set `due_s` to when to look again."""
-        now, limits, in_state = self._clock.now, self._limits, self._addresses.in_state
+        now = self._clock.now
+        limits = self._limits
+        in_state = self._addresses.in_state
         self._wait_for_mass()
         if not self.is_held:
             unexpected = in_state(AddressState.UNKNOWN) & (self._away | self._absences.unawaited)
@@ -338,14 +351,16 @@ class Membership(Reachability):
 
     def _wait_for_mass(self) -> None:
         """Give hosts one more limit that fall silent together: they look for another server."""
-        now, limit_s = self._clock.now, self._limits.inactivity_s
+        now = self._clock.now
+        limit_s = self._limits.inactivity_s
         if self._mass_s is None or now < self._mass_s or self.is_held:
             return
         there = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
         late = there & self.late & ~self.relayed
         count = late.bit_count() if late & ~self.vouched else 0  # once the first one is due
         if count > max(MASS_COUNT, MASS_SHARE * len(self._addresses)):
-            self._held_s, self._mass_s = now + limit_s, now + 3 * limit_s
+            self._held_s = now + limit_s
+            self._mass_s = now + 3 * limit_s
             reason = (
                 "many hosts stopped responding at once; waiting one more inactivity timeout "
                 "before marking them SILENT"
@@ -354,7 +369,8 @@ class Membership(Reachability):
 
     def _judge(self, peer: Address, now: float) -> None:
         """Times are compared as `_expiry_s` adds them: a difference may round otherwise."""
-        limits, live = self._limits, peer.liveness
+        limits = self._limits
+        live = peer.liveness
         match peer.state:
             case AddressState.UNKNOWN if now >= live.unknown_s + limits.synchro_timeout_s:
                 self.step(peer, AddressTrigger.ABSENT)
@@ -399,7 +415,8 @@ class Membership(Reachability):
         if not peer.liveness.is_isolated_mutually or self._names_us(heartbeat):
             self.drop(peer.name, "the sender is isolated")
             return True
-        peer.liveness.is_isolated_mutually, peer.liveness.unknown_s = False, self._clock.now
+        peer.liveness.is_isolated_mutually = False
+        peer.liveness.unknown_s = self._clock.now
         self.step(peer, AddressTrigger.FORGIVES_US)
         return False
 
@@ -407,7 +424,8 @@ class Membership(Reachability):
         return any(fence.fenced and fence.address == self._local.name for fence in heartbeat.fences)
 
     def _remember(self, peer: Address, received: HeartbeatReceived, heartbeat: Heartbeat) -> None:
-        now, live = self._clock.now, peer.liveness
+        now = self._clock.now
+        live = peer.liveness
         peer.date(received.remote_ms, received.local_ms)
         if received.incarnation != peer.incarnation:
             if peer.incarnation:
@@ -423,12 +441,12 @@ class Membership(Reachability):
         if heartbeat.orphaned and now >= live.received_s + self._limits.inactivity_s:
             peer.stream.invalidate()  # its state will not say that its list is needed anew
         self._absences.compare(peer, heartbeat.absences_sum)
-        peer.incarnation, peer.heartbeat, peer.secret = (
-            received.incarnation,
-            heartbeat,
-            heartbeat.witness,
-        )
-        live.received_s, live.relay, live.is_forsaken = now, None, False
+        peer.incarnation = received.incarnation
+        peer.heartbeat = heartbeat
+        peer.secret = heartbeat.witness
+        live.received_s = now
+        live.relay = None
+        live.is_forsaken = False
         self._read_report(peer, heartbeat)
         if not peer.report.unheard & self._local.bit:
             live.reaches_us_s = now
@@ -491,7 +509,8 @@ class Membership(Reachability):
         if heartbeat.leaving == "agent":
             peer.liveness.grace_s = self._clock.now + min(heartbeat.grace_s, GRACE_S_MAX)
             return
-        peer.liveness.gone_incarnation, peer.liveness.received_s = peer.incarnation, NEVER
+        peer.liveness.gone_incarnation = peer.incarnation
+        peer.liveness.received_s = NEVER
         self.step(peer, AddressTrigger.LEFT)
 
     # --- fences ----------------------------------------------------------------------------
@@ -585,7 +604,8 @@ class Membership(Reachability):
     def _forsake(self, peer: Address) -> None:
         """The agent that outlived its supervisord is silent too: the host is judged."""
         assert peer.heartbeat is not None, "it said that it is orphaned"
-        peer.heartbeat, peer.liveness.is_forsaken = replace(peer.heartbeat, orphaned=False), True
+        peer.heartbeat = replace(peer.heartbeat, orphaned=False)
+        peer.liveness.is_forsaken = True
         reason = (
             "a host's supervisord died and its agent is now unreachable too; the state of its "
             "processes is unknown"
@@ -594,7 +614,9 @@ class Membership(Reachability):
 
     def _expiry_s(self, peer: Address) -> float | None:
         """Return when a peer is judged if nothing comes, None for never."""
-        now, limits, live = self._clock.now, self._limits, peer.liveness
+        now = self._clock.now
+        limits = self._limits
+        live = peer.liveness
         match peer.state:
             case AddressState.UNKNOWN:
                 return live.unknown_s + limits.synchro_timeout_s

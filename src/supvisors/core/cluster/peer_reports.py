@@ -23,7 +23,8 @@ def report_of(
     sender: Address, heartbeat: Heartbeat, addresses: AddressTable, ours: Digests
 ) -> PeerReport:
     """Return what a beat says of other addresses, by the indexes of our list."""
-    others, said = addresses.all & ~sender.bit, heartbeat.peers
+    others = addresses.all & ~sender.bit
+    said = heartbeat.peers
     if said is not None and shares_indexes(heartbeat, ours):
         unheard = parse_mask(said.unheard) & others
         return PeerReport(

@@ -100,7 +100,8 @@ class PeerCalls:
         self._local = shared.addresses.local
         self._incarnation = incarnation
         self._outbox = shared.outbox
-        self._count = self.load = 0
+        self._count = 0
+        self.load = 0
         self._waiting: Counter[Address] = Counter()
         #: no call is due before then
         self._due_s = FOREVER_S
@@ -200,7 +201,8 @@ class PeerCalls:
 
     def tell(self, address: Address, records: tuple[DesiredState, ...]) -> None:
         """Send desired state to a peer once, without waiting for a response."""
-        boot, heartbeat = address.incarnation, _last_beat(address)
+        boot = address.incarnation
+        heartbeat = _last_beat(address)
         call = Call(
             self.new_id(), "desired", "", "", None, boot, heartbeat, TIMEOUT_S, desired=records
         )
@@ -228,7 +230,8 @@ class PeerCalls:
             return
         is_start = pending.call is not None and pending.call.verb == "start"
         if answer.not_yet and not is_start and self._clock.now + AGAIN_S < pending.deadline_s:
-            pending.again_s, pending.is_refused = self._clock.now + AGAIN_S, True
+            pending.again_s = self._clock.now + AGAIN_S
+            pending.is_refused = True
             self._find_due()
         elif answer.after in (0, len(pending.received)) and answer.after < RESULT_LENGTH_MAX:
             pending.received = answer.result + (pending.received if answer.after else "")
@@ -265,7 +268,8 @@ class PeerCalls:
     def _ask_again(self, number: str, pending: _Pending) -> None:
         """Repeat a call that may be lost; make one that was refused anew, of who is there now."""
         assert pending.call is not None, "our own supervisord does not say 'not yet'"
-        address, pending.again_s = pending.address, self._again_s
+        address = pending.address
+        pending.again_s = self._again_s
         if pending.is_refused:
             del self._pending[number]
             again = self.new_id()

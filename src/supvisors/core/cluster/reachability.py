@@ -51,8 +51,10 @@ class Reachability:
     def __init__(
         self, shared: Shared, tick_s: float, inactivity_s: float, directors: Directors
     ) -> None:
-        self._addresses, self._clock = shared.addresses, shared.clock
-        self._late_s, self._inactivity_s = ASK_TICKS * tick_s, inactivity_s
+        self._addresses = shared.addresses
+        self._clock = shared.clock
+        self._late_s = ASK_TICKS * tick_s
+        self._inactivity_s = inactivity_s
         self._steady_s = min(self._late_s, inactivity_s)
         self._steady: OrderedDict[Address, None] = OrderedDict()
         self._reviews = Deadlines()
@@ -60,14 +62,20 @@ class Reachability:
         self._roles = directors
         self.directors = shared.addresses.mask(directors.names) if directors.names else EVERY
         self.judges = self.directors if directors.has_members else EVERY
-        self.usable = self.vouched = self.late = self.relayed = self.orphaned = 0
-        self._renewed = self._changed = 0
+        self.usable = 0
+        self.vouched = 0
+        self.late = 0
+        self.relayed = 0
+        self.orphaned = 0
+        self._renewed = 0
+        self._changed = 0
 
     # --- how the sets are kept -------------------------------------------------------------
 
     def advance(self) -> None:
         """Let the sets be true at the time of a turn that begins."""
-        now, steady = self._clock.now, self._steady
+        now = self._clock.now
+        steady = self._steady
         while steady and now >= (first := next(iter(steady))).liveness.received_s + self._steady_s:
             self._review(first)
         if due := self._reviews.take_due(now):
@@ -76,14 +84,19 @@ class Reachability:
 
     def take_changed(self) -> Mask:
         """Return the peers of which anything may have changed since the last call."""
-        changed, self._changed = self._changed, 0
+        changed = self._changed
+        self._changed = 0
         return changed
 
     def _review(self, peer: Address) -> None:
         """Put a peer into the sets to which it belongs now; every change of it is followed so."""
-        now, live, bit = self._clock.now, peer.liveness, peer.bit
-        late_s, unheard_s = live.received_s + self._late_s, live.received_s + self._inactivity_s
-        deaf_s, settled_s = live.reaches_us_s + self._inactivity_s, live.renewed_s + self._late_s
+        now = self._clock.now
+        live = peer.liveness
+        bit = peer.bit
+        late_s = live.received_s + self._late_s
+        unheard_s = live.received_s + self._inactivity_s
+        deaf_s = live.reaches_us_s + self._inactivity_s
+        settled_s = live.renewed_s + self._late_s
         runs = peer.state is AddressState.RUNNING
         is_usable = runs and now < unheard_s and now < deaf_s
         is_vouched = peer.state not in SHUT_OUT and (now < unheard_s or now < live.grace_s)
@@ -108,7 +121,8 @@ class Reachability:
         self._reviews.set(peer, min([at_s for at_s in times if at_s > now], default=None))
 
     def _take_report(self, peer: Address, report: PeerReport) -> None:
-        before, peer.report = peer.report, report
+        before = peer.report
+        peer.report = report
         if report != before:
             self._deaf.update(peer, before.unheard, report.unheard)
             self._missing.update(peer, before.late, report.late)

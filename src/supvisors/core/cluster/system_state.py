@@ -31,14 +31,12 @@ class StateTrigger(Enum):
     CALLED_OFF = "a new master took over, which cancelled the restart or shutdown"
 
 
-_INITIALIZATION, _DEPLOYMENT, _OPERATION, _CONCILIATION, _RESTARTING, _SHUTTING_DOWN = (
-    SupvisorsState.INITIALIZATION,
-    SupvisorsState.DEPLOYMENT,
-    SupvisorsState.OPERATION,
-    SupvisorsState.CONCILIATION,
-    SupvisorsState.RESTARTING,
-    SupvisorsState.SHUTTING_DOWN,
-)
+_INITIALIZATION = SupvisorsState.INITIALIZATION
+_DEPLOYMENT = SupvisorsState.DEPLOYMENT
+_OPERATION = SupvisorsState.OPERATION
+_CONCILIATION = SupvisorsState.CONCILIATION
+_RESTARTING = SupvisorsState.RESTARTING
+_SHUTTING_DOWN = SupvisorsState.SHUTTING_DOWN
 #: States in which everything is being stopped.
 ENDING: Final = frozenset({_RESTARTING, _SHUTTING_DOWN})
 #: What the system may be doing when it is told to end.

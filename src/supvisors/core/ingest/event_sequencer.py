@@ -138,15 +138,18 @@ class EventSequencer:
         *,
         has_stream: bool = False,
     ) -> None:
-        self._keepers, self._has_stream = keepers, has_stream
+        self._keepers = keepers
+        self._has_stream = has_stream
         self._clock = shared.clock
         self._addresses = shared.addresses
         self._local = shared.addresses.local
         self._outbox = shared.outbox
         self._sources: dict[str, _Source] = {}
-        self._count, self._began_s = 0, 0.0
+        self._count = 0
+        self._began_s = 0.0
         #: the sources of which something is wanted, and those that were SILENT at the last tick
-        self._behind = self._silent = 0
+        self._behind = 0
+        self._silent = 0
 
     @property
     def due_s(self) -> float | None:
@@ -188,7 +191,9 @@ class EventSequencer:
             if source.unsure is None and address is not self._local:
                 source.unsure = source.lives[-1]
             self._add(source, len(source.lives), [_Life(boot, 0, number)])
-        source.asked, source.helper = None, ""  # its own agent knows best, and may be another one
+        # its own agent knows best, and may be another one
+        source.asked = None
+        source.helper = ""
         source.begin_round()
         self._pursue(address, source)
 
@@ -201,7 +206,8 @@ class EventSequencer:
         life = source.lives[-1] if source.lives[-1].boot == boot else source.life(boot)
         assert life is not None, f"event {number} of {address.name} came before the list of {boot}"
         if number == life.told + 1 and not source.is_behind:
-            life.told = life.known = number
+            life.told = number
+            life.known = number
             self._outbox.emit(event)
         elif address is self._local and number <= life.told:
             self._outbox.emit(event)  # an agent that was killed may not have told clients
@@ -223,10 +229,12 @@ class EventSequencer:
         ):
             return  # it came too late: somebody else was asked
         source.asked = None
-        address, life = self._addresses[past.address], source.wanted()
+        address = self._addresses[past.address]
+        life = source.wanted()
         if SHUT_OUT & {peer.state, address.state} or life is None or life.boot != asked.boot:
             return
-        before, was_unsure = life.told, source.unsure is not None
+        before = life.told
+        was_unsure = source.unsure is not None
         self._learn(source, past.lives)
         self._tell_late(address, source, life, past.events)
         if life.told > before or (was_unsure and source.unsure is None):
@@ -244,7 +252,8 @@ class EventSequencer:
         due = self._behind
         if is_tick:
             silent = self._addresses.in_state(AddressState.SILENT)
-            due, self._silent = due | (silent ^ self._silent), silent
+            due = due | (silent ^ self._silent)
+            self._silent = silent
         for address in self._addresses.of(due):
             source = self._sources.get(address.name)
             if source is None:
@@ -353,7 +362,8 @@ class EventSequencer:
         boots = [boot for boot, _ in lives]
         if source.unsure is None or source.unsure.boot not in boots:
             return
-        last, source.unsure = source.unsure, None
+        last = source.unsure
+        source.unsure = None
         followed = boots.index(last.boot)
         last.known = max(last.known, lives[followed][1])
         later = [_Life(boot, 0, number) for boot, number in reversed(lives[:followed])]

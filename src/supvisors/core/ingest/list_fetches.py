@@ -55,8 +55,10 @@ class ListFetches:
     ) -> None:
         self._most = MEMBER_FETCHES_MAX if has_members else FETCHES_MAX
         self._has_members = has_members
-        self._clock, self._membership = clock, membership
-        self._send, self._timeout_s = send, timeout_s
+        self._clock = clock
+        self._membership = membership
+        self._send = send
+        self._timeout_s = timeout_s
         self._under_way: dict[Address, _Fetch] = {}
         self._waiting: dict[Address, None] = {}
         #: when the last list came: those that are under way may only have waited behind it
@@ -64,11 +66,13 @@ class ListFetches:
 
     def want(self, peer: Address) -> None:
         """Ask for the list of a peer: now, once more, or when its turn comes."""
-        now, fetch = self._clock.now, self._under_way.get(peer)
+        now = self._clock.now
+        fetch = self._under_way.get(peer)
         if fetch is None and self._has_members and peer.bit & self._membership.directors:
             self._begin(peer)  # a director never waits, because its list brings the roster
         elif fetch is None:
-            is_new, self._waiting[peer] = peer not in self._waiting, None
+            is_new = peer not in self._waiting
+            self._waiting[peer] = None
             self._membership.await_list(peer, is_asked=False)
             if is_new:  # else the next list or the next tick makes room
                 self._fill()

@@ -43,11 +43,13 @@ class LocalTap:
     def __init__(
         self, shared: Shared, membership: Membership, changes: ProcessChangeHandler
     ) -> None:
-        self._addresses, self._local = shared.addresses, shared.addresses.local
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
         self._membership = membership
         self._changes = changes
         self._reports = shared.reports
-        self._publisher, self._outbox = shared.publisher, shared.outbox
+        self._publisher = shared.publisher
+        self._outbox = shared.outbox
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_orphaned = False
         self.troubles: tuple[str, ...] = ()

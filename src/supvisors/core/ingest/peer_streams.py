@@ -71,10 +71,12 @@ class PeerStreams:
             has_members=coordinator.directors.has_members,
         )
         self._directors = coordinator.directors
-        self._roster, self._enrolment = coordinator.roster, coordinator.enrolment
+        self._roster = coordinator.roster
+        self._enrolment = coordinator.enrolment
         #: the directors whose rosters may have what ours lacks
         self._ahead: Mask = 0
-        self._publisher, self._outbox = shared.publisher, shared.outbox
+        self._publisher = shared.publisher
+        self._outbox = shared.outbox
 
     def hear(
         self,
@@ -136,7 +138,8 @@ class PeerStreams:
         self._ask(peer, whole=True)
 
     def _ask(self, peer: Address, *, whole: bool) -> None:
-        via, had = peer.liveness.relay, None
+        via = peer.liveness.relay
+        had = None
         if via is not None and not self._directors.may(via):
             return
         if not self._paged & peer.bit:
@@ -177,7 +180,9 @@ class PeerStreams:
         self._desired.merge(told.desired)
         self._catch_up(peer, told.recent)
         is_same_life = peer.stream.boot == told.tap_boot
-        peer.stream.boot, peer.stream.seq, peer.stream.has_gap = told.tap_boot, told.tap_seq, False
+        peer.stream.boot = told.tap_boot
+        peer.stream.seq = told.tap_seq
+        peer.stream.has_gap = False
         peer.stream.number = told.tap_number
         self._reports.load(peer, told, is_same_incarnation=is_same_life)
         has_news = self._take_hosts(peer, told, leads)
@@ -196,7 +201,8 @@ class PeerStreams:
     def _take_hosts(self, peer: Address, told: PeerSnapshot, leads: bool) -> bool:
         """Take what a list says of lost and silent hosts; return whether any of them is new."""
         left_out = told.left_out or HostSets()
-        lost, before = parse_mask(left_out.lost) & self._addresses.all, self._had.get(peer, 0)
+        lost = parse_mask(left_out.lost) & self._addresses.all
+        before = self._had.get(peer, 0)
         self._losses.listed(peer, told.lost, before & lost, leads)
         unlisted = self._losses.unlisted
         self._losses.adopt(told.silent)

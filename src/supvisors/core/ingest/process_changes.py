@@ -57,7 +57,8 @@ class ProcessChangeHandler:
     ) -> None:
         self._processes = shared.processes
         self.sequencer = sequencer
-        self._publisher, self._outbox = shared.publisher, shared.outbox
+        self._publisher = shared.publisher
+        self._outbox = shared.outbox
         self._observer = observer
 
     def load(self, address: Address, infos: Iterable[ProcessInfo]) -> None:
@@ -81,11 +82,17 @@ class ProcessChangeHandler:
         group: str | None
         match record:
             case GroupAdded():
-                reason, infos, group = "group added", record.processes, record.group
+                reason = "group added"
+                infos = record.processes
+                group = record.group
             case GroupRemoved():
-                reason, infos, group = "group removed", (), record.group
+                reason = "group removed"
+                infos = ()
+                group = record.group
             case GroupsReset():
-                reason, infos, group = "supervisord has reloaded", record.processes, None
+                reason = "supervisord has reloaded"
+                infos = record.processes
+                group = None
         if group is not None:
             facts.append(("group", group))
         touched = self._processes.replace(address, infos, group)

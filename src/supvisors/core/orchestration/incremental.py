@@ -374,7 +374,8 @@ class Reconciler:
             return False
         _, namespec, replica = key
         if outcome is not None:
-            group.outcomes[key] = self._changed[key] = outcome
+            group.outcomes[key] = outcome
+            self._changed[key] = outcome
             self._programs.setdefault(namespec, {})[replica] = outcome
             deadline_s = outcome.status.deadline_s
             if deadline_s is not None and not (previous and previous.status == outcome.status):
@@ -404,7 +405,8 @@ class Reconciler:
             self._awaiting[outcome.own_status.subject][key] = None
         if outcome is not None and _depends_on_load(outcome.own_status):
             self._placed_by_load[outcome.slot.rule.expected_loading].add(key)
-        before, after = _runs(previous), _runs(outcome)
+        before = _runs(previous)
+        after = _runs(outcome)
         if before == after:
             return
         for run in before:

@@ -67,7 +67,8 @@ class SystemStop:
         if self._phase is Phase.NOT_BEGUN:
             self._begin()
         if self._phase is Phase.APPLICATIONS_STOP and has_stopped:
-            self._phase, self._follow_by_s = Phase.PEERS_FOLLOW, self._clock.now + FOLLOW_S
+            self._phase = Phase.PEERS_FOLLOW
+            self._follow_by_s = self._clock.now + FOLLOW_S
         if self._phase is Phase.PEERS_FOLLOW:
             self._end_peers(ending)
         if self._phase is Phase.PEERS_END and not self._awaited:
@@ -103,12 +104,14 @@ class SystemStop:
         )
         if not is_said and self._clock.now < self._follow_by_s:
             return
-        self._phase, self._awaited = Phase.PEERS_END, {peer.name for peer in told}
+        self._phase = Phase.PEERS_END
+        self._awaited = {peer.name for peer in told}
         for peer in told:
             self._order(peer, ending)
 
     def _order(self, address: Address, ending: Ending) -> None:
-        taken, leader = partial(self._taken, address.name), self._leader()
+        taken = partial(self._taken, address.name)
+        leader = self._leader()
         cause = describe(ending.cause)
         self._calls.ask(address, ending.verb, "", "", taken, leader, cause=cause)
 

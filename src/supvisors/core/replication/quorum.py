@@ -175,7 +175,8 @@ class Quorum:
         leaving = away & self._listed if self.should_shrink(away) else 0
         first = lowest(replaced or leaving & ~present or leaving)
         if self._former:
-            name, first = self._former[0], 0
+            name = self._former[0]
+            first = 0
         elif first:
             name = self._addresses.of(first)[0].name
         else:

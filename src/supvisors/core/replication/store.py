@@ -225,8 +225,11 @@ class Store(ABC):
             self._fetch(epoch.address, epoch)
 
     def _follow(self, is_tick: bool) -> None:
-        master, epoch = self._election.master, self._election.vote
-        table, replica, now = self.table, self._replica, self._clock.now
+        master = self._election.master
+        epoch = self._election.vote
+        table = self.table
+        replica = self._replica
+        now = self._clock.now
         table.problem = ""
         if master is None or master.heartbeat is None or epoch is None:
             table.is_current = False

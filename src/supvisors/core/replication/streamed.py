@@ -186,7 +186,8 @@ class StreamStore(Store):
         self._operation_count += 1
         self._operation = self._operation_count
         self._retry_s = self._clock.now + PATIENCE_S
-        batch, replica = self._batch, self._replica
+        batch = self._batch
+        replica = self._replica
         if batch is None or self._sequence is None:
             self._outbox.emit(ReadTableStream(self._operation, replica.version))
             return

@@ -253,17 +253,25 @@ class Address:
 
     def date(self, remote_ms: int, local_ms: int) -> None:
         """Remember the dates of its newest beat, by its clock and by ours, in POSIX ms."""
-        self.remote_time_ms, self.local_time_ms = remote_ms, local_ms
+        self.remote_time_ms = remote_ms
+        self.local_time_ms = local_ms
 
     def forget(self) -> None:
         """Know nothing of its agent any more: the next one under this name is another host's."""
-        self.remote_time_ms = self.local_time_ms = 0
-        self.status, self.incarnation, self.secret, self.heartbeat = None, "", "", None
-        self.liveness, self.stream, self.claims = Liveness(), StreamPosition(), Claims()
+        self.remote_time_ms = 0
+        self.local_time_ms = 0
+        self.status = None
+        self.incarnation = ""
+        self.secret = ""
+        self.heartbeat = None
+        self.liveness = Liveness()
+        self.stream = StreamPosition()
+        self.claims = Claims()
 
     def introduce(self, incarnation: str, secret: str) -> None:
         """Take from a peer the identity of an agent whose beats were not heard here."""
-        self.incarnation, self.secret = incarnation, secret
+        self.incarnation = incarnation
+        self.secret = secret
         if self.heartbeat is not None:
             self.heartbeat = replace(self.heartbeat, number=0)
 
@@ -277,11 +285,9 @@ class Address:
             f"the process list of {self.name} is true at record {loaded.seq}, "
             f"but record {self.stream.seq} of boot {self.stream.boot} was seen before it"
         )
-        self.stream.boot, self.stream.seq, self.stream.number = (
-            loaded.boot,
-            loaded.seq,
-            loaded.number,
-        )
+        self.stream.boot = loaded.boot
+        self.stream.seq = loaded.seq
+        self.stream.number = loaded.number
 
     def follow(self, record: TapRecord) -> None:
         """Accept the next record of the local supervisord.

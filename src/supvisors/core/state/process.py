@@ -209,7 +209,8 @@ class Process:
             left = dict(self.forced)
             del left[address]
             self.forced = left
-        was, now = _is_present(before), _is_present(info)
+        was = _is_present(before)
+        now = _is_present(info)
         if now != was:
             place = bisect_left(self.present, address.index, key=_INDEX)
             self.present[place : place + was] = [address] * now
@@ -224,7 +225,8 @@ class Process:
         if (info is not None and info.again) != (address in self.returning):
             self.returning = self.returning ^ {address} or _NOWHERE
         if info is not None and self._is_newest(address, info):
-            self.newest_ns, self.newest = info.event_ns, address
+            self.newest_ns = info.event_ns
+            self.newest = address
         elif self.newest is address:
             dates = [(other.event_ns, a) for a, other in self.infos.items()]
             self.newest_ns, self.newest = max(dates, default=(NEVER_NS, None))
@@ -281,7 +283,8 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
 
     How its last run ended is kept through the next one.
     """
-    state, exit_facts = change.state, change.exit
+    state = change.state
+    exit_facts = change.exit
     if exit_facts is None and before is not None:
         exit_facts = before.exit
     return ProcessInfo(

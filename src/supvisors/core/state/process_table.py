@@ -47,7 +47,8 @@ class ChangeFeed:
 
     def take(self) -> set[str]:
         """Return the namespecs since the last call."""
-        names, self._names = self._names, set()
+        names = self._names
+        self._names = set()
         return names
 
 
@@ -187,7 +188,8 @@ class ProcessTable:
             the processes of which it says something else now, those that it no longer knows
             included. They come in the order of `infos`, then by application and name.
         """
-        touched, kept = [], set()
+        touched = []
+        kept = set()
         for info in map(_as_kept, infos):
             process = self._find_or_create(info.group, info.name)
             if address in process.forced or process.infos.get(address) != info:
@@ -267,7 +269,8 @@ class ProcessTable:
             members = self._groups[group] = {}
         process = members.get(name)
         if process is None:
-            rule, managed = self._rules.process(group, name), self._rules.is_managed(group)
+            rule = self._rules.process(group, name)
+            managed = self._rules.is_managed(group)
             process = members[name] = Process(group, name, rule, managed)
         return process
 

@@ -14,9 +14,12 @@ from dataclasses import dataclass
 OPTION = "xmlrpc_commands"
 WHERE = f"{OPTION} in [rpcinterface:supvisors]"
 
-CLUSTER, LOCAL, OFF = "cluster", "local", "off"
+CLUSTER = "cluster"
+LOCAL = "local"
+OFF = "off"
 ALLOWED = (CLUSTER, LOCAL, OFF)
-UNIX, INET = "unix", "inet"
+UNIX = "unix"
+INET = "inet"
 FAMILIES = (UNIX, INET)
 
 NO_PASSWORD = (

@@ -145,7 +145,8 @@ class Takeover:
         began_s = now - (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - boot_ns(entry.started)) / 1e9
         # Supervisor would take an end within `startsecs` for a start that failed
         process.laststart = min(began_s, now - process.config.startsecs - 1)
-        process.pid, process.state = entry.pid, ProcessStates.RUNNING
+        process.pid = entry.pid
+        process.state = ProcessStates.RUNNING
         process.pipes = dict.fromkeys(("stdin", "stdout", "stderr"))
         self._adopted.append((process, entry))
         self._tracker.adopt(entry.namespec, entry.run)
@@ -276,9 +277,15 @@ def _stray_config(supervisord: Any, entry: PidEntry) -> Any:
     groups = supervisord.process_groups.values()
     agents = (p for group in groups for p in group.processes.values() if is_agent(p))
     config = copy.copy(next(agents).config)
-    config.name, config.command, config.environment = entry.name, "", {}
-    config.autostart = config.autorestart = False
-    config.stdout_logfile = config.stderr_logfile = None
-    config.stopsignal, config.stopwaitsecs = entry.stopsignal, entry.stopwaitsecs
-    config.stopasgroup, config.killasgroup = entry.stopasgroup, entry.killasgroup
+    config.name = entry.name
+    config.command = ""
+    config.environment = {}
+    config.autostart = False
+    config.autorestart = False
+    config.stdout_logfile = None
+    config.stderr_logfile = None
+    config.stopsignal = entry.stopsignal
+    config.stopwaitsecs = entry.stopwaitsecs
+    config.stopasgroup = entry.stopasgroup
+    config.killasgroup = entry.killasgroup
     return config

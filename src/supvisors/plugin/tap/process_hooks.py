@@ -102,7 +102,9 @@ class ProcessHooks:
         process = self.process
         starts = self._guard.wrap(self.causes.starts, None)
         watch_logs = self._guard.wrap(self._watch_logs, None)
-        spawn, finish, get_execv_args = process.spawn, process.finish, process.get_execv_args
+        spawn = process.spawn
+        finish = process.finish
+        get_execv_args = process.get_execv_args
 
         def spawn_with_pid() -> Any:
             if not self._admit_spawn(process):
@@ -149,9 +151,11 @@ class ProcessHooks:
                     self.logs[dispatcher.channel].watch(handler, self._guard.wrap)
 
     def _override_causes(self) -> None:
-        process, causes = self.process, self.causes
+        process = self.process
+        causes = self.causes
         stops = self._guard.wrap(causes.stops, None)
-        stop, transition = process.stop, process.transition
+        stop = process.stop
+        transition = process.transition
 
         def stop_with_cause() -> Any:
             stops(process.config.options.mood)
@@ -184,7 +188,8 @@ class ProcessHooks:
         """
         shlex.split(extra_args)
         before = self.extra_args
-        self.extra_args, self._starting_with_args = extra_args, True
+        self.extra_args = extra_args
+        self._starting_with_args = True
         try:
             return start()
         except Exception:
@@ -208,7 +213,8 @@ class ProcessHooks:
 
     def take_starting(self) -> tuple[int, int] | None:
         """Hand out the dates of a deferred STARTING, once."""
-        dates, self._starting = self._starting, None
+        dates = self._starting
+        self._starting = None
         return dates
 
     def note_survival(self, spawned_mono_ns: int) -> None:
@@ -228,7 +234,8 @@ class ProcessHooks:
         again: bool,
     ) -> ReportedState:
         """Note what is told of the process now, and return what was told before."""
-        before, causes = self.reported, self.causes
+        before = self.reported
+        causes = self.causes
         leaving = why_leaving(self.process.config.options.mood)
         if leaving and state == ProcessStates.FATAL:  # out of BACKOFF, without a stop
             causes.assume(leaving)

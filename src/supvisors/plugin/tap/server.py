@@ -218,7 +218,8 @@ class RecordStream(TapConnection):
             self._next += 1
 
     def _snapshot(self, ring: RecordRing) -> bytes:
-        after, self._next = self._next - 1, max(self._next, ring.first)
+        after = self._next - 1
+        self._next = max(self._next, ring.first)
         return frame(
             {
                 "type": "snapshot",

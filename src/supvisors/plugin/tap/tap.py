@@ -133,7 +133,8 @@ class Tap:
 
     def _on_state(self, event: Any) -> None:
         process = event.process
-        wall_ns, mono_ns = time.time_ns(), monotonic_ns()
+        wall_ns = time.time_ns()
+        mono_ns = monotonic_ns()
         hooks = self._hook(process)
         self._flush_starting(hooks)
         if process.state == ProcessStates.STARTING:
@@ -230,7 +231,8 @@ class Tap:
 
 
 def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
-    reported, config = hooks.reported, hooks.process.config
+    reported = hooks.reported
+    config = hooks.process.config
     return {
         "group": hooks.group,
         "name": hooks.name,

@@ -43,12 +43,15 @@ class EventLink:
     ) -> None:
         self._queue: deque[list[bytes]] = deque()
         self._free_bytes = queue_bytes_max
-        self._context, self._machine, self._log = context, machine, log
+        self._context = context
+        self._machine = machine
+        self._log = log
         self._socket: zmq.Socket[bytes] | None = None
         self._fd = -1
         self._topics: list[bytes] = []
         self._news = asyncio.Event()
-        self._turn_s = self.received_s = 0.0
+        self._turn_s = 0.0
+        self.received_s = 0.0
         self._is_started = False
 
     def connect(self, port: int) -> None:
@@ -87,7 +90,8 @@ class EventLink:
         self._receive()
         if not self._queue:
             return None
-        frames, self.received_s = self._queue.popleft(), time.monotonic()
+        frames = self._queue.popleft()
+        self.received_s = time.monotonic()
         self._free_bytes += _size_of(frames)
         try:
             return self._perform(self._machine.receive(self.received_s, frames))
@@ -108,7 +112,9 @@ class EventLink:
 
     async def _wait(self) -> None:
         self._news.clear()
-        loop, socket, due_s = asyncio.get_running_loop(), self._socket, self._machine.deadline
+        loop = asyncio.get_running_loop()
+        socket = self._socket
+        due_s = self._machine.deadline
         if socket is None:
             await self._news.wait()
             return

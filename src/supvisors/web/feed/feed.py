@@ -53,7 +53,8 @@ class Feed:
     """
 
     def __init__(self, log: Log, observe: Callable[[Body | ClusterSummary], None]) -> None:
-        self._log, self._observe = log, observe
+        self._log = log
+        self._observe = observe
         self._context = zmq.Context()
         self._machine = Synchroniser(secrets.token_hex(8))
         self._link = EventLink(self._context, self._machine, log, limits.EVENT_QUEUE_BYTES_MAX)
@@ -87,7 +88,8 @@ class Feed:
             while (news := self._link.read_now()) is not None:
                 self._take(news)
             self._link.close()
-            self._port, self.is_joined = None, False
+            self._port = None
+            self.is_joined = False
         elif self._port is None:
             self._port = update.event_port
             self._link.connect(self._port)
@@ -180,7 +182,8 @@ class Feed:
 
     def _show(self, board: ClusterSummary) -> None:
         is_heard = self.is_joined and time.monotonic() < self._link.received_s + SILENCE_S
-        before, self.board = self.board, msgspec.structs.replace(board, agent=is_heard)
+        before = self.board
+        self.board = msgspec.structs.replace(board, agent=is_heard)
         if self.board != before:
             message = self.summary_message()
             self._append(message if before.agent else message._replace(subject=None))

@@ -86,7 +86,8 @@ class StreamMessage(NamedTuple):
 
 def subject_of(body: Body) -> Subject:
     """Return what a body is about."""
-    header, state = dialect1.header_of(body), body.state.name
+    header = dialect1.header_of(body)
+    state = body.state.name
     match body:
         case ProcessEvent(group, name, address=address):
             return Subject(header, state, group, namespec(group, name), (address,))

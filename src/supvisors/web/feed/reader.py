@@ -41,7 +41,9 @@ class FeedReader:
 
     def __init__(self, feed: Feed, owner: str, request: ReaderRequest) -> None:
         self._owner = owner
-        self._feed, self._ring, self._request = feed, feed.ring, request
+        self._feed = feed
+        self._ring = feed.ring
+        self._request = request
         self._place: StreamId | None = None
         #: the least that it was behind: a reader that resumes begins far back
         self._best = (limits.RING_MESSAGES_MAX, limits.RING_BYTES_MAX)
@@ -68,7 +70,8 @@ class FeedReader:
             StreamClosedError: the reader is too slow.
             HttpError: the journal cannot be read now.
         """
-        passes, beat_due_s = self._request.filter.passes, time.monotonic() + HEARTBEAT_PERIOD_S
+        passes = self._request.filter.passes
+        beat_due_s = time.monotonic() + HEARTBEAT_PERIOD_S
         async with aclosing(self._unfiltered()) as batches:
             async for batch in batches:
                 chosen = list(filter(passes, batch))
@@ -126,7 +129,8 @@ class FeedReader:
         self.check_pace()
         batch = []
         for message in self._ring.after(self._place.number, BATCH_MESSAGES_MAX):
-            before, place = self._place, message.id
+            before = self._place
+            place = message.id
             assert place is not None, "the ring numbers its messages"
             # a replay may have gone further in the journal than the ring had then
             is_replayed = (

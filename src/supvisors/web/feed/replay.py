@@ -38,10 +38,13 @@ class JournalReplay:
     def __init__(
         self, feed: Feed, owner: str, after: StreamId | None, since_ms: int | None
     ) -> None:
-        self._feed, self._owner = feed, owner
-        self.place = cursor = None
+        self._feed = feed
+        self._owner = owner
+        self.place = None
+        cursor = None
         if after is not None:
-            self.place, since_ms = StreamId(NOWHERE, 0, after.journal, after.record), None
+            self.place = StreamId(NOWHERE, 0, after.journal, after.record)
+            since_ms = None
             cursor = Cursor(after.journal, max(0, after.record - LOOK_BACK_RECORDS), {})
         self._machine = Synchroniser(secrets.token_hex(8), ["event"], cursor, since_ms)
 

@@ -30,7 +30,8 @@ class MessageRing:
         self.head = StreamId(secrets.token_hex(5), 0, NOWHERE, 0)
         #: by number: the message, and how many bytes were appended before it
         self._held: dict[int, tuple[StreamMessage, int]] = {}
-        self._first, self._bytes = 1, 0
+        self._first = 1
+        self._bytes = 0
         self._news = asyncio.Event()
 
     def reach(self, journal: str, record: int) -> None:

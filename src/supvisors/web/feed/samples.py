@@ -43,7 +43,8 @@ class StatisticsHistory:
     """
 
     def __init__(self, agent: AgentLink, local: Callable[[], str]) -> None:
-        self._agent, self._local = agent, local
+        self._agent = agent
+        self._local = local
         self._series: dict[tuple[str, str], _Series] = {}
 
     async def run(self) -> None:

@@ -29,7 +29,8 @@ async def follow_output(agent: AgentLink, values: Mapping[str, Any], piece: Outp
         piece: its first result.
     """
     yield [StreamMessage("output", as_json(piece))]
-    obstacle, beat_s = "", time.monotonic()
+    obstacle = ""
+    beat_s = time.monotonic()
     while True:
         await asyncio.sleep(RETRY_S if obstacle else 0 if piece["more"] else POLL_S)
         if time.monotonic() >= beat_s + HEARTBEAT_PERIOD_S:

@@ -57,12 +57,16 @@ class ClusterWatch:
         *,
         was_speaker: bool = False,
     ) -> None:
-        self.was_speaker = self._owes_difference = was_speaker
+        self.was_speaker = was_speaker
+        self._owes_difference = was_speaker
         self._raised_ms: dict[str, int] = {}
         #: of each object, the date of its last change and the number of changes with that date
         self._changes: dict[str, tuple[int, int]] = {}
-        self._cluster, self._headers, self.known = cluster, headers, known
-        self._local = self._speaker = ""
+        self._cluster = cluster
+        self._headers = headers
+        self.known = known
+        self._local = ""
+        self._speaker = ""
         self._is_watching = False
         self._led_ms: int | None = None
         self._missing_ms: dict[str, int] = {}
@@ -115,7 +119,8 @@ class ClusterWatch:
     def _release(self) -> list[Notification]:
         if not self._speaker:
             return []
-        owes, self._owes_difference = self._owes_difference, False
+        owes = self._owes_difference
+        self._owes_difference = False
         self.was_speaker = self._speaker == self._local
         if not self.was_speaker and not owes:
             return []
@@ -126,8 +131,10 @@ class ClusterWatch:
         if subject.header not in self._headers or subject.state not in HOOK_STATES[subject.header]:
             return
         name = subject.process or subject.application or "".join(subject.addresses) or "Supvisors"
-        key, text = f"{subject.header} {name}", f"{name} is {subject.state}{_details(body)}"
-        before, self.known[key] = self.known.get(key), text
+        key = f"{subject.header} {name}"
+        text = f"{name} is {subject.state}{_details(body)}"
+        before = self.known.get(key)
+        self.known[key] = text
         if text != before and (tells_new or before is not None):
             date = self._shared_date(body)
             last_date, count = self._changes.get(key, (0, 0))

@@ -42,7 +42,8 @@ class HookDispatcher:
     """The hooks of one door."""
 
     def __init__(self, hooks: HookReading, feed: Feed, state_dir: str | None, log: Log) -> None:
-        self._feed, self._log = feed, log
+        self._feed = feed
+        self._log = log
         self._store = store = HookStore(state_dir, log)
         self._since_ms = now_ms() - FIRST_LOOK_BACK_MS
         self._queues: dict[str, HookQueue] = {}
@@ -146,11 +147,10 @@ class HookDispatcher:
         if name not in self._queues:
             known = ", ".join(self._queues) or "none"
             raise HttpError("BAD_NAME", f"unknown hook '{name}'; configured hooks: {known}")
-        queue, local = self._queues[name], self._feed.board.address
-        subject, text = (
-            Subject("test", addresses=(local,)),
-            f"test message from hook {name} on {local}",
-        )
+        queue = self._queues[name]
+        local = self._feed.board.address
+        subject = Subject("test", addresses=(local,))
+        text = f"test message from hook {name} on {local}"
         if problem := await queue.try_once(
             Notification(id_of("test", now_ms()), now_ms(), subject, text)
         ):
@@ -170,7 +170,8 @@ class HookDispatcher:
         self._store.changed()
 
     async def _follow(self) -> None:
-        feed, after = self._feed, self._store.state.after
+        feed = self._feed
+        after = self._store.state.after
         while not feed.is_joined:
             await feed.ring.wait()
         ours = StreamFilter(frozenset({"event"}), addresses=frozenset({feed.board.address}))

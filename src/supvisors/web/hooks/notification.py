@@ -52,7 +52,8 @@ def id_of(header: str, *parts: object) -> str:
 
 def of_event(message: StreamMessage, local: str) -> Notification:
     """Return the happening of a process event, or of a gap in those of this host."""
-    data, subject = msgspec.json.decode(message.data), message.subject
+    data = msgspec.json.decode(message.data)
+    subject = message.subject
     if message.event == "gap" or subject is None:
         text = f"some process events from {local} may have been lost"
         gap = Subject("gap", addresses=(local,))
@@ -74,10 +75,12 @@ def of_event(message: StreamMessage, local: str) -> Notification:
 
 def summary_of(happenings: Sequence[Notification]) -> Notification:
     """Return one happening that stands for those above the rate."""
-    ids, count = [each.id for each in happenings], sum(each.count for each in happenings)
+    ids = [each.id for each in happenings]
+    count = sum(each.count for each in happenings)
     quoted = "; ".join(each.text for each in happenings[-QUOTED_MAX:])
     text = f"{count} notifications exceeded the hook's rate limit; the most recent: {quoted}"
-    subject, t_ms = Subject("summary"), happenings[-1].t
+    subject = Subject("summary")
+    t_ms = happenings[-1].t
     return Notification(id_of("summary", ids), t_ms, subject, text, {"ids": ids}, count)
 
 

@@ -55,8 +55,11 @@ class HookQueue:
         changed: Callable[[], None],
         log: Log,
     ) -> None:
-        self.hook, self.backlog = hook, backlog
-        self._deliver, self._changed, self._log = deliver, changed, log
+        self.hook = hook
+        self.backlog = backlog
+        self._deliver = deliver
+        self._changed = changed
+        self._log = log
         self._news = asyncio.Event()
         self._sent_s: deque[float] = deque(maxlen=hook.rate[0])
         self._paused_until_s = 0.0

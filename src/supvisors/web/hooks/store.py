@@ -109,4 +109,5 @@ class HookStore:
                     f"space, or make the file writable; {cost}",
                 )
             else:
-                self._saved, self.warnings = data, ()
+                self._saved = data
+                self.warnings = ()

@@ -48,7 +48,9 @@ class Expiring(Generic[_Value]):
     def __init__(
         self, life_s: float, count_max: int, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        self._life_s, self._count_max, self._clock = life_s, count_max, clock
+        self._life_s = life_s
+        self._count_max = count_max
+        self._clock = clock
         self._entries: dict[str, tuple[float, _Value]] = {}
 
     def put(self, key: str, value: _Value) -> None:
@@ -104,7 +106,10 @@ class AccessControl:
         log: Log,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._settings, self._tokens, self._log, self._clock = settings, tokens, log, clock
+        self._settings = settings
+        self._tokens = tokens
+        self._log = log
+        self._clock = clock
         self._tickets = Expiring[tuple[str, Role]](limits.TICKET_LIFE_S, ENTRIES_MAX, clock)
         self._sessions = Expiring[tuple[str, Role]](limits.SESSION_IDLE_S, ENTRIES_MAX, clock)
         self._refused_s = Expiring[list[float]](60, ENTRIES_MAX, clock)
@@ -113,7 +118,8 @@ class AccessControl:
 
     async def identify(self, request: HTTPConnection, secret: str | None) -> HttpCaller:
         """Return the caller that has a token or a session, or none; else raise `HttpError`."""
-        due_s, address = time.monotonic() + REFUSAL_S, self._address_of(request)
+        due_s = time.monotonic() + REFUSAL_S
+        address = self._address_of(request)
         if secret is None:
             is_direct = not any(name in request.headers for name in _PROXY_HEADERS)
             if self._settings.anonymous and is_direct and is_loopback(address):
@@ -152,7 +158,8 @@ class AccessControl:
 
     def open_session(self, request: HTTPConnection, ticket: str) -> HttpCaller:
         """Swap a ticket for a session; raise `HttpError` for a used or an old one."""
-        owner, address = self._tickets.pop(digest_of(ticket)), self._address_of(request)
+        owner = self._tickets.pop(digest_of(ticket))
+        address = self._address_of(request)
         if owner is None:
             raise self._refuse(address, NO_TICKET)
         secret = f"svs_{secrets.token_urlsafe(32)}"

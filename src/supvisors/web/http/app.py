@@ -70,7 +70,8 @@ class _Path:
     """The routes of one path."""
 
     def __init__(self, routes: Mapping[str, HttpRoute], access: AccessControl) -> None:
-        self._routes, self._access = routes, access
+        self._routes = routes
+        self._access = access
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
@@ -109,7 +110,8 @@ class HttpApp:
             by_path[route.path][route.method] = route
         paths = [Route(path, _Path(methods, access)) for path, methods in by_path.items()]
         self._router = Router([socket, *paths], redirect_slashes=False, default=_not_found)
-        self._settings, self._log = settings, log
+        self._settings = settings
+        self._log = log
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         scope["path"] = scope["raw_path"].decode("latin-1")

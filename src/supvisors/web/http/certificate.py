@@ -25,7 +25,9 @@ class Certificate:
     def __init__(
         self, section: ConfSection, settings: HttpSettings, context: ssl.SSLContext | None, log: Log
     ) -> None:
-        self._section, self._settings, self._log = section, settings, log
+        self._section = section
+        self._settings = settings
+        self._log = log
         self.context = context
         self.warnings: tuple[str, ...] = ()
         self._stamps: list[tuple[int, int] | None] = []
@@ -37,7 +39,8 @@ class Certificate:
             return
         self._stamps = stamps
         try:
-            self.context, self.warnings = load_tls(self._section, self._settings), ()
+            self.context = load_tls(self._section, self._settings)
+            self.warnings = ()
         except ConfigError as error:
             self.warnings = (
                 "the HTTP server cannot load the new TLS certificate and still uses the old "

@@ -61,7 +61,9 @@ class HttpListener:
         has_proxy: bool,
         cuts: Counter[str],
     ) -> None:
-        self._tls, self._has_proxy, self._cuts = tls, has_proxy, cuts
+        self._tls = tls
+        self._has_proxy = has_proxy
+        self._cuts = cuts
         self._config = Config(
             app,
             http="h11",

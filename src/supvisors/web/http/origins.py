@@ -40,7 +40,8 @@ def check_host(request: HTTPConnection, settings: HttpSettings) -> None:
 
 def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
     """Raise `HttpError` for a request that a page of another site may have made."""
-    headers, scope = request.headers, request.scope
+    headers = request.headers
+    scope = request.scope
     host = headers.get("host", "").lower()
     ours = f"{'https' if settings.proxy or settings.certificate else 'http'}://{host}"
     allowed = {

@@ -85,7 +85,8 @@ class StrictHttp(H11Protocol):
         self.conn = _StrictConnection(h11.SERVER, 2 * limits.HEADER_BYTES_MAX)
         self._timer: asyncio.TimerHandle | None = None
         self._phase: tuple[object, float | None] | None = None
-        self._is_refused = self._is_upgraded = False
+        self._is_refused = False
+        self._is_upgraded = False
 
     @property
     def is_busy(self) -> bool:
@@ -156,11 +157,13 @@ class StrictHttp(H11Protocol):
 class BoundedWebSocket(WSProtocol):
     """One WebSocket. Neither a flood of frames nor pings that are never read pile up."""
 
-    _second = _frame_count = 0
+    _second = 0
+    _frame_count = 0
 
     def data_received(self, data: bytes) -> None:
         if self._second != int(self.loop.time()):
-            self._second, self._frame_count = int(self.loop.time()), 0
+            self._second = int(self.loop.time())
+            self._frame_count = 0
         most = limits.FRAMES_PER_S_MAX if self.app_state["caller"] else limits.FIRST_FRAMES_MAX
         for first in range(0, len(data), SLICE_BYTES):
             if self.transport.is_closing():

@@ -45,7 +45,9 @@ class EventRoutes:
     """The handlers."""
 
     def __init__(self, feed: Feed, agent: AgentLink, carrier: StreamCarrier) -> None:
-        self._feed, self._agent, self._carrier = feed, agent, carrier
+        self._feed = feed
+        self._agent = agent
+        self._carrier = carrier
 
     async def stream(self, request: Request) -> ASGIApp:
         query = query_of(request)
@@ -60,7 +62,8 @@ class EventRoutes:
         return self._carrier.response(stream)
 
     async def history(self, request: Request) -> ASGIApp:
-        query, now_ms = query_of(request), selection.now_ms()
+        query = query_of(request)
+        now_ms = selection.now_ms()
         wanted = selection.parse_request(query, HISTORY_KEYS, "happening")
         since_ms = now_ms - HISTORY_SINCE_MS if wanted.since_ms is None else wanted.since_ms
         until_ms = selection.time_ms(query, "until")
@@ -71,7 +74,8 @@ class EventRoutes:
         if rest is not None:
             further = {**query, "after": str(rest[0]), "since": rest[1] + 1, "until": until_ms}
             # The link is relative, because a proxy may publish the API below any path.
-            link, until_ms = f"history?{urlencode(further, doseq=True)}", rest[1]
+            link = f"history?{urlencode(further, doseq=True)}"
+            until_ms = rest[1]
         entries += await self._happenings(wanted.filter, since_ms, until_ms)
         items = [item for _, item in sorted(entries, key=lambda entry: entry[0])]
         return compressed(request, as_json({"items": items, "next": link}) + b"\n")
@@ -83,7 +87,8 @@ class EventRoutes:
         entries: list[_Entry] = []
         if not wanted.filter.wants("event"):
             return entries, None
-        t_ms = scanned = 0
+        t_ms = 0
+        scanned = 0
         async with aclosing(replay.pages()) as pages:
             async for page in pages:
                 for message in page:

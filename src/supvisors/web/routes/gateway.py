@@ -28,7 +28,9 @@ class CommandGateway:
     """Its methods take the parameters in their order, and raise `HttpError`."""
 
     def __init__(self, agent: AgentLink, access: AccessControl, log: Log) -> None:
-        self._agent, self._access, self._log = agent, access, log
+        self._agent = agent
+        self._access = access
+        self._log = log
         self._orders: set[asyncio.Task[ControlResponse]] = set()
         self._by_key = Expiring[tuple[str, asyncio.Task[ControlResponse]]](
             limits.IDEMPOTENCY_LIFE_S, limits.IDEMPOTENCY_KEYS_MAX
@@ -46,7 +48,8 @@ class CommandGateway:
     ) -> OutcomeBody:
         """Return the outcome of an order; it has no `done` when the work has only begun."""
         self._access.confirm(caller)  # its body may have taken seconds
-        own_key, content = digest_of(f"{caller.name} {key}"), digest_of(repr((spec.name, values)))
+        own_key = digest_of(f"{caller.name} {key}")
+        content = digest_of(repr((spec.name, values)))
         first_content, task = self._by_key.get(own_key) or (content, None)
         if first_content != content:
             raise incorrect(

@@ -34,7 +34,8 @@ from supvisors.web.routes.streaming import CHECK_PERIOD_S, OpenStream, StreamCar
 SUBPROTOCOL: Final = "supvisors.v1"
 FRAME_PERIOD_S: Final = 1 / 60
 #: Close codes: that of RFC 6455 for a binary frame; ours are 4000 plus a status of HTTP.
-UNSUPPORTED_DATA, OWN_CODES = 1003, 4000
+UNSUPPORTED_DATA = 1003
+OWN_CODES = 4000
 #: The verbs, each with the other keys that it takes. `by` is ignored: the token names the caller.
 _VERBS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": (), "ping": ()}
 _STATUSES: Final = frozenset({"supvisors", "address", "application", "process", "board"})
@@ -91,11 +92,14 @@ class LiveRoute:
 
 class _Connection:
     def __init__(self, parts: LiveRoute, socket: WebSocket, caller: HttpCaller) -> None:
-        self._parts, self._socket, self._caller = parts, socket, caller
+        self._parts = parts
+        self._socket = socket
+        self._caller = caller
         self._requests: dict[int, asyncio.Task[None]] = {}
 
     async def serve(self) -> None:
-        name, role = self._caller.name, self._caller.role
+        name = self._caller.name
+        role = self._caller.role
         needs = {spec.name: spec.role for spec in ROUTED.values() if not role.includes(spec.role)}
         hello = {"name": name, "role": role, "needs": needs, "version": __version__}
         await self._tell(None, "hello", hello)
@@ -112,7 +116,8 @@ class _Connection:
 
     async def _hear(self) -> None:
         while True:
-            text, number = await _receive(self._socket), None
+            text = await _receive(self._socket)
+            number = None
             self._parts.access.confirm(self._caller)
             try:
                 request = bodies.parse_object(text)
@@ -185,14 +190,16 @@ class _Connection:
         await self._parts.carrier.carry(stream, write)
 
     async def _tail(self, number: int, request: Mapping[str, Any]) -> None:
-        spec, agent = self._allowed("read_output"), self._parts.agent
+        spec = self._allowed("read_output")
+        agent = self._parts.agent
         values = bodies.bind(spec.parameters, _object(request, "tail"))
         batches = follow_output(agent, values, await agent.ask(spec.name, *values.values()))
         stream = OpenStream(self._caller, "websocket", batches)
         await self._parts.carrier.carry(stream, lambda batch: self._send(number, batch))
 
     async def _do(self, number: int, request: Mapping[str, Any]) -> None:
-        spec, gateway = self._allowed(str(request["do"])), self._parts.gateway
+        spec = self._allowed(str(request["do"]))
+        gateway = self._parts.gateway
         values = bodies.bind(spec.parameters, _object(request, "params"))
         if spec.acts:
             result = await gateway.order(self._caller, spec, values, str(request.get("key") or ""))

@@ -197,7 +197,9 @@ class MetricsRoute:
     def __init__(
         self, feed: Feed, agent: AgentLink, counts: Callable[[], Mapping[str, Mapping[str, int]]]
     ) -> None:
-        self._feed, self._agent, self._counts = feed, agent, counts
+        self._feed = feed
+        self._agent = agent
+        self._counts = counts
         self._one_at_a_time = asyncio.Lock()
 
     async def scrape(self, request: Request) -> ASGIApp:

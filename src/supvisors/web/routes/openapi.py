@@ -77,7 +77,8 @@ def _command(spec: CommandSpec, schemas: _Json) -> _Json:
     if not spec.acts:
         results = {JSON: spec.result}
         if spec.name == "read_output":
-            others, results = [*others, *_FOLLOW], {"text/plain": str, **results, **STREAMED}
+            others = [*others, *_FOLLOW]
+            results = {"text/plain": str, **results, **STREAMED}
         return {
             "parameters": [*in_path, *(_parameter(each, "query") for each in others)],
             "responses": {"200": _response("The request succeeded.", results, schemas)},

@@ -38,7 +38,8 @@ def compressed(
     """Return a response, in gzip where the caller takes that and it pays."""
     headers = {"Vary": "Accept-Encoding"}
     if len(body) >= GZIP_BYTES_MIN and "gzip" in request.headers.get("accept-encoding", ""):
-        body, headers["Content-Encoding"] = pack(body), "gzip"
+        body = pack(body)
+        headers["Content-Encoding"] = "gzip"
     return Response(body, headers=headers, media_type=media_type)
 
 
@@ -52,7 +53,10 @@ class RestRoutes:
     def __init__(
         self, gateway: CommandGateway, agent: AgentLink, ring: MessageRing, carrier: StreamCarrier
     ) -> None:
-        self._gateway, self._agent, self._ring, self._carrier = gateway, agent, ring, carrier
+        self._gateway = gateway
+        self._agent = agent
+        self._ring = ring
+        self._carrier = carrier
 
     def routes(self) -> list[HttpRoute]:
         special = {"get_status": self._status, "read_output": self._output}
@@ -94,7 +98,8 @@ class RestRoutes:
         values = _values(spec, request, bodies.typed(spec.parameters, query))
         piece = await self._agent.ask(spec.name, *values.values())
         if flag(own, "follow"):
-            kind, batches = format_of(request, own), follow_output(self._agent, values, piece)
+            kind = format_of(request, own)
+            batches = follow_output(self._agent, values, piece)
             return self._carrier.response(OpenStream(caller_of(request), kind, batches))
         if bodies.JSON in request.headers.get("accept", ""):
             return bodies.json_response(piece)

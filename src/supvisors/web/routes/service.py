@@ -67,7 +67,8 @@ class ServiceRoutes:
     """The handlers."""
 
     def __init__(self, feed: Feed, access: AccessControl) -> None:
-        self._feed, self._access = feed, access
+        self._feed = feed
+        self._access = access
         self._document = functools.cache(lambda: as_json(document()))
 
     async def caller(self, request: Request) -> ASGIApp:

@@ -86,7 +86,8 @@ class StreamCarrier:
     """
 
     def __init__(self, access: AccessControl, log: Log) -> None:
-        self._access, self._log = access, log
+        self._access = access
+        self._log = log
         self._stopping = asyncio.Event()
         self.readers = Counter(dict.fromkeys([*MEDIA_TYPES, "websocket"], 0))
         self.ended = Counter(dict.fromkeys(["slow", "token", "agent"], 0))

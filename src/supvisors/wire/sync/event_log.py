@@ -77,7 +77,8 @@ class EventLog:
 
     def take_noted(self) -> list[tuple[str, str, int]]:
         """Return and forget the sources that became known without any event of theirs."""
-        noted, self._noted = self._noted, []
+        noted = self._noted
+        self._noted = []
         return noted
 
     def enter(self, now: float) -> list[Output]:
@@ -85,7 +86,8 @@ class EventLog:
         if self._held is None:
             return []
         self._waiting.clear()
-        lost_from, self._held = self._held + 1, 0
+        lost_from = self._held + 1
+        self._held = 0
         if self.is_replaying:
             return []
         if self.position is None:
@@ -250,7 +252,8 @@ class EventLog:
         if self.position is not None:
             self._replay(now)
             return []
-        first, self._held = self._held + 1, last
+        first = self._held + 1
+        self._held = last
         return [Gap(PROCESS_EVENT_HEADER, first, last)]
 
 

@@ -63,7 +63,8 @@ class RetryingRequest:
         Args:
             topic_of: the topic of the request in a slot.
         """
-        before, self.topic = self.topic, topic_of(self._slots.take())
+        before = self.topic
+        self.topic = topic_of(self._slots.take())
         self._asked = now
         self.due = now + self._wait_s
         self._wait_s = min(2 * self._wait_s, RETRY_LAST_S)
@@ -71,7 +72,8 @@ class RetryingRequest:
 
     def release(self) -> bytes:
         """Return what to unsubscribe, now that the answer is here."""
-        before, self.topic = self.topic, b""
+        before = self.topic
+        self.topic = b""
         return before
 
     def answered(self) -> None:

@@ -282,7 +282,8 @@ class _Statuses:
         assert self._held is not None
         if seq <= self._held[name]:
             return []
-        first, self._held[name] = self._held[name] + 1, seq
+        first = self._held[name] + 1
+        self._held[name] = seq
         return [Gap(name, first, seq)]
 
     def _difference(self, snapshot: SnapshotMessage) -> list[Output]:

@@ -117,7 +117,8 @@ class JournalPosition:
 
     def move(self, position: tuple[str, int] | None) -> None:
         """Move the position; `told` stays ahead of it, if that is on in the same journal."""
-        before, self.position = self.position, position
+        before = self.position
+        self.position = position
         reached = 0 if position is None else position[1]
         is_on = before and position and before[0] == position[0] and before[1] <= reached
         self.told = max(self.told, reached) if is_on else reached
