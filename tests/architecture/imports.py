@@ -74,10 +74,10 @@ ALLOWED = {
         "model core.messages core.rulebook core.outputs core.outbox core.state"
     ),
     "core.shared": _core("core.clock core.outbox core.state core.publication"),
-    "core.storage": _core(_CORE_BASE),
-    "core.cluster": _core(f"{_CORE_BASE} core.storage core.rulebook"),
+    "core.replication": _core(_CORE_BASE),
+    "core.cluster": _core(f"{_CORE_BASE} core.replication core.rulebook"),
     "core.orchestration": _core(
-        f"{_CORE_BASE} core.view core.cluster core.storage core.reconciler core.rulebook "
+        f"{_CORE_BASE} core.view core.cluster core.replication core.reconciler core.rulebook "
         "core.plausibility"
     ),
     "core.operators": _core(
@@ -90,55 +90,44 @@ ALLOWED = {
     "api": _allow("wire", "msgspec", PURE),
     "system": _allow("api config shared", "psutil"),
     "keys": _allow("shared system", "zmq"),
-    "state": _allow(
+    "storage": _allow(
         "api config core.inputs core.messages core.outputs core.plausibility core.records keys "
         "runs shared system",
         "msgspec",
     ),
     "bus": _allow(
         "core.inputs core.messages core.outputs core.plausibility core.records keys model runs "
-        "state.table_format system",
+        "storage.table_format system",
         "msgspec nats zmq",
     ),
     "journal": _allow("bus core.messages core.outputs model system wire", "msgspec"),
     "publisher": _allow(
         "bus.zmq.curve core.messages core.outputs journal keys model system utils wire", "zmq"
     ),
-    "relay": _allow(
-        "api bus core.messages core.outputs core.rulebook core.state.address "
-        "core.state.application_table core.view journal model system wire",
-        "msgspec",
-    ),
-    "commands": _allow("api core dump journal model wire", "msgspec"),
+    "agent.handlers": _allow("api core dump journal model wire", "msgspec"),
     "plugin": _allow("runs shared", "supervisor"),
     "supervisorctl": _allow("shared", "supervisor"),
     "agent": _allow(
-        "api bus commands config core journal keys model publisher relay rules runs shared state "
-        "system wire",
+        "api bus config core journal keys model publisher rules runs shared storage system wire",
         "msgspec zmq",
     ),
     "client": _allow("api cli.errors cli.remote.server model shared utils wire", "supervisor zmq"),
     "web": _allow(
-        "api client config model shared state.tokens system wire",
+        "api client config model shared storage.tokens system wire",
         "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
     ),
     "recording": _allow("core.outputs journal model publisher system wire", "msgspec"),
-    "top": _allow(
-        "api cli.commands.plans cli.commands.why cli.errors cli.remote cli.show client model "
-        "shared utils wire",
-        "rich textual zmq",
-    ),
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.reception client config "
-        "keys model plugin.config_hook plugin.rpc publisher recording rules shared state system "
-        "top utils web.startup wire",
-        "rich supervisor typer zmq",
+        "keys model plugin.config_hook plugin.rpc publisher recording rules shared storage system "
+        "utils web.startup wire",
+        "rich supervisor textual typer zmq",
     ),
 }
 
 #: Pairs of (importer, imported) that go against the order of the table. `cli` imports both
 #: packages, and both use its helpers. Do not add to this set.
-UPWARD_DEPENDENCIES = {("client", "cli"), ("top", "cli")}
+UPWARD_DEPENDENCIES = {("client", "cli")}
 
 
 def row_of(module: str) -> str:

@@ -278,7 +278,7 @@ def test_rejects_an_envelope_of_another_version(version: int, envelope: Envelope
 
 def test_reads_a_newer_version_that_declares_itself_compatible() -> None:
     content = json.loads(CODEC.encode(TICK)) | {"v": VERSION + 1}
-    content["new"] = content["body"]["new"] = content["body"]["beat"]["new"] = {"x": [1]}
+    content["new"] = content["body"]["new"] = content["body"]["heartbeat"]["new"] = {"x": [1]}
     assert CODEC.decode(msgspec.json.encode(content)) == TICK
 
 

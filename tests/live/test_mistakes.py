@@ -45,7 +45,7 @@ def check_refused(site: Site, *words: str) -> None:
             assert word in text, f"{word!r} is not in {text!r}"
 
 
-@pytest.mark.parametrize(("written", "option", "value", "cure"), MISTAKES.values(), ids=MISTAKES)
+@pytest.mark.parametrize(("written", "option", "value", "hint"), MISTAKES.values(), ids=MISTAKES)
 def test_at_start(site: Site, written: str, option: str, value: str, hint: str) -> None:
     site.write(CAMERA, supvisors=written)
     site.start(ready=False)

@@ -19,7 +19,7 @@ _NUMBER: Final = rb"(0|[1-9][0-9]{0,14})"
 #: The beginning of a heartbeat as `Codec.encode` writes it. Any other form is decoded in full.
 _BEGINNING: Final = re.compile(
     rb'(\{"v":\d+,"since":\d+,"body":\{"kind":"tick","boot":"\w+"),'
-    rb'"seq":%b,"sent_ms":%b,"beat":\{"number":%b,' % (_NUMBER, _NUMBER, _NUMBER)
+    rb'"seq":%b,"sent_ms":%b,"heartbeat":\{"number":%b,' % (_NUMBER, _NUMBER, _NUMBER)
 )
 _FIELDS_AFTER_NUMBER: Final = attrgetter(*(each.name for each in fields(Heartbeat)[1:]))
 

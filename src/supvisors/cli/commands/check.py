@@ -132,9 +132,17 @@ def print_findings(findings: Sequence[Finding]) -> Console:
 
 def as_dicts(findings: Sequence[Finding]) -> list[dict[str, object]]:
     """Return findings as JSON has them."""
-    keys = ("file", "line", "option", "value", "problem", "cure", "section")
     return [
-        {"severity": str(finding.severity), **{key: getattr(finding.mistake, key) for key in keys}}
+        {
+            "severity": str(finding.severity),
+            "file": finding.mistake.file,
+            "line": finding.mistake.line,
+            "option": finding.mistake.option,
+            "value": finding.mistake.value,
+            "problem": finding.mistake.problem,
+            "cure": finding.mistake.hint,
+            "section": finding.mistake.section,
+        }
         for finding in findings
     ]
 
