@@ -1,4 +1,4 @@
-"""Bad input, row by row."""
+"""The HTTP server's handling of malformed, slow and abusive clients."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ REFUSED = {
 
 
 def exchange(host: Host, data: bytes) -> bytes:
-    """Return all that comes until the door closes."""
+    """Send raw bytes and return everything received until the server closes the connection."""
     with host.anonymous.connect() as sock, sock.makefile("rb") as answer:
         sock.sendall(data)
         return answer.read()
@@ -55,7 +55,9 @@ def is_closed(sock: socket.socket) -> bool:
 
 @pytest.mark.parametrize("before", [b"", GET + b"\r\n"], ids=["first", "pipelined"])
 @pytest.mark.parametrize("case", REFUSED)
-def test_bad_http_is_refused_and_closed(host: Host, case: str, before: bytes) -> None:
+def test_malformed_http_is_rejected_and_the_connection_closed(
+    host: Host, case: str, before: bytes
+) -> None:
     status, data = REFUSED[case]
     answer = exchange(host, before + data)
     assert re.findall(rb"HTTP/1.1 (\d+) ", answer) == [
@@ -63,12 +65,14 @@ def test_bad_http_is_refused_and_closed(host: Host, case: str, before: bytes) ->
         b"%d" % status,
     ]
     assert b"application/problem+json" in answer
+    rejection = answer[answer.rindex(b"HTTP/1.1 ") :].partition(b"\r\n\r\n")[0]
+    assert all(re.match(rb"[\w-]+: ", line) for line in rejection.split(b"\r\n")[1:])
 
 
 @pytest.mark.parametrize(
     "path",
-    r"/assets/../door.py /assets/%2e%2e/door.py /assets/page.js%00 /assets\page.js /../etc/passwd "
-    "http://localhost/healthz //healthz /assets/ /assets/index.html".split(),
+    r"/assets/../server.py /assets/%2e%2e/server.py /assets/page.js%00 /assets\page.js "
+    "/../etc/passwd http://localhost/healthz //healthz /assets/ /assets/index.html".split(),
 )
 def test_only_listed_files_are_served(host: Host, path: str) -> None:
     request = f"GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n"
@@ -103,12 +107,14 @@ def test_an_asset_that_is_a_link_is_not_followed(tmp_path: Path) -> None:
         pytest.param(b"[" * 60_000, "not valid JSON", id="deep"),
     ],
 )
-def test_a_bad_body_is_refused_by_its_key(host: Host, body: bytes, word: str) -> None:
+def test_an_invalid_body_is_rejected_with_the_offending_key(
+    host: Host, body: bytes, word: str
+) -> None:
     host.alice.post("processes/radio/start", body).refuses(422, word)
-    assert host.site.info("radio")["start"] == 0
+    assert host.supervisord.info("radio")["start"] == 0
 
 
-def test_methods_media_types_and_sizes(host: Host) -> None:
+def test_wrong_methods_media_types_and_sizes_are_rejected(host: Host) -> None:
     path = "processes/radio/start"
     wrong = host.alice.get(path)
     wrong.refuses(405)
@@ -143,7 +149,7 @@ def test_slow_callers_are_closed_and_others_served(host: Host) -> None:
         wait_for(lambda: are_closed(body), every_s=0.5)
 
 
-def test_silent_connections_make_room_and_streams_stay(host: Host) -> None:
+def test_idle_connections_are_evicted_but_streams_stay_open(host: Host) -> None:
     with host.alice.stream() as messages, ExitStack() as stack:
         for _ in range(500):
             stack.enter_context(host.anonymous.connect())
@@ -152,7 +158,7 @@ def test_silent_connections_make_room_and_streams_stay(host: Host) -> None:
         until(messages, "event", name="camera")
 
 
-def test_callers_without_a_token_leave_room_for_the_others(host: Host) -> None:
+def test_anonymous_callers_cannot_use_up_all_connections(host: Host) -> None:
     with ExitStack() as stack:
         for _ in range(limits.ANONYMOUS_MAX):
             stack.enter_context(host.anonymous.stream("events?header=event"))
@@ -162,7 +168,7 @@ def test_callers_without_a_token_leave_room_for_the_others(host: Host) -> None:
     wait_for(lambda: host.anonymous.get("me").status == 200)
 
 
-def test_anonymous_dry_runs_leave_room_for_a_caller_with_a_token(host: Host) -> None:
+def test_anonymous_dry_runs_do_not_block_a_caller_with_a_token(host: Host) -> None:
     path = "addresses/alpha/loss"
     statuses = set[int]()
     is_over = threading.Event()
@@ -181,7 +187,7 @@ def test_anonymous_dry_runs_leave_room_for_a_caller_with_a_token(host: Host) -> 
             is_over.set()
 
 
-def test_strangers_that_never_read_make_room(host: Host) -> None:
+def test_anonymous_clients_that_never_read_are_evicted(host: Host) -> None:
     with ExitStack() as stack:
         for _ in range(limits.CONNECTIONS_MAX):
             sock = stack.enter_context(host.anonymous.connect())

@@ -1,8 +1,7 @@
-"""The protocols of uvicorn, with deadlines and without the leniency that helps request smuggling.
+"""Subclasses of uvicorn's protocols that add timeouts and prevent request smuggling.
 
-Invariants: a connection always has a deadline, unless its request is being answered.
-
-Source: RFC 9112, sections 2.2 (bare LF), 5.2 (folding) and 6.1 (two lengths).
+A connection always has a timeout, except while a response is in progress. The header checks follow
+RFC 9112, sections 2.2 (bare LF), 5.2 (line folding) and 6.1 (conflicting lengths).
 """
 
 from __future__ import annotations
@@ -25,9 +24,10 @@ from supvisors.api.control_socket import as_json
 from supvisors.web import limits
 from supvisors.web.problems import MEDIA_TYPE, HttpError
 
-#: How long a refused caller may go on sending; a close at once could destroy the answer.
+#: The delay before closing after an error. An immediate close could discard the response.
 LINGER_S: Final = 1.0
-#: wsproto parses all that it is given at once, so it gets slices, and frames are counted between.
+#: wsproto parses all its input at once, so it is fed slices and the frame limit is checked after
+#: each.
 SLICE_BYTES: Final = 256
 POLICY_VIOLATION: Final = 1008
 _REQUEST_LINE: Final = re.compile(rb"[^ ]+ ([^ ]+) HTTP/1\.[01]")
@@ -35,7 +35,7 @@ _SMUGGLING: Final = re.compile(rb"(?<!\r)\n|\n[ \t]")
 
 
 def check_header(received: bytes) -> None:
-    """Raise `HttpError` for a header, whole or not, that h11 would wrongly take or wait for."""
+    """Raise `HttpError` for complete or partial headers that h11 would accept but should not."""
     header = received.partition(b"\r\n\r\n")[0]
     if len(header) > limits.HEADER_BYTES_MAX:
         text = f"the request headers exceed the limit of {limits.HEADER_BYTES_MAX} bytes"
@@ -68,7 +68,7 @@ class _StrictConnection(h11.Connection):
         try:
             return super().next_event()
         except h11.RemoteProtocolError as error:
-            # what follows its colon may quote a token
+            # The rest of the message quotes the request, which may contain a token.
             why = str(error).partition(": bytearray")[0]
             raise HttpError("BAD_REQUEST", f"invalid HTTP request ({why})") from error
 
@@ -77,15 +77,16 @@ class StrictHttp(H11Protocol):
     """One HTTP connection.
 
     Attributes:
-        is_busy: a known caller is being served; else it may make room for another connection.
+        is_busy: whether an authenticated request is in progress. Otherwise the connection may be
+            evicted at the connection limit.
     """
 
     def __init__(self, config: Config, state: ServerState) -> None:
-        super().__init__(config, state, {"caller": []})  # a route puts its caller into the list
+        super().__init__(config, state, {"caller": []})  # routes add their caller to the list
         self.conn = _StrictConnection(h11.SERVER, 2 * limits.HEADER_BYTES_MAX)
         self._timer: asyncio.TimerHandle | None = None
         self._phase: tuple[object, float | None] | None = None
-        self._is_refused = False
+        self._is_rejected = False
         self._is_upgraded = False
 
     @property
@@ -94,37 +95,37 @@ class StrictHttp(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        self._allow(limits.HEADER_TIMEOUT_S)
+        self._set_timeout(limits.HEADER_TIMEOUT_S)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._allow(None)
+        self._set_timeout(None)
         self._unset_keepalive_if_required()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
-        if not self._is_refused:
+        if not self._is_rejected:
             super().data_received(data)
 
     def handle_events(self) -> None:
         try:
             super().handle_events()
         except HttpError as problem:
-            self._refuse(problem)
+            self._reject(problem)
             return
         if self.conn.their_state is h11.IDLE:
             has_begun = bool(self.conn.trailing_data[0])
-            self._allow(limits.HEADER_TIMEOUT_S if has_begun else limits.IDLE_TIMEOUT_S)
+            self._set_timeout(limits.HEADER_TIMEOUT_S if has_begun else limits.IDLE_TIMEOUT_S)
         elif self.conn.their_state is h11.SEND_BODY and not self._is_upgraded:
-            self._allow(limits.BODY_TIMEOUT_S)
+            self._set_timeout(limits.BODY_TIMEOUT_S)
         else:
-            self._allow(None)
+            self._set_timeout(None)
 
     def handle_websocket_upgrade(self, event: h11.Request) -> None:
         self._is_upgraded = True
         super().handle_websocket_upgrade(event)
 
-    def _allow(self, timeout_s: float | None) -> None:
-        """Set the deadline of a phase when it begins; further bytes do not move it."""
+    def _set_timeout(self, timeout_s: float | None) -> None:
+        """Start the timeout of a new phase. Further data in the same phase does not extend it."""
         if self._phase == (self.cycle, timeout_s):
             return
         self._phase = self.cycle, timeout_s
@@ -132,9 +133,9 @@ class StrictHttp(H11Protocol):
             self._timer.cancel()
         self._timer = self.loop.call_later(timeout_s, self.transport.close) if timeout_s else None
 
-    def _refuse(self, problem: HttpError) -> None:
-        self._is_refused = True
-        self._allow(LINGER_S)
+    def _reject(self, problem: HttpError) -> None:
+        self._is_rejected = True
+        self._set_timeout(LINGER_S)
         if (
             self.conn.our_state in (h11.SEND_RESPONSE, h11.SEND_BODY)
             and self.conn.their_http_version
@@ -146,16 +147,16 @@ class StrictHttp(H11Protocol):
             head = (
                 f"HTTP/1.1 {problem.status} {HTTPStatus(problem.status).phrase}\r\n"
                 f"content-type: {MEDIA_TYPE}\r\ncontent-length: {len(body)}\r\n"
-                "connection. Hint: close\r\n\r\n"
+                "connection: close\r\n\r\n"
             )
             self.transport.write(head.encode() + body)
         if self.transport.can_write_eof():
-            with contextlib.suppress(OSError):  # the caller has left
+            with contextlib.suppress(OSError):  # the client has disconnected
                 self.transport.write_eof()
 
 
 class BoundedWebSocket(WSProtocol):
-    """One WebSocket. Neither a flood of frames nor pings that are never read pile up."""
+    """A WebSocket that limits the frame rate, and ignores pings while the client is not reading."""
 
     _second = 0
     _frame_count = 0
@@ -170,9 +171,10 @@ class BoundedWebSocket(WSProtocol):
                 return
             try:
                 super().data_received(data[first : first + SLICE_BYTES])
-            except UnicodeError:  # wsproto takes the headers of a handshake for ASCII
+            except UnicodeError:  # wsproto decodes the handshake headers as ASCII
                 self.transport.close()
-            self._frame_count += self.close_sent  # uvicorn parses on, and handles nothing
+            # After a close, uvicorn still parses data but calls no handlers.
+            self._frame_count += self.close_sent
             if self._frame_count > most:
                 self.handle_close(CloseConnection(POLICY_VIOLATION, "too many frames"))
 
@@ -190,6 +192,6 @@ class BoundedWebSocket(WSProtocol):
         super().handle_pong(event)
 
     def handle_close(self, event: Any) -> None:
-        if self.conn.state is ConnectionState.OPEN:  # a bad frame: uvicorn would not say so
+        if self.conn.state is ConnectionState.OPEN:  # uvicorn would not report a bad frame
             self.transport.write(self.conn.send(event))
         super().handle_close(event)
