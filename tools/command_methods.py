@@ -12,8 +12,7 @@ from supvisors.api.table import SPECS, CommandSpec, Parameter
 TARGET = Path(__file__).parents[1] / "src" / "supvisors" / "client" / "commands" / "methods.py"
 HEAD = '''"""One typed method for each command. `make fmt` writes this file from their table.
 
-Must not touch: how a command is sent.
-Tests: tests/api/test_table.py.
+Do not edit it by hand; change the command table or the generator instead.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Writes what a release runs with, as an SBOM in CycloneDX (JSON): `sbom.py FILE`.
+"""Writes the runtime dependencies of a release as a CycloneDX SBOM in JSON: `sbom.py FILE`.
 
-Invariants: the same lock file gives the same bytes.
+The output is reproducible: the same lock file gives the same bytes.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def sbom(lock: str, version: str) -> dict[str, Any]:
 
 
 def page_libraries() -> list[dict[str, Any]]:
-    """Return the components that are built into the page."""
+    """Return the components that are bundled into the web UI."""
     packages = json.loads((ROOT / "page" / "package-lock.json").read_text())["packages"]
     return [
         _component("library", path.removeprefix("node_modules/"), package["version"], "npm")

@@ -1,4 +1,4 @@
-"""Takes the pictures of the README from a running demo: `make screenshots`."""
+"""Takes the screenshots for the README from a running demo: `make screenshots`."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""Key pairs: 40 characters in Z85 each, the secret one in a file of its owner alone.
+"""Creates and reads CURVE key pairs. Each key is 40 characters in the Z85 encoding.
 
-Invariants: no file is overwritten. A secret key that others may read is refused.
+Only the secret key is stored, in a file that only its owner can read. An existing file is never
+overwritten, and a secret key that other users can access is rejected.
 """
 
 from __future__ import annotations
@@ -19,14 +20,14 @@ from zmq.utils import z85
 from supvisors.shared.files import opened
 from supvisors.system.atomic_file import write_file
 
-#: Longest file that is looked at: a key with blanks around it is far shorter.
+#: The most that is read from a key file. A key with surrounding whitespace is far shorter.
 FILE_BYTES_MAX: Final = 1000
 
 _Z85_KEY = re.compile(r"[0-9A-Za-z.:+=^!/*?&<>()\[\]{}@%$#-]{40}")
 
 
 class KeysError(Exception):
-    """A file of keys is not as it should be; the text is one line: file, what is wrong, cure."""
+    """A key or key file cannot be used. The message is one line: file, problem and hint."""
 
     def __init__(self, file: str, problem: str, hint: str) -> None:
         super().__init__(" ".join(f"{file}: {problem}. {hint}.".split()))
@@ -36,10 +37,10 @@ class KeysError(Exception):
 
 
 def read_key(text: str) -> str:
-    """Return a key without the blanks around it.
+    """Validate a Z85 key, and return it without surrounding whitespace.
 
     Raises:
-        ValueError: with what is wrong with it.
+        ValueError: the key is invalid.
     """
     key = text.strip()
     if len(key) != 40:
@@ -56,22 +57,25 @@ def read_key(text: str) -> str:
 
 
 def new_pair() -> tuple[str, str]:
-    """Return a public and a secret key; no command line takes the public one for an option."""
+    """Return a new public key and secret key.
+
+    The public key never starts with `-`, which a command line would parse as an option.
+    """
     while True:
         public, secret = (key.decode("ascii") for key in zmq.curve_keypair())
         if not public.startswith("-"):
             return public, secret
 
 
-def read_secret(path: str, absent: str, none: str) -> str:
-    """Return the secret key that a file holds.
+def read_secret(path: str, missing_message: str, invalid_hint: str) -> str:
+    """Return the secret key in a file.
 
     Args:
-        absent: what to do where there is no file, after the problem.
-        none: the same for a file that holds no key.
+        missing_message: the error for a missing file, in the form `problem. Hint`.
+        invalid_hint: the hint for a file that does not contain a valid key.
 
     Raises:
-        KeysError: it is not there, it is no key, or others may read it.
+        KeysError: the file is missing, unreadable, invalid or accessible to other users.
     """
     with as_keys_error(path, "cannot be read", ACCESS):
         try:
@@ -79,7 +83,7 @@ def read_secret(path: str, absent: str, none: str) -> str:
                 mode = stat.S_IMODE(os.fstat(stream.fileno()).st_mode)
                 data = stream.read(FILE_BYTES_MAX)
         except FileNotFoundError:
-            problem, _, hint = absent.partition(". ")
+            problem, _, hint = missing_message.partition(". ")
             raise KeysError(path, problem, hint) from None
     if mode & 0o077:
         raise KeysError(
@@ -90,22 +94,22 @@ def read_secret(path: str, absent: str, none: str) -> str:
     try:
         return read_key(data.decode("ascii", "replace"))
     except ValueError as error:
-        raise KeysError(path, f"invalid secret key: {error}", none) from None
+        raise KeysError(path, f"invalid secret key: {error}", invalid_hint) from None
 
 
-def public_of(secret: str, path: str, none: str) -> str:
-    """Return the public half of the secret key that a file holds; arguments as `read_secret`."""
+def public_of(secret: str, path: str, invalid_hint: str) -> str:
+    """Derive the public key from a secret key. The other arguments are for the `KeysError`."""
     try:
         return zmq.curve_public(secret.encode("ascii")).decode("ascii")
     except zmq.ZMQError as error:
-        raise KeysError(path, f"invalid secret key ({error})", none) from error
+        raise KeysError(path, f"invalid secret key ({error})", invalid_hint) from error
 
 
 def make_pair_file(path: str) -> str:
-    """Write the secret key of a new pair to a file of its owner alone; return the public one.
+    """Create a key pair, write the secret key to a private file, and return the public key.
 
     Raises:
-        KeysError: the file is there, or cannot be written.
+        KeysError: the file already exists, or cannot be written.
     """
     public, secret = new_pair()
     with as_keys_error(
@@ -120,16 +124,16 @@ def make_pair_file(path: str) -> str:
 
 
 def public_of_file(path: str) -> str:
-    """Return the public half of what `make_pair_file` wrote.
+    """Return the public key for a file that `make_pair_file` wrote.
 
     Raises:
-        KeysError: there is none, it is no key, or others may read it.
+        KeysError: the file is missing, unreadable, invalid or accessible to other users.
     """
     hint = "Create a key file with 'supvisors keys client make FILE'"
     return public_of(read_secret(path, f"the file does not exist. {hint}", hint), path, hint)
 
 
-# --- what the system refuses ---------------------------------------------------------------
+# --- file system errors --------------------------------------------------------------------
 
 ACCESS: Final = (
     "Run the command as root or as the agent's user, and make sure that the agent's user owns "
@@ -140,7 +144,7 @@ WRITE: Final = "Run the command as root or as the agent's user, and check that t
 
 @contextmanager
 def as_keys_error(path: str, problem: str, hint: str) -> Iterator[None]:
-    """Turn what the system refuses into the words of a `KeysError`."""
+    """Convert an `OSError` in the block to a `KeysError`."""
     try:
         yield
     except OSError as error:

@@ -1,13 +1,16 @@
-"""The key store: our own key pair, and the public keys of peers and clients.
+"""The key store: this host's key pair, and the public keys of peers and clients.
 
-Invariants: an existing own key is never overwritten. The secret half leaves its file only
-inside `Keys`, which does not show it. One key belongs to one name. A file of another's key
-that cannot be read gives that one no key and is told; it takes nobody else's.
+Each file in `state_dir/keys/` holds one key, as a line of 40 Z85 characters:
 
-`self` holds the own secret key, from which its public half is computed; `peers/<address>.pub`
-and `clients/<name>.pub` hold a public key each. A key is a line of 40 characters in Z85.
-`peers/<address>.next` holds the key to which that address changes. It counts beside the other one,
-until the address uses it.
+- `self`: this host's secret key, from which the public key is derived.
+- `peers/<address>.pub` and `clients/<name>.pub`: the public key of a peer or client.
+- `peers/<address>.next`: the pending key of a peer that is rotating its key. Both keys are valid
+  until the peer starts to use the new one.
+- `peers/<address>.removed`: the revoked key of a removed host.
+
+The store never overwrites this host's key, and returns the secret key only inside `Keys`, whose
+`repr` omits it. A key belongs to only one name. An unreadable public key file is reported, and
+affects only that peer or client.
 """
 
 from __future__ import annotations
@@ -39,23 +42,23 @@ from supvisors.system.atomic_file import make_directory, sync_directory, write_f
 KEYS_NAME: Final = "keys"
 OWN_NAME: Final = "self"
 SUFFIX: Final = ".pub"
-COMING_SUFFIX: Final = ".next"
+PENDING_SUFFIX: Final = ".next"
 REMOVED_SUFFIX: Final = ".removed"
 
-#: What addresses are called: a word or an IPv6 address, and so always a file name.
+#: A valid name is a word or an IPv6 address, and is therefore safe as a file name.
 _NAME = re.compile(r"[\w:][\w.:-]*")
 _NO_OWN: Final = "this host has no key yet. Run 'supvisors keys init'"
 _BAD_OWN: Final = "Restore the file, or remove it and run 'supvisors keys init'"
 
 
 class KeyKind(Enum):
-    """The use of another's key: the bus, or the events. No key opens both."""
+    """Whether a public key gives access to the bus or to the event interface; never to both."""
 
     PEER = "host"
     CLIENT = "client"
 
 
-#: How an operator comes by a key, and what to do with it.
+#: Hints for error messages, by kind of key.
 _SHOWN: Final = {
     KeyKind.PEER: "Run 'supvisors keys show' on that host to print its public key",
     KeyKind.CLIENT: "Use the public key that 'supvisors keys client make' printed",
@@ -73,14 +76,15 @@ _NAMES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """The contents of the store at an instant. Keys are in Z85.
+    """A snapshot of the key store. All keys are in Z85.
 
     Attributes:
-        public, secret: our own pair.
+        public, secret: this host's key pair.
         peers: address -> public key, for the bus.
         clients: name -> public key, for the event interface.
-        problems: what is wrong, and the cure, for each file that gives no key.
-        coming: address -> the key to which it changes, and which counts beside the other one.
+        problems: a problem and a hint for each key file that is ignored.
+        pending: address -> the key that the peer is rotating to. It is valid beside the current
+            key.
         removed: the keys of removed hosts. They grant no access.
     """
 
@@ -89,16 +93,12 @@ class Keys:
     peers: Mapping[str, str]
     clients: Mapping[str, str]
     problems: tuple[tuple[str, str], ...] = ()
-    coming: Mapping[str, str] = field(default_factory=dict)
+    pending: Mapping[str, str] = field(default_factory=dict)
     removed: frozenset[str] = frozenset()
 
 
 class KeyStore:
-    """The files under `state_dir/keys/`.
-
-    Args:
-        state_dir: the option.
-    """
+    """Reads and writes the files in `state_dir/keys/`."""
 
     def __init__(self, state_dir: str) -> None:
         self.directory = os.path.join(state_dir, KEYS_NAME)
@@ -110,10 +110,10 @@ class KeyStore:
     # --- our own key -----------------------------------------------------------------------
 
     def has_own(self) -> bool:
-        """Tell whether there is an own key, or something in its place.
+        """Return whether this host's key file exists, even if it is invalid.
 
         Raises:
-            KeysError: the directory may not be looked at.
+            KeysError: the directory cannot be accessed.
         """
         with as_keys_error(self.own_path, "cannot be accessed", ACCESS):
             try:
@@ -123,10 +123,10 @@ class KeyStore:
         return True
 
     def init(self) -> str:
-        """Make our own pair of keys; return the public one.
+        """Create this host's key pair, and return the public key.
 
         Raises:
-            KeysError: there is one already, or it cannot be written.
+            KeysError: the host already has a key, or the file cannot be written.
         """
         public, secret = new_pair()
         with as_keys_error(self.own_path, "cannot be written", WRITE):
@@ -143,10 +143,10 @@ class KeyStore:
         return public
 
     def public(self) -> str:
-        """Return the public half of our own key.
+        """Return this host's public key.
 
         Raises:
-            KeysError: there is none, it is no key, or others may read it.
+            KeysError: the secret key is missing, invalid or accessible to other users.
         """
         return self._public_of(self._secret())
 
@@ -163,7 +163,7 @@ class KeyStore:
             key = read_key(text)
         except ValueError as error:
             raise KeysError(path, str(error), _SHOWN[kind]) from None
-        self._refuse_taken(path, name, key, kind)
+        self._check_unused(path, name, key, kind)
         return key
 
     def add(
@@ -187,20 +187,22 @@ class KeyStore:
             )
         with as_keys_error(path, "cannot be written", WRITE):
             make_directory(os.path.dirname(path))
-            self._forget_coming(name, kind)
+            self._delete_pending(name, kind)
             write_file(path, f"{key}\n".encode())
             with suppress(FileNotFoundError):
                 os.unlink(path.removesuffix(SUFFIX) + REMOVED_SUFFIX)
 
     def revoke(self, name: str) -> None:
-        """Revoke the key of a removed host. It is kept so that the host can be told the reason.
+        """Revoke the key of a removed host.
+
+        The key is kept under another name, so that the host can be recognised and sent the reason.
 
         Raises:
             KeysError: the file cannot be renamed.
         """
         path = self._path_of(name, KeyKind.PEER)
         with as_keys_error(path, "cannot be renamed", WRITE):
-            self._forget_coming(name, KeyKind.PEER)
+            self._delete_pending(name, KeyKind.PEER)
             os.rename(path, path.removesuffix(SUFFIX) + REMOVED_SUFFIX)
             sync_directory(self._peers)
 
@@ -211,14 +213,14 @@ class KeyStore:
                 os.unlink(path)
 
     def remove(self, name: str, kind: KeyKind = KeyKind.PEER) -> None:
-        """Forget a key.
+        """Delete the public key of a peer or client, and any pending key.
 
         Raises:
-            KeysError: there is none, or it cannot be removed.
+            KeysError: no key is stored for the name, or the file cannot be removed.
         """
         path = self._path_of(name, kind)
         with as_keys_error(path, "cannot be removed", WRITE):
-            self._forget_coming(name, kind)
+            self._delete_pending(name, kind)
             try:
                 os.unlink(path)
             except FileNotFoundError:
@@ -228,14 +230,14 @@ class KeyStore:
                 ) from None
 
     def stored_ns(self, name: str) -> int:
-        """Return when the key of an address was written, in POSIX ns; 0 without one."""
+        """Return when a peer's key was written, in POSIX ns, or 0 if there is no key."""
         try:
             return os.stat(self._path_of(name, KeyKind.PEER)).st_mtime_ns
         except OSError:
             return 0
 
     def peers(self) -> dict[str, str]:
-        """Return address -> public key; files that give no key are left out.
+        """Return address -> public key, omitting invalid and duplicate keys.
 
         Raises:
             KeysError: the directory cannot be read.
@@ -246,28 +248,28 @@ class KeyStore:
         """Return name -> public key of peers or of clients, as `peers` does."""
         return self._read_all(kind, [])
 
-    # --- an address changes its key --------------------------------------------------------
+    # --- key rotation of a peer ------------------------------------------------------------
 
-    def expect(self, name: str, text: str) -> None:
-        """Take the key to which an address changes, beside the one that is held.
+    def add_pending(self, name: str, text: str) -> None:
+        """Store the key that a peer is rotating to, in addition to its current key.
 
         Raises:
             KeysError: as `check`, or the write failed.
         """
         key = self.check(name, text)
-        path = self._coming_path(name)
+        path = self._pending_path(name)
         with as_keys_error(path, "cannot be written", WRITE):
             write_file(path, f"{key}\n".encode())
 
-    def settle(self, name: str, key: str) -> None:
-        """Let the key that was expected take the place of the other one: the address uses it.
+    def activate_pending(self, name: str, key: str) -> None:
+        """Replace a peer's current key with its pending key, if the pending key is still `key`.
 
         Raises:
-            KeysError: it cannot be written.
+            KeysError: the file cannot be renamed.
         """
-        path = self._coming_path(name)
-        if self.coming().get(name) != key:
-            return  # an operator was faster
+        path = self._pending_path(name)
+        if self.pending_keys().get(name) != key:
+            return  # an operator has changed the key in the meantime
         with as_keys_error(path, "cannot be renamed", WRITE):
             try:
                 os.rename(path, self._path_of(name, KeyKind.PEER))
@@ -275,9 +277,9 @@ class KeyStore:
                 return
             sync_directory(self._peers)
 
-    def coming(self) -> dict[str, str]:
-        """Return address -> the key to which it changes; files that give no key are left out."""
-        return self._peer_keys(COMING_SUFFIX)
+    def pending_keys(self) -> dict[str, str]:
+        """Return address -> the key that the peer is rotating to, omitting invalid files."""
+        return self._peer_keys(PENDING_SUFFIX)
 
     def _peer_keys(self, suffix: str) -> dict[str, str]:
         keys = {}
@@ -289,36 +291,37 @@ class KeyStore:
                 continue
         return keys
 
-    def _coming_path(self, name: str) -> str:
-        return self._path_of(name, KeyKind.PEER).removesuffix(SUFFIX) + COMING_SUFFIX
+    def _pending_path(self, name: str) -> str:
+        return self._path_of(name, KeyKind.PEER).removesuffix(SUFFIX) + PENDING_SUFFIX
 
-    def _forget_coming(self, name: str, kind: KeyKind) -> None:
+    def _delete_pending(self, name: str, kind: KeyKind) -> None:
         if kind is KeyKind.PEER:
             with suppress(FileNotFoundError):
-                os.unlink(self._coming_path(name))
+                os.unlink(self._pending_path(name))
 
     # --- for the agent ---------------------------------------------------------------------
 
     def load(self) -> Keys:
-        """Return all that the store holds.
+        """Read all keys.
 
         Raises:
-            KeysError: our own key is not as it must be, or a directory cannot be read.
+            KeysError: this host's key is missing or invalid, or a directory is unreadable or
+                writable by other users.
         """
-        self._refuse_exposure()
+        self._check_permissions()
         secret = self._secret()
         return self._with_others(self._public_of(secret), secret)
 
     def reload(self, keys: Keys) -> Keys | None:
-        """Return the keys in force now, None when they are those that are known.
+        """Return the current keys, or None if they have not changed from `keys`.
 
-        Our own pair stays what it was while its file holds none. While no file changes this costs
-        one look at each.
+        The previous key pair is kept while this host's key file is invalid. If no file has changed,
+        the call costs one `stat` per file.
 
         Raises:
             KeysError: a directory cannot be read.
         """
-        stamp = self._look()
+        stamp = self._fingerprint()
         if stamp == self._stamp:
             return None
         try:
@@ -326,7 +329,7 @@ class KeyStore:
             current = self._with_others(self._public_of(secret), secret)
         except KeysError:
             current = self._with_others(keys.public, keys.secret)
-        self._stamp = stamp  # taken before the reading: what changes meanwhile is seen next time
+        self._stamp = stamp  # taken before reading, so a concurrent change is seen next time
         return current if current != keys else None
 
     # --- reading ---------------------------------------------------------------------------
@@ -342,16 +345,16 @@ class KeyStore:
         peers = self._read_all(KeyKind.PEER, problems, public)
         clients = self._read_all(KeyKind.CLIENT, problems, public)
         uses = Counter([public, *peers.values(), *clients.values()])
-        coming = {name: key for name, key in self.coming().items() if name in peers}
-        uses.update(coming.values())
-        coming = {name: key for name, key in coming.items() if uses[key] == 1}
+        pending = {name: key for name, key in self.pending_keys().items() if name in peers}
+        uses.update(pending.values())
+        pending = {name: key for name, key in pending.items() if uses[key] == 1}
         removed = frozenset(self._peer_keys(REMOVED_SUFFIX).values())
-        return Keys(public, secret, peers, clients, tuple(problems), coming, removed)
+        return Keys(public, secret, peers, clients, tuple(problems), pending, removed)
 
     def _read_all(
         self, kind: KeyKind, problems: list[tuple[str, str]], own: str = ""
     ) -> dict[str, str]:
-        """Return name -> key of a directory; a key that two files hold belongs to neither."""
+        """Return name -> key for one directory. A key that is in several files is omitted."""
         directory = self._directory(kind)
         keys: dict[str, str] = {}
         for name, path in _key_files(directory):
@@ -366,17 +369,19 @@ class KeyStore:
                 hint = f"Run 'supvisors keys {_ADD[kind]} {name} KEY' again"
                 problems.append((f"the key file {path} is ignored: {reason}", hint))
         for name, key in list(keys.items()):
-            if twins := [other for other, its in keys.items() if its == key and other != name]:
+            if duplicates := [
+                other for other, other_key in keys.items() if other_key == key and other != name
+            ]:
                 path = os.path.join(directory, f"{name}{SUFFIX}")
                 problem = (
                     f"the key file {path} is ignored: the same key is also stored for "
-                    f"{', '.join(twins)}"
+                    f"{', '.join(duplicates)}"
                 )
                 problems.append((problem, "Remove the file that has the wrong key"))
         return {n: k for n, k in keys.items() if list(keys.values()).count(k) == 1}
 
-    def _refuse_exposure(self) -> None:
-        """A user that may write to these directories may let anybody in."""
+    def _check_permissions(self) -> None:
+        """Raise `KeysError` if other users can write to a directory, and so authorise any key."""
         for directory in (self.directory, self._peers, self._clients):
             if os.path.isdir(directory) and (mode := os.stat(directory).st_mode) & 0o022:
                 raise KeysError(
@@ -385,17 +390,17 @@ class KeyStore:
                     f"Run 'chmod 700 {directory}'",
                 )
 
-    def _refuse_taken(self, path: str, name: str, key: str, kind: KeyKind) -> None:
+    def _check_unused(self, path: str, name: str, key: str, kind: KeyKind) -> None:
         hint = _SHOW_AND_ADD[kind].format(name=name)
         if self.has_own() and key in (self.public(), self._secret()):
             raise KeysError(path, "the given key is this host's own key", hint)
-        for its_kind in KeyKind:
-            for other, its in self.others(its_kind).items():
-                if its == key and (other, its_kind) != (name, kind):
-                    who = other if its_kind is kind else f"the {its_kind.value} {other}"
-                    raise KeysError(path, f"the given key already belongs to {who}", hint)
-        for other, its in self.coming().items():
-            if its == key and (other, KeyKind.PEER) != (name, kind):
+        for other_kind in KeyKind:
+            for other, other_key in self.others(other_kind).items():
+                if other_key == key and (other, other_kind) != (name, kind):
+                    owner = other if other_kind is kind else f"the {other_kind.value} {other}"
+                    raise KeysError(path, f"the given key already belongs to {owner}", hint)
+        for other, other_key in self.pending_keys().items():
+            if other_key == key and (other, KeyKind.PEER) != (name, kind):
                 raise KeysError(path, f"the given key is the pending new key of {other}", hint)
 
     def _directory(self, kind: KeyKind) -> str:
@@ -404,28 +409,28 @@ class KeyStore:
     def _path_of(self, name: str, kind: KeyKind) -> str:
         directory = self._directory(kind)
         if not _NAME.fullmatch(name):
-            whose, hint = _NAMES[kind]
-            raise KeysError(directory, f"{name!r} is not a valid name for {whose}", hint)
+            description, hint = _NAMES[kind]
+            raise KeysError(directory, f"{name!r} is not a valid name for {description}", hint)
         return os.path.join(directory, f"{name}{SUFFIX}")
 
-    def _look(self) -> tuple[tuple[str, int, int, int], ...]:
-        """Return what changes with any key: name, inode, size and date of every file."""
+    def _fingerprint(self) -> tuple[tuple[str, int, int, int], ...]:
+        """Return the path, inode, size and mtime of each key file, to detect changes."""
         paths = [self.own_path]
         paths += (path for _, path in _key_files(self._peers))
-        paths += (path for _, path in _key_files(self._peers, COMING_SUFFIX))
+        paths += (path for _, path in _key_files(self._peers, PENDING_SUFFIX))
         paths += (path for _, path in _key_files(self._clients))
-        looks = []
+        entries = []
         for path in paths:
             try:
                 info = os.stat(path)
             except OSError:
                 continue
-            looks.append((path, info.st_ino, info.st_size, info.st_mtime_ns))
-        return tuple(looks)
+            entries.append((path, info.st_ino, info.st_size, info.st_mtime_ns))
+        return tuple(entries)
 
 
 def _key_files(directory: str, suffix: str = SUFFIX) -> Iterator[tuple[str, str]]:
-    """Yield name and path of every key in a directory, sorted; none when it is not there."""
+    """Yield the name and path of each key file, sorted. A missing directory yields nothing."""
     with as_keys_error(directory, "cannot be read", ACCESS):
         try:
             files = sorted(os.listdir(directory))

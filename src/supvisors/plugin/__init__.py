@@ -1,11 +1,11 @@
 """The part of Supvisors that runs inside supervisord.
 
-Invariants: nothing here ever ends, blocks or slows supervisord; what is not understood is
-logged and lived with. Module globals survive a reload.
+Code in this package must never terminate, block or slow down supervisord. It logs unexpected errors
+and continues. Module globals survive a reload of supervisord.
 
-Supervisor imports this module while it reads its configuration; that is when the hook of
-`config_hook.py` is set. It calls the factory once for each HTTP server, before it daemonises;
-sockets are therefore opened at its `SupervisorRunningEvent`.
+Supervisor imports this module while it reads its configuration, and the import installs the hooks.
+It then calls the factory once for each HTTP server. That happens before supervisord daemonises, so
+sockets are opened later, on `SupervisorRunningEvent`.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from supvisors.plugin.assembly import Assembly
 from supvisors.plugin.event_listeners import hide_own_programs
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc import access
-from supvisors.plugin.rpc.callers import note_callers
+from supvisors.plugin.rpc.callers import track_callers
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
-from supvisors.plugin.rpc.responses import count_bytes
+from supvisors.plugin.rpc.responses import fix_content_length
 from supvisors.plugin.tap.start_commands import check_start_commands
 
 __all__ = ["make_supvisors_rpcinterface"]
@@ -29,22 +29,22 @@ _guard = Guard()
 _guard.wrap(config_hook.install, None)(_guard)
 _guard.wrap(leave_agent_out_of_stop_all, None)(_guard)
 _guard.wrap(hide_own_programs, None)(_guard)
-_guard.wrap(count_bytes, None)()
-_guard.wrap(note_callers, None)()
+_guard.wrap(fix_content_length, None)()
+_guard.wrap(track_callers, None)()
 _assembly = Assembly(_guard)
 _guard.wrap(check_start_commands, None)(_guard, _assembly.runs)
 
 
 def make_supvisors_rpcinterface(supervisord: Any, **extras: str) -> SupvisorsRPCInterface:
-    """Return the namespace `supvisors` for one HTTP server of supervisord.
+    """Return the XML-RPC namespace `supvisors` for one HTTP server of supervisord.
 
     Args:
         supervisord: Supervisor's `Supervisor` object.
-        extras: further options of `[rpcinterface:supvisors]`: `xmlrpc_commands`; any other is
-            reported, since an exception here would end supervisord.
+        extras: the other options of `[rpcinterface:supvisors]`. Only `xmlrpc_commands` is known.
+            Unknown options are logged, because an exception here would terminate supervisord.
     """
     _guard.log_to(supervisord.options.logger)
     xmlrpc_commands = extras.pop(access.OPTION, "")
     _guard.wrap(_assembly.attach, None)(supervisord, sorted(extras))
-    allowed = _guard.wrap(_assembly.next_access, access.SHUT)(xmlrpc_commands)
+    allowed = _guard.wrap(_assembly.next_access, access.DENY_ALL)(xmlrpc_commands)
     return SupvisorsRPCInterface(_assembly.calls, allowed)

@@ -1,6 +1,6 @@
-"""The verbs that supervisord performs for the agent, none of which waits.
+"""The actions that supervisord performs at the agent's request.
 
-Invariants: every verb gets exactly one result: done, or a fault in Supervisor's terms.
+No action blocks. Every request gets exactly one result: success, or one of Supervisor's faults.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ from supvisors.plugin.tap.run_control import RunControl
 from supvisors.runs import RunCommand
 from supvisors.shared.run_json import command_from_json
 
-#: Most that is read of a log.
+#: The maximum number of bytes that one request reads from a log.
 TAIL_BYTES_MAX = 64 * 1024
 
 
 class SupervisorActions:
-    """Verbs on one supervisord.
+    """Performs the agent's requests on one supervisord.
 
     Args:
         supervisord: Supervisor's `Supervisor` object.
-        soon: makes its loop turn once more at once.
-        handle_probe: has supervisord answer peers (`ProbePort.take`).
+        soon: makes supervisord run its next loop iteration without waiting.
+        handle_probe: configures the liveness probe port; see `ProbePort.configure`.
     """
 
     def __init__(
@@ -47,10 +47,11 @@ class SupervisorActions:
         self._supervisord = supervisord
         self._rpc = SupervisorNamespaceRPCInterface(supervisord)
         self._soon = soon
-        self._take_witness = handle_probe
-        #: by namespec and channel, the end of the log before our last start
-        self._run_began: dict[tuple[str, str], tuple[int, int]] = {}
-        self._table: dict[str, Callable[..., str | None]] = {
+        self._configure_probes = handle_probe
+        #: (namespec, channel) -> the offset and file ID of the log's end before the agent's last
+        #: start command.
+        self._run_log_positions: dict[tuple[str, str], tuple[int, int]] = {}
+        self._handlers: dict[str, Callable[..., str | None]] = {
             "start": self._start,
             "stop": self._stop,
             "cancel": self._cancel,
@@ -58,36 +59,36 @@ class SupervisorActions:
             "tail": self._tail,
             "restart": self._restart,
             "shutdown": self._shutdown,
-            "witness": self._witness,
+            "witness": self._handle_probe_request,
             "reread": lambda: json.dumps(update.reread()),
             "update": lambda digest: json.dumps(update.begin(digest)),
             "progress": lambda: json.dumps(update.progress()),
         }
 
-    def perform(self, line: dict[str, Any]) -> dict[str, Any]:
-        """Perform `{"do": verb, "id": …, **arguments}` and return its result.
+    def perform(self, request: dict[str, Any]) -> dict[str, Any]:
+        """Perform the request `{"do": action, "id": …, **arguments}` and return its result.
 
-        A verb is refused after its `until_ns`, a date on the clock of `monotonic_ns`. So a frozen
-        supervisord performs no stale order when it goes on.
+        A request is rejected after its deadline `until_ns`, on the clock of `monotonic_ns`. This
+        keeps a supervisord that was suspended from executing stale commands when it resumes.
 
         Returns:
-            `{"type": "done", "id": …}`, with `fault` (a name of Supervisor's `Faults`) and
-            `text` when it was refused, with `result` when something was asked for.
+            `{"type": "done", "id": …}`. A failure adds `fault` (a name in Supervisor's `Faults`)
+            and `text`. An action that returns a value adds `result`.
         """
-        arguments = {k: v for k, v in line.items() if k not in ("do", "id", "until_ns")}
-        done = {"type": "done", "id": line.get("id")}
-        verb = self._table.get(str(line.get("do")))
+        arguments = {k: v for k, v in request.items() if k not in ("do", "id", "until_ns")}
+        done = {"type": "done", "id": request.get("id")}
+        action = self._handlers.get(str(request.get("do")))
         try:
-            if verb is None:
-                raise RPCError(Faults.UNKNOWN_METHOD, str(line.get("do")))
-            until_ns = line.get("until_ns")
+            if action is None:
+                raise RPCError(Faults.UNKNOWN_METHOD, str(request.get("do")))
+            until_ns = request.get("until_ns")
             if until_ns is not None and monotonic_ns() > until_ns:
                 raise RPCError(
                     Faults.FAILED,
                     "the request expired before supervisord read it; supervisord was blocked or "
                     "suspended",
                 )
-            result = verb(**arguments)
+            result = action(**arguments)
         except RPCError as error:
             return {**done, "fault": getFaultDescription(error.code), "text": error.text}
         except (TypeError, ValueError) as error:
@@ -101,9 +102,9 @@ class SupervisorActions:
         if command is not None and self._tracker.is_last_run(hooks.namespec, command):
             return  # the master repeats a command until it receives the report
         try:
-            with self._runs.starting(hooks, command), hooks.causes.given(cause):
+            with self._runs.starting(hooks, command), hooks.causes.attributed_to(cause):
                 for channel, log in hooks.logs.items():
-                    self._run_began[namespec, channel] = log.end()
+                    self._run_log_positions[namespec, channel] = log.end()
                 hooks.start_with_args(extra_args, lambda: self._rpc.startProcess(namespec, False))
         except RPCError as error:
             error.text = without_command_line(error.text, hooks.process.config.command)
@@ -113,10 +114,10 @@ class SupervisorActions:
         command = None if run is None else command_from_json(run)
         hooks = self._target(namespec, command)
         was_active = self._tracker.stop_by_command(hooks.namespec, command)
-        with hooks.causes.given(cause):
+        with hooks.causes.attributed_to(cause):
             if was_active and hooks.process.state == ProcessStates.EXITED:
                 # Supervisor cannot stop a process that is waiting for `autorestart`.
-                hooks.causes.assume(cause)
+                hooks.causes.set_cause(cause)
                 hooks.process.change_state(ProcessStates.STOPPED)
             elif was_active or command is None:
                 self._rpc.stopProcess(namespec, False)
@@ -136,13 +137,14 @@ class SupervisorActions:
             raise
 
     def _tail(self, namespec: str, argument: str) -> str:
-        """Return the end of a log; `argument` is the channel and a number of bytes.
+        """Return the end of a log. `argument` is `CHANNEL BYTES`.
 
-        With an offset and a file id after these, return that `LogPiece` as JSON. The word `run`
-        stands for the place of the last start that an agent ordered, else for the end.
+        If an offset and a file ID follow, return that `LogPiece` as JSON. `run` in their place
+        selects the output since the agent last started the process, or the end of the log if it
+        never did.
         """
         logs = self._hooks(namespec).logs
-        channel, length, *place = argument.split()
+        channel, length, *position = argument.split()
         if channel not in CHANNELS or int(length) < 0:
             raise ValueError(
                 f"invalid log request '{argument}'; expected a channel and a size, such as "
@@ -152,32 +154,32 @@ class SupervisorActions:
             raise RPCError(Faults.NO_FILE, f"{namespec} has no {channel} log file")
         count = min(int(length), TAIL_BYTES_MAX)
         try:
-            if place:
-                began = self._run_began.get((namespec, channel)) or log.end()
-                offset, file_id = began if place == ["run"] else map(int, place)
+            if position:
+                began = self._run_log_positions.get((namespec, channel)) or log.end()
+                offset, file_id = began if position == ["run"] else map(int, position)
                 return json.dumps(log.read(count, offset, file_id), ensure_ascii=False)
             return log.read(count, -count, 0).text
         except OSError as error:
             raise RPCError(Faults.NO_FILE, f"{log.path}: {error.strerror}") from error
 
     def _restart(self) -> None:
-        self._leave(SupervisorStates.RESTARTING)
+        self._set_mood(SupervisorStates.RESTARTING)
 
     def _shutdown(self) -> None:
-        self._leave(SupervisorStates.SHUTDOWN)
+        self._set_mood(SupervisorStates.SHUTDOWN)
 
-    def _leave(self, mood: int) -> None:
-        # a shutdown that goes on is not turned into a restart
+    def _set_mood(self, mood: int) -> None:
+        # `min` keeps a shutdown in progress from becoming a restart.
         self._supervisord.options.mood = min(mood, self._supervisord.options.mood)
 
-    def _witness(self, secret: str, host: str, port: int) -> None:
-        problem = self._take_witness(secret, host, port)
+    def _handle_probe_request(self, secret: str, host: str, port: int) -> None:
+        problem = self._configure_probes(secret, host, port)
         if problem:
             raise RPCError(Faults.FAILED, problem)
 
     def _hooks(self, namespec: str) -> ProcessHooks:
         hooks = hooks_of(self._process(namespec))
-        assert hooks is not None, "every process is held from its creation on"
+        assert hooks is not None, "every process has hooks from its creation"
         return hooks
 
     def _process(self, namespec: str) -> Any:
@@ -189,13 +191,13 @@ class SupervisorActions:
         return process
 
 
-def failed(line: dict[str, Any]) -> dict[str, Any]:
-    """Return the result of a verb that an error of ours or of Supervisor's ended.
+def failed(request: dict[str, Any]) -> dict[str, Any]:
+    """Return the result for a request that raised an internal error.
 
-    Without one, the agent would wait for ever.
+    Without a result, the agent would wait forever.
     """
     text = (
-        f"internal error in supervisord during the action '{line.get('do')}'. "
+        f"internal error in supervisord during the action '{request.get('do')}'. "
         "Hint: see supervisord's log"
     )
-    return {"type": "done", "id": line.get("id"), "fault": "FAILED", "text": text}
+    return {"type": "done", "id": request.get("id"), "fault": "FAILED", "text": text}

@@ -1,7 +1,7 @@
-"""The agent as a program of supervisord: its process, its watchdog, its refusal.
+"""Supervises the agent, which runs as a program of supervisord.
 
-Invariants: the agent is started again after it hangs or dies, however often, and not after it
-refused the configuration; an operator's stop and start are done as ordered.
+The agent is restarted whenever it hangs or dies, without a limit, unless it has rejected the
+configuration. An operator can still stop and start it.
 """
 
 from __future__ import annotations
@@ -22,17 +22,18 @@ from supervisor.states import getProcessStateDescription
 from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.http_program import is_http_server
-from supvisors.plugin.own_program import STEADY_S, OwnProgram
+from supvisors.plugin.own_program import STABLE_S, OwnProgram
 from supvisors.plugin.tap.process_hooks import spawn_error_of
 
-#: TICK_5 events in a row without a beat of the agent after which it is replaced. Ticks are
-#: counted, not seconds: a pause of supervisord itself yields one tick, and by then its
-#: sockets were read.
+#: The agent is killed after this many consecutive TICK_5 events without a heartbeat. Counting ticks
+#: instead of seconds tolerates a pause of supervisord itself: a pause produces only one tick, and
+#: supervisord reads its sockets before that.
 SILENT_TICKS_MAX = 3
-#: So many more it has for its first word: a host that starts everything at once is slow.
-FIRST_WORD_TICKS = 9
-#: States of a program that runs, or that Supervisor starts again without being asked.
-COMING_BACK = (
+#: Extra ticks allowed before the first heartbeat, because a host is slow while it starts all its
+#: programs.
+STARTUP_TICKS = 9
+#: The states in which a program is running or will be restarted automatically.
+RESTARTABLE_STATES = (
     ProcessStates.STARTING,
     ProcessStates.RUNNING,
     ProcessStates.BACKOFF,
@@ -41,7 +42,7 @@ COMING_BACK = (
 
 
 class AgentProgram(OwnProgram):
-    """The agent's process in one supervisord."""
+    """The agent's process, with a watchdog that kills it if it stops responding."""
 
     def __init__(self, guard: Guard) -> None:
         super().__init__(guard, "the agent", is_agent)
@@ -53,22 +54,22 @@ class AgentProgram(OwnProgram):
         events.subscribe(events.Tick5Event, self._guard.wrap(self._on_tick, None))
 
     def pid(self) -> int:
-        """Process id of the agent, 0 when it does not run."""
+        """Return the agent's process ID, or 0 if it is not running."""
         process = self.process()
         return process.pid if process is not None else 0
 
     def uid(self) -> int:
-        """User that the agent runs as."""
+        """Return the ID of the user that the agent runs as."""
         return user_of(self.process())
 
     def heartbeat(self) -> None:
-        """The agent has said something."""
+        """Reset the watchdog. Call this for every message from the agent."""
         self._silent_ticks = 0
 
     def why_absent(self) -> str:
-        """Return one line that tells why no agent answers, and what to do."""
-        if self.refusal:
-            return self.refusal
+        """Return a one-line message that explains why the agent does not respond, with a hint."""
+        if self.config_error:
+            return self.config_error
         if self.wait_reason:
             return f"the agent cannot start yet (retrying automatically): {self.wait_reason}"
         process = self.process()
@@ -77,51 +78,52 @@ class AgentProgram(OwnProgram):
                 "supervisord has no program named supvisors, which runs the agent. Hint: run "
                 "'supervisorctl update' to add it"
             )
-        if process.state == ProcessStates.BACKOFF and self.deaths > 1:
+        if process.state == ProcessStates.BACKOFF and self.exit_count > 1:
             return (
-                f"the agent does not answer because it has exited {self.deaths} times in a row "
+                f"the agent does not answer because it has exited {self.exit_count} times in a row "
                 "(retrying automatically). Hint: run 'supervisorctl tail supvisors' to see why"
             )
         state = getProcessStateDescription(process.state)
         hint = "run 'supervisorctl start supvisors'"
-        if process.state in COMING_BACK:
+        if process.state in RESTARTABLE_STATES:
             hint = "try again in a few seconds"
         return f"the agent does not answer, and its process is {state}. Hint: {hint}, " + (
             "or check its log with 'supervisorctl tail supvisors'"
         )
 
-    def fate(self) -> tuple[str, str]:
-        """Return for peers that do not hear the agent what became of it, and why.
+    def status_for_peers(self) -> tuple[str, str]:
+        """Return the agent's status and its reason, for peers that cannot reach the agent.
 
-        It is `runs`, `stopped` by an operator, `refused` its options, or `dies` again and again.
+        The status is `runs`, `stopped` (by an operator), `refused` (it rejected its configuration)
+        or `dies` (it keeps exiting).
         """
-        if self.refusal:
-            return "refused", self.refusal
+        if self.config_error:
+            return "refused", self.config_error
         process = self.process()
         if process is None or process.state in (ProcessStates.STOPPED, ProcessStates.STOPPING):
             return "stopped", ""
         if self.wait_reason:
             return "dies", self.wait_reason
-        is_steady = time.monotonic() >= self._born_s + STEADY_S
-        if not process.pid or (self.deaths > 1 and not is_steady):
+        is_steady = time.monotonic() >= self._started_s + STABLE_S
+        if not process.pid or (self.exit_count > 1 and not is_steady):
             return "dies", spawn_error_of(process)
         return "runs", ""
 
     def _on_state(self, event: Any) -> None:
         super()._on_state(event)
         if event.process.state == ProcessStates.STARTING and is_agent(event.process):
-            self._silent_ticks = -FIRST_WORD_TICKS
+            self._silent_ticks = -STARTUP_TICKS
 
     def _on_tick(self, _event: Any) -> None:
         process = self.process()
-        # STARTING may last: a user may have written any `startsecs`
+        # STARTING is monitored too, because the user may have set a long `startsecs`.
         if process is None or process.state not in (ProcessStates.STARTING, ProcessStates.RUNNING):
             return
         self._silent_ticks += 1
         if self._silent_ticks <= SILENT_TICKS_MAX:
             return
         self._silent_ticks = 0
-        self._guard.say(
+        self._guard.log(
             "warn",
             f"the agent (pid {process.pid}) has not responded for {SILENT_TICKS_MAX * 5} s, so it "
             "is killed and restarted",
@@ -130,7 +132,7 @@ class AgentProgram(OwnProgram):
 
 
 def agent_of(supervisord: Any) -> Any:
-    """Return the agent's `Subprocess`, None when the configuration has none."""
+    """Return the agent's `Subprocess`, or None if the configuration has no agent."""
     for group in supervisord.process_groups.values():
         for process in group.processes.values():
             if is_agent(process):
@@ -139,27 +141,27 @@ def agent_of(supervisord: Any) -> Any:
 
 
 def user_of(process: Any) -> int:
-    """Return the user that a process runs as, supervisord's own for None."""
+    """Return the user ID of a process, or that of supervisord if `process` is None."""
     uid = process.config.uid if process is not None else None
     return os.getuid() if uid is None else int(uid)
 
 
 def is_agent(process: Any) -> bool:
-    """Tell whether a process was given this tap's address."""
+    """Return whether a process is the agent, whose environment has the path of our tap socket."""
     environment = process.config.environment
     return bool(environment) and environment.get(TAP_VARIABLE) == PATHS.tap
 
 
-def is_ours(process: Any) -> bool:
-    """Tell whether a process is the agent or the door."""
+def is_own_program(process: Any) -> bool:
+    """Return whether a process is the agent or the HTTP server."""
     return is_agent(process) or is_http_server(process)
 
 
 def leave_agent_out_of_stop_all(guard: Guard) -> None:
-    """Make `stopAllProcesses` spare agent and door, so that they tell every STOPPED.
+    """Make `stopAllProcesses` skip the agent and the HTTP server.
 
-    Supervisor would stop it with the rest, and its clients would hear nothing of the end of
-    the others. `supervisorctl stop supvisors` stops it, and it stays stopped.
+    Otherwise they would stop with the other programs, and their clients would miss the STOPPED
+    events. `supervisorctl stop supvisors` still stops the agent.
     """
     interface = SupervisorNamespaceRPCInterface
     original: Callable[..., Any] = interface.stopAllProcesses
@@ -169,7 +171,7 @@ def leave_agent_out_of_stop_all(guard: Guard) -> None:
     def without_agent(rpc: Any) -> Any:
         spared = copy.copy(rpc)
         spared._getAllProcesses = lambda lexical=False: [
-            pair for pair in rpc._getAllProcesses(lexical) if not is_ours(pair[1])
+            pair for pair in rpc._getAllProcesses(lexical) if not is_own_program(pair[1])
         ]
         return spared
 

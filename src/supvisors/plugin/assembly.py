@@ -1,4 +1,4 @@
-"""The plugin put together."""
+"""Creates the components of the plugin and connects them to supervisord."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from supervisor.options import VERSION
 from supvisors import __version__
 from supvisors.plugin import config_hook
 from supvisors.plugin.actions import SupervisorActions, failed
-from supvisors.plugin.agent_program import AgentProgram, is_ours
+from supvisors.plugin.agent_program import AgentProgram, is_own_program
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.http_program import HttpProgram
@@ -22,7 +22,7 @@ from supvisors.plugin.liveness_file import ProbeFile
 from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
-from supvisors.plugin.rpc.callers import note_server
+from supvisors.plugin.rpc.callers import register_server
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.runtime_directory import RuntimeDirectory
 from supvisors.plugin.stale_descriptors import unregister_stale_descriptors
@@ -36,20 +36,21 @@ from supvisors.shared.expansion import without_environment
 from supvisors.shared.liveness_probe import ProbePort
 from supvisors.shared.run_json import instructions_from_json
 
-#: How `TapListener` stands in supervisord's list of HTTP servers: `family` is none of theirs.
+#: The entry for `TapListener` in supervisord's list of HTTP servers. `family` is None so that
+#: Supervisor does not treat it as a unix or inet server.
 SERVER_CONFIG = {"family": None, "section": config_hook.SECTION}
 
 
 class Assembly:
-    """Tap, socket, wake-ups, agent's program, verbs, calls and witness of one supervisord."""
+    """Owns all components of the plugin for one supervisord, across its reloads."""
 
     def __init__(self, guard: Guard) -> None:
         self._guard = guard
         self._program = AgentProgram(guard)
-        self._door = HttpProgram(guard)
+        self._http_program = HttpProgram(guard)
         self._directory = RuntimeDirectory(guard, self._program.uid)
         self._pid_table = PidTable(guard)
-        self._witness_file = ProbeFile(guard, lambda: self._pid_table.secret_path)
+        self._probe_file = ProbeFile(guard, lambda: self._pid_table.secret_path)
         self.runs = RunControl(guard, config_hook.BOOT, lambda: self._commands() is not None)
         self._orphans = Takeover(guard, self._pid_table, self.runs.tracker)
         self._tap = Tap(
@@ -61,25 +62,27 @@ class Assembly:
         self._listener: TapListener | None = None
         self._socket_map: dict[int, Any] = {}
         self.calls = PendingCalls(why_absent, self._commands, lambda: self._socket_map)
-        self._witness = ProbePort(
-            guard, config_hook.BOOT, guard.wrap(self._program.fate, ("runs", ""))
+        self._probe_port = ProbePort(
+            guard, config_hook.BOOT, guard.wrap(self._program.status_for_peers, ("runs", ""))
         )
         self._supervisord: Any = None
         self._accesses: list[RpcAccess] = []
         self._actions: SupervisorActions | None = None
 
     def attach(self, supervisord: Any, unknown_extras: list[str]) -> None:
-        """Connect to a supervisord that starts or reloads; later calls do nothing.
+        """Subscribe to the events of a supervisord that is starting or reloading.
+
+        Further calls with the same `Supervisor` object do nothing.
 
         Args:
-            unknown_extras: options of `[rpcinterface:supvisors]` that nobody reads.
+            unknown_extras: the unknown options in `[rpcinterface:supvisors]`, which are logged.
         """
         if self._supervisord is supervisord:
             return
         self._supervisord = supervisord
         self._accesses = []
         for name in unknown_extras:
-            self._guard.say(
+            self._guard.log(
                 "warn",
                 f"the option '{name}' in [rpcinterface:supvisors] is ignored. Hint: move it to "
                 "[supvisors], or remove it",
@@ -87,14 +90,14 @@ class Assembly:
         events.subscribe(events.SupervisorRunningEvent, self._guard.wrap(self._on_running, None))
         events.subscribe(events.Tick5Event, self._guard.wrap(self._on_tick, None))
         self._program.subscribe(supervisord)
-        self._door.subscribe(supervisord)
+        self._http_program.subscribe(supervisord)
         self._tap.subscribe(supervisord)
 
     def next_access(self, xmlrpc_commands: str) -> RpcAccess:
-        """Return of the HTTP servers, one after the other, what they let through.
+        """Return the access policy of the next HTTP server.
 
-        Supervisor calls the factory once for each, in the order of its list, and does not say
-        for which.
+        Supervisor calls the factory once for each server, in the order of `server_configs`, but
+        does not pass the server to it.
         """
         configs = self._supervisord.options.server_configs
         config = configs[len(self._accesses) % len(configs)]
@@ -102,41 +105,41 @@ class Assembly:
         access = read_access(xmlrpc_commands, family, bool(config["username"]))
         access = replace(access, is_unix=family == UNIX)
         self._accesses.append(access)
-        if access.is_mistake:
-            self._guard.say("error", access.why)
+        if access.is_invalid:
+            self._guard.log("error", access.why)
         return access
 
     def _on_running(self, _event: Any) -> None:
         supervisord = self._supervisord
-        self._guard.wrap(self._note_servers, None)()
+        self._guard.wrap(self._register_servers, None)()
         self._guard.wrap(self._forward_log_reopening, None)()
         socket_map = supervisord.options.get_socket_map()
-        wakeups = Wakeups(self._guard, self._group_to_pop)
+        wakeups = Wakeups(self._guard, self._has_stopped_group)
         update = GroupUpdate(self._guard, supervisord, wakeups.soon)
         self._actions = SupervisorActions(
-            supervisord, wakeups.soon, self._take_witness, update, self.runs
+            supervisord, wakeups.soon, self._configure_probes, update, self.runs
         )
         self._guard.wrap(self.runs.begin, None)(supervisord, wakeups)
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
-        self._guard.wrap(self._inherit_witness, None)()
+        self._guard.wrap(self._inherit_probe_endpoint, None)()
         self._tap.begin(wakeups)
-        wakeups.soon()  # else the first poll waits for a second before anything is started
-        self._guard.wrap(self._orphans.watch, None)(socket_map, self._witness.look)
+        wakeups.soon()  # Otherwise the first poll delays all starts by a second.
+        self._guard.wrap(self._orphans.watch, None)(socket_map, self._probe_port.poll)
         listener = TapListener(
             self._guard,
             config_hook.PATHS.directory,
             lambda pid: pid == self._program.pid(),
             StreamOrigin(config_hook.BOOT, self._hello, self._tap, self._directory.resume_cursor),
-            self._line_of_agent,
+            self._handle_agent_message,
             lambda: self._on_close(wakeups),
         )
-        # from here on supervisord closes it, whatever becomes of the rest
+        # From here on supervisord closes the listener, even if a later step fails.
         supervisord.options.httpservers.append((SERVER_CONFIG, listener))
         self._guard.wrap(unregister_stale_descriptors, None)(self._guard, supervisord)
         self._guard.wrap(wakeups.open, None)(supervisord.options.poller, socket_map)
         self._listener = listener
         self._socket_map = socket_map
-        self._guard.wrap(self._witness.begin, None)(socket_map)
+        self._guard.wrap(self._probe_port.begin, None)(socket_map)
         self._directory.open(listener, socket_map)
 
     def _why_absent(self) -> str:
@@ -166,13 +169,13 @@ class Assembly:
         if (commands := self._commands()) is not None:
             commands.send({"type": "reopen_log"})
 
-    def _inherit_witness(self) -> None:
-        if self._orphans.has_survivors and (place := self._witness_file.read()) is not None:
-            self._witness.inherit(*place)
+    def _inherit_probe_endpoint(self) -> None:
+        if self._orphans.has_survivors and (endpoint := self._probe_file.read()) is not None:
+            self._probe_port.inherit(*endpoint)
 
-    def _take_witness(self, secret: str, host: str, port: int) -> str:
-        self._witness_file.write((secret, host, port))
-        return self._witness.take(secret, host, port)
+    def _configure_probes(self, secret: str, host: str, port: int) -> str:
+        self._probe_file.write((secret, host, port))
+        return self._probe_port.configure(secret, host, port)
 
     def _commands(self) -> CommandConnection | None:
         return self._listener.commands if self._listener is not None else None
@@ -181,34 +184,36 @@ class Assembly:
         if self._listener is not None:
             self._listener.send_newest()
 
-    def _note_servers(self) -> None:
-        """Say of each HTTP server what is known of it, before it hears anybody."""
+    def _register_servers(self) -> None:
+        """Attach the access policy to each HTTP server, before it accepts requests."""
         options = self._supervisord.options
         for (_, server), access in zip(options.httpservers, self._accesses, strict=False):
-            note_server(server, access, options.identifier)
+            register_server(server, access, options.identifier)
 
     def _on_tick(self, _event: Any) -> None:
-        self._witness.look()
+        self._probe_port.poll()
         self._repair_files()
 
     def _repair_files(self) -> None:
-        for part in (self._directory, self._pid_table, self._witness_file):
+        for part in (self._directory, self._pid_table, self._probe_file):
             self._guard.wrap(part.repair, None)()
 
     def _on_close(self, wakeups: Wakeups) -> None:
         is_last = self._supervisord.options.mood < 0
-        self._guard.wrap(self._witness.end, None)(reloads=not is_last)
+        self._guard.wrap(self._probe_port.close, None)(reloads=not is_last)
         self._guard.wrap(wakeups.close, None)()
         self._tap.end()
         self._guard.wrap(self.runs.end, None)(is_last=is_last)
         self._guard.wrap(self._orphans.close, None)(is_last=is_last)
         self._guard.wrap(self._directory.close, None)(is_last=is_last)
-        self._guard.log_to_nobody()  # it is closed now; after a reload there is another
+        self._guard.detach_logger()  # The log is closed now, and a reload creates a new one.
 
     def _admit_spawn(self, process: Any) -> bool:
-        if is_ours(process):
+        if is_own_program(process):
             self._guard.wrap(self._directory.repair, None)()
-        return all(part.admit_spawn(process) for part in (self._orphans, self._program, self._door))
+        return all(
+            part.admit_spawn(process) for part in (self._orphans, self._program, self._http_program)
+        )
 
     def _hello(self) -> dict[str, Any]:
         supervisor_options = self._supervisord.options
@@ -220,9 +225,9 @@ class Assembly:
             "boot": config_hook.BOOT,
             "supervisord_pid": os.getpid(),
             "identifier": without_environment(supervisor_options.identifier),
-            "witness": self._witness.secret,
+            "witness": self._probe_port.secret,
             "file": collected.file,
-            "options": collected.in_force,
+            "options": collected.effective,
             "problems": collected.problems,
             "roll": self._pid_table.path,
             "instance": own_instance(supervisor_options).to_json(),
@@ -232,7 +237,7 @@ class Assembly:
             "python": platform.python_version(),
         }
 
-    def _line_of_agent(self, commands: CommandConnection, line: dict[str, Any]) -> None:
+    def _handle_agent_message(self, commands: CommandConnection, line: dict[str, Any]) -> None:
         self._program.heartbeat()
         if "do" in line:
             assert self._actions is not None
@@ -244,21 +249,22 @@ class Assembly:
                 self._repair_files()
                 commands.send_warnings(self._warnings())
             case "answer":
-                self.calls.answered(line)
+                self.calls.handle_response(line)
             case "refused":
-                self._program.refuse(str(line.get("text")))
-                self.calls.look_again()
+                self._program.mark_refused(str(line.get("text")))
+                self.calls.wake_channels()
             case "waits":
-                self._program.wait(str(line.get("text")))
+                self._program.mark_waiting(str(line.get("text")))
             case "serves":
-                self._program.serves()
+                self._program.mark_serving()
             case "instructions":
                 self.runs.instruct(instructions_from_json(line["instructions"]))
 
-    def _group_to_pop(self) -> bool:
-        """Tell that supervisord, which stops, can pass to its next group at once.
+    def _has_stopped_group(self) -> bool:
+        """Return whether a shutdown or reload can advance to the next group without waiting.
 
-        It passes one group per turn; with fifteen that have stopped, fifteen seconds.
+        supervisord handles one group per loop iteration, so fifteen groups that have already
+        stopped would otherwise take fifteen seconds.
         """
         groups = self._supervisord.stop_groups
         return bool(groups) and not groups[-1].get_unstopped_processes()

@@ -1,6 +1,6 @@
-"""Why a process was started or stopped last.
+"""Tracks why each process was last started or stopped.
 
-Invariants: an end keeps the cause of its start, or of its stop when it was one.
+An exit keeps the cause of the stop that led to it, or else the cause of the start.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 from supervisor.states import ProcessStates, SupervisorStates
 
-# `supvisors.model` has the same; a test compares them
+# `supvisors.model` defines the same constants, and a test compares them.
 BY_AUTOSTART = "supervisord: autostart"
 BY_AUTORESTART = "supervisord: autorestart"
 BY_SHUTDOWN = "supervisord: shutdown"
@@ -25,63 +25,65 @@ class Causes:
     """The cause of one process's last start or stop.
 
     Args:
-        is_local: tells whether what Supervisor is asked for right now concerns this host alone.
+        is_local: returns whether the current request to Supervisor may affect only this host.
 
     Attributes:
-        cause: in words, '' before anything happened.
-        restarts: how often Supervisor started it again by itself since anybody else did.
-        by_itself: Supervisor decides right now by itself what becomes of the process.
+        cause: a message, or '' before the first start or stop.
+        restarts: the number of automatic restarts since the last start of any other kind.
+        is_automatic: True while Supervisor's `transition` runs, which performs `autostart`,
+            `autorestart` and retries.
     """
 
     def __init__(self, is_local: Callable[[], bool] = lambda: False) -> None:
         self.cause = ""
         self.restarts = 0
-        self.by_itself = False
-        self._given = ""
+        self.is_automatic = False
+        self._requested_cause = ""
         self._is_local = is_local
 
     @contextmanager
-    def given(self, cause: str) -> Iterator[None]:
-        """Let what happens meanwhile happen because of `cause`."""
-        self._given = cause
+    def attributed_to(self, cause: str) -> Iterator[None]:
+        """Use `cause` for the starts and stops that are requested within the block."""
+        self._requested_cause = cause
         try:
             yield
         finally:
-            self._given = ""
+            self._requested_cause = ""
 
-    def run_by_itself(self, transition: Callable[[], object]) -> object:
-        """Call Supervisor's `transition`: a start during it is Supervisor's own decision."""
-        self.by_itself = True
+    def run_automatically(self, transition: Callable[[], object]) -> object:
+        """Call Supervisor's `transition`, and treat any start during the call as automatic."""
+        self.is_automatic = True
         try:
             return transition()
         finally:
-            self.by_itself = False
+            self.is_automatic = False
 
-    def starts(self, state: int) -> None:
-        """It is about to be spawned, out of a state of Supervisor's."""
-        if not self.by_itself:
-            self.cause = self._given or self._command()
+    def record_start(self, state: int) -> None:
+        """Record the cause of a spawn. `state` is the `ProcessStates` value before it."""
+        if not self.is_automatic:
+            self.cause = self._requested_cause or self._command_cause()
             self.restarts = 0
         elif state == ProcessStates.EXITED:
-            self.cause, self.restarts = BY_AUTORESTART, self.restarts + 1
-        elif state != ProcessStates.BACKOFF:  # a further try belongs to the same start
+            self.cause = BY_AUTORESTART
+            self.restarts += 1
+        elif state != ProcessStates.BACKOFF:  # a retry belongs to the same start
             self.cause = BY_AUTOSTART
             self.restarts = 0
 
-    def stops(self, mood: int) -> None:
-        """It is about to be stopped, by a supervisord of this mood."""
-        self.cause = why_leaving(mood) or self._given or self._command()
+    def record_stop(self, mood: int) -> None:
+        """Record the cause of a stop. `mood` is supervisord's `SupervisorStates` value."""
+        self.cause = shutdown_cause(mood) or self._requested_cause or self._command_cause()
 
-    def assume(self, cause: str) -> None:
-        """Take a cause that no start or stop of this supervisord has shown."""
+    def set_cause(self, cause: str) -> None:
+        """Set the cause of a change that does not go through `spawn` or `stop`."""
         self.cause = cause
 
-    def _command(self) -> str:
+    def _command_cause(self) -> str:
         return BY_LOCAL_COMMAND if self._is_local() else BY_COMMAND
 
 
-def why_leaving(mood: int) -> str:
-    """Return why a supervisord of this mood stops everything, '' when it does not."""
+def shutdown_cause(mood: int) -> str:
+    """Return the cause for a supervisord that is shutting down or reloading, otherwise ''."""
     if mood == SupervisorStates.RESTARTING:
         return BY_RELOAD
     return BY_SHUTDOWN if mood < SupervisorStates.RESTARTING else ""

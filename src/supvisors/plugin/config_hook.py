@@ -1,7 +1,8 @@
-"""The hook in supervisord's configuration: reads `[supvisors]`, and adds our programs.
+"""Hooks into Supervisor's configuration parser to read `[supvisors]` and add our programs.
 
-Invariants: reading never fails because of `[supvisors]`; the program section is the same
-at every reading within one life of supervisord, so that `update` finds no change.
+An error in `[supvisors]` never makes the parser fail. The generated program sections stay the same
+each time a running supervisord rereads an unchanged file, so `supervisorctl update` does not
+restart our programs.
 """
 
 from __future__ import annotations
@@ -35,7 +36,8 @@ from supvisors.shared.state_dir import default_state_dir
 SECTION = "supvisors"
 PROGRAM_SECTION = "program:supvisors"
 HTTP_SECTION = "program:supvisors_http"
-#: The door needs the ports of the agent only to keep off them.
+#: Prefixes of the options that the HTTP server receives. It needs the agent's ports only to avoid
+#: them.
 HTTP_OPTIONS = ("http_", "state_dir", "event_port", "internal_port", "address_list")
 HOOK_PREFIX = "supvisors_hook:"
 FACTORY = "supvisors.plugin:make_supvisors_rpcinterface"
@@ -43,16 +45,16 @@ TAP_VARIABLE = "SUPVISORS_TAP"
 #: Prefixes of the variables that change which code an interpreter loads, and how it runs.
 INTERPRETER_VARIABLES = ("PYTHON", "__PYVENV_LAUNCHER__", "LD_")
 
-#: Longest directory under which the socket's path is short enough for the kernel (107 bytes).
+#: The longest parent directory that keeps the socket path within the kernel's 107 bytes.
 TEMPORARY_DIRECTORY_BYTES_MAX = 64
 SYSTEM_RUNTIME_DIRECTORY = "/run"
 
 
 def temporary_directory() -> str:
-    """Return the directory for temporary files, the system's own when `TMPDIR` is too long."""
+    """Return the directory for temporary files, or /tmp if its path is too long for a socket."""
     try:
         directory = tempfile.gettempdir()
-    except FileNotFoundError:  # it tries them by writing, and every disk is full
+    except FileNotFoundError:  # it tests each candidate by writing, and all disks are full
         return "/tmp"
     return directory if len(os.fsencode(directory)) <= TEMPORARY_DIRECTORY_BYTES_MAX else "/tmp"
 
@@ -78,17 +80,17 @@ def _python_command() -> tuple[str, str]:
 #: Determined once, because the files may be replaced or removed while supervisord runs.
 PYTHON_COMMAND = _python_command()
 
-#: Identity of this life of supervisord; module globals survive a reload.
+#: The random ID of this incarnation of supervisord. A reload does not change it.
 BOOT = secrets.token_hex(8)
 
 
 class RuntimePaths:
-    """The paths of this supervisord's sockets. Nobody can guess them before they are created."""
+    """The random, unguessable paths of this supervisord's sockets."""
 
     def __init__(self) -> None:
         self._name = "supvisors-" + secrets.token_hex(8)
         self._is_chosen = False
-        self._place_in(temporary_directory())
+        self.directory = os.path.join(temporary_directory(), self._name)
 
     def choose(self, uid: int) -> None:
         """Use /run if supervisord's final user `uid` can write there and `TMPDIR` is not set.
@@ -98,13 +100,16 @@ class RuntimePaths:
         """
         can_use_run = uid == 0 and os.access(SYSTEM_RUNTIME_DIRECTORY, os.W_OK)
         if can_use_run and not self._is_chosen and not os.environ.get("TMPDIR"):
-            self._place_in(SYSTEM_RUNTIME_DIRECTORY)
+            self.directory = os.path.join(SYSTEM_RUNTIME_DIRECTORY, self._name)
         self._is_chosen = True
 
-    def _place_in(self, parent: str) -> None:
-        self.directory = os.path.join(parent, self._name)
-        self.tap = os.path.join(self.directory, SOCKET_NAME)
-        self.desk = os.path.join(self.directory, CONTROL_SOCKET_NAME)
+    @property
+    def tap(self) -> str:
+        return os.path.join(self.directory, SOCKET_NAME)
+
+    @property
+    def control_socket(self) -> str:
+        return os.path.join(self.directory, CONTROL_SOCKET_NAME)
 
 
 PATHS = RuntimePaths()
@@ -112,14 +117,14 @@ PATHS = RuntimePaths()
 
 @dataclass(frozen=True)
 class ExpandedOptions:
-    """The options of a section with their expansions done.
+    """The options of one section, with `%(name)s` expanded.
 
     Attributes:
-        file: configuration file in which the section begins.
-        options: value of each option, expanded.
-        problems: for each option whose expansion failed, why; its value is left as written.
-        state_dir: the default of that option, None where it is written or there is none.
-        state_dir_option: that option before expansion, or '' if it is not written.
+        file: the configuration file in which the section begins.
+        options: option -> expanded value.
+        problems: option -> why its expansion failed. Such an option keeps its original value.
+        state_dir: the default for that option, or None if the option is set or has no default.
+        state_dir_option: that option before expansion, or '' if it is not set.
         has_fixed_addresses: the addresses of supervisord's HTTP servers depend only on the file.
     """
 
@@ -131,8 +136,8 @@ class ExpandedOptions:
     has_fixed_addresses: bool = field(default=False, compare=False)
 
     @property
-    def in_force(self) -> dict[str, str]:
-        """The options with that default, which only the reader of the file can find."""
+    def effective(self) -> dict[str, str]:
+        """The options including the default `state_dir`, which the agent cannot work out itself."""
         return {**self.options, "state_dir": self.state_dir} if self.state_dir else self.options
 
 
@@ -143,10 +148,10 @@ def collect(
     environ_expansions: Mapping[str, str],
     section: str = SECTION,
 ) -> ExpandedOptions:
-    """Return what a section says.
+    """Read and expand the options of a section. A missing section has no options.
 
     Args:
-        parser: Supervisor's parser (`UnhosedConfigParser`) after it read all files.
+        parser: Supervisor's `UnhosedConfigParser`, after it has read all files.
         configfile: the main configuration file.
         here: its directory, for `%(here)s`.
         environ_expansions: `ENV_NAME` -> value, for `%(ENV_NAME)s`.
@@ -189,7 +194,7 @@ def _has_fixed_addresses(parser: Any) -> bool:
 def _default_state_dir(
     parser: Any, configfile: str, user: str, expansions: Mapping[str, object]
 ) -> str | None:
-    """Return the default for the user of the agent; None also where Supervisor refuses the file."""
+    """Return the default `state_dir`, or None if there is none or the configuration is invalid."""
     if not parser.has_section("supervisord"):
         return None
     try:
@@ -206,20 +211,20 @@ def _default_state_dir(
 def collect_http_options(
     parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
 ) -> dict[str, dict[str, Any]]:
-    """Return by section the options that the door reads, as `ExpandedOptions` in JSON's types."""
+    """Return the HTTP server's options by section, as JSON with `file`, `options`, `problems`."""
     names = [SECTION, *(name for name in parser.sections() if name.startswith(HOOK_PREFIX))]
     read = {name: collect(parser, configfile, here, environ_expansions, name) for name in names}
     found: dict[str, dict[str, Any]] = {
         name: {"file": each.file, "options": each.options, "problems": each.problems}
         for name, each in read.items()
     }
-    ours = read[SECTION].in_force
+    ours = read[SECTION].effective
     found[SECTION]["options"] = {k: ours[k] for k in ours if k.startswith(HTTP_OPTIONS)}
     return found
 
 
-def is_wanted(parser: Any) -> bool:
-    """Tell whether the configuration being read loads this plugin."""
+def loads_plugin(parser: Any) -> bool:
+    """Return whether the configuration loads this plugin."""
     return any(
         section.startswith("rpcinterface:")
         and parser.saneget(section, "supervisor.rpcinterface_factory", "") == FACTORY
@@ -228,30 +233,30 @@ def is_wanted(parser: Any) -> bool:
 
 
 def has_http_server(parser: Any) -> bool:
-    """Tell whether supervisord will serve HTTP, without which it calls no factory."""
+    """Return whether supervisord has an HTTP server. Without one it never calls our factory."""
     return any(
         section.startswith(("unix_http_server", "inet_http_server"))
         for section in parser.sections()
     )
 
 
-def add_agent_program(parser: Any, user: str = "", *, has_door: bool = False) -> None:
-    """Add `[program:supvisors]`, or the tap's address to the one that the user wrote."""
+def add_agent_program(parser: Any, user: str = "", *, has_http_program: bool = False) -> None:
+    """Add `[program:supvisors]`, or add our variables to it if the user has defined it."""
     variables = {TAP_VARIABLE: PATHS.tap} | (
-        {CONTROL_SOCKET_VARIABLE: PATHS.desk} if has_door else {}
+        {CONTROL_SOCKET_VARIABLE: PATHS.control_socket} if has_http_program else {}
     )
-    # started first, stopped last: it hears every other STOPPED
+    # The agent starts first and stops last, so that it sees every other program stop.
     _add_program(parser, PROGRAM_SECTION, "agent", variables, priority="-1", user=user)
 
 
 def add_http_program(parser: Any, sections: Mapping[str, object]) -> None:
-    """Add `[program:supvisors_http]`, or our variables to the one that the user wrote.
+    """Add `[program:supvisors_http]`, or add our variables to it if the user has defined it.
 
-    The options are a part of the program, so `supervisorctl update` puts a change in force.
+    The options are passed in the program's environment, so `supervisorctl update` applies a change.
     """
-    # a variable holds 128 KB, and Supervisor cannot quote every character in it
+    # An environment variable is limited to 128 KB, and Supervisor cannot quote every character.
     packed = zlib.compress(json.dumps(sections).encode()).hex()
-    variables = {CONTROL_SOCKET_VARIABLE: PATHS.desk, HTTP_VARIABLE: packed}
+    variables = {CONTROL_SOCKET_VARIABLE: PATHS.control_socket, HTTP_VARIABLE: packed}
     _add_program(parser, HTTP_SECTION, "web", variables, priority="0", stopwaitsecs="3")
     user = parser.saneget(PROGRAM_SECTION, "user", "", do_expand=False)
     if user and not parser.has_option(HTTP_SECTION, "user"):
@@ -266,7 +271,7 @@ def _add_program(
         written = parser.saneget(section, "environment", "", do_expand=False).strip()
         parser.set(section, "environment", f"{written.rstrip(',')},{ours}" if written else ours)
         if not parser.has_option(section, "autorestart"):
-            # Supervisor's default leaves a program down that somebody ended with SIGTERM
+            # With Supervisor's default, the program would stay down after an outside SIGTERM.
             parser.set(section, "autorestart", "true")
         return
     parser.add_section(section)
@@ -282,10 +287,10 @@ def _add_program(
 
 
 def user_problem(user: str, supervisord_user: str | None) -> str:
-    """Return why the agent cannot run as `user`, '' when it can.
+    """Return why the agent cannot run as `user`, or '' if it can.
 
-    Supervisor ends when a program names a user that does not exist. The program fails when
-    supervisord may not become that user. Both have to be known before.
+    This is checked in advance, because supervisord exits if a program names an unknown user, and
+    the program fails if supervisord may not switch to that user.
     """
     if not user:
         return ""
@@ -323,11 +328,11 @@ def _final_uid(options: Any) -> int:
 
 
 def install(guard: Guard) -> None:
-    """Hook into the reading of the configuration, once for the life of this process.
+    """Install the hook in Supervisor's configuration parser, once per process.
 
-    Supervisor reads `[rpcinterface:…]`, and so imports us, before it makes its program groups. So
-    the hook sees the first reading, every `reread` and every `reload`. The options are left in the
-    attribute `supvisors` of the `ServerOptions` instance.
+    Supervisor reads `[rpcinterface:…]`, and so imports the plugin, before it creates its program
+    groups. The hook therefore runs at startup and for every `reread` and `reload`. It stores the
+    `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance.
     """
     original: Callable[..., Any] = ServerOptions.process_groups_from_parser
     if hasattr(original, "supvisors"):
@@ -335,9 +340,9 @@ def install(guard: Guard) -> None:
 
     def prepare(options: Any, parser: Any) -> None:
         options.supvisors = ExpandedOptions()
-        if not is_wanted(parser):
+        if not loads_plugin(parser):
             return
-        if not has_http_server(parser):  # Supervisor makes its RPC interfaces for them alone
+        if not has_http_server(parser):  # Supervisor creates RPC interfaces only for these
             options.parse_warnings.append(
                 "supvisors: the plugin is not loaded because supervisord has no HTTP server. Hint: "
                 "add a [unix_http_server] section"
@@ -351,9 +356,10 @@ def install(guard: Guard) -> None:
         problem = user_problem(user, options.configroot.supervisord.user)
         if problem:
             collected.problems["user"] = problem
-        has_door = "http_port" in collected.options and not problem  # never as root by mistake
-        add_agent_program(parser, "" if problem else user, has_door=has_door)
-        if has_door:
+        # With an invalid `user`, the HTTP server is left out so that it cannot run as root.
+        has_http_program = "http_port" in collected.options and not problem
+        add_agent_program(parser, "" if problem else user, has_http_program=has_http_program)
+        if has_http_program:
             add_http_program(parser, collect_http_options(*source))
 
     guarded = guard.wrap(prepare, None)

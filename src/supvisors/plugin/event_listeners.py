@@ -15,7 +15,7 @@ from typing import Any
 from supervisor import events
 from supervisor.process import EventListenerPool
 
-from supvisors.plugin.agent_program import is_ours
+from supvisors.plugin.agent_program import is_own_program
 from supvisors.plugin.config_hook import HTTP_SECTION, PROGRAM_SECTION
 from supvisors.plugin.guard import Guard
 
@@ -50,4 +50,4 @@ def _is_own_state_change(event: Any) -> bool:
         return False
     # A section that the user wrote lacks our variables after a typo such as `http_prot`.
     section = f"program:{event.process.config.name}"
-    return section in (PROGRAM_SECTION, HTTP_SECTION) or is_ours(event.process)
+    return section in (PROGRAM_SECTION, HTTP_SECTION) or is_own_program(event.process)

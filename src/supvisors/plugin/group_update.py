@@ -1,7 +1,8 @@
-"""What `supervisorctl reread` and `update` do, as steps between the turns of supervisord.
+"""Performs `supervisorctl reread` and `update` step by step, without blocking supervisord.
 
-Invariants: nothing waits. An update does what a reading has shown, or nothing. It needs no agent
-once it has begun. Its stops have the caller of its removals, so they are no operator's intent.
+An update applies exactly the changes that an earlier reread reported, or fails without changing
+anything. Once started, it continues without the agent. Its stops and removals share one caller ID,
+so the stops are not recorded as an operator's intent.
 """
 
 from __future__ import annotations
@@ -26,15 +27,15 @@ from supvisors.plugin.rpc.callers import own_caller
 from supvisors.plugin.tap.process_hooks import hooks_of, monotonic_ns, spawn_error_of
 from supvisors.shared.expansion import strict_expansion, without_environment
 
-#: How long after its SIGKILL was due a process may still be there.
-KILL_PATIENCE_S: Final = 30
+#: How long to wait for a process to exit after its SIGKILL was due.
+KILL_TIMEOUT_S: Final = 30
 PROBLEM_LENGTH_MAX: Final = 800
 _DIGEST_LENGTH: Final = 16
 _LEAVING: Final = (
     "supervisord is shutting down or reloading; it will load the whole configuration when it "
     "starts again"
 )
-#: Connections have the numbers from 0 up.
+#: Caller IDs for updates. They are negative because HTTP connections count from 0.
 _callers: Final = itertools.count(-1, -1)
 
 
@@ -47,7 +48,7 @@ class _Step:
     new: Any
 
     @property
-    def word(self) -> str:
+    def change(self) -> str:
         return "added" if self.old is None else "removed" if self.new is None else "changed"
 
     @property
@@ -57,11 +58,12 @@ class _Step:
 
 
 @dataclass
-class _Run:
-    """An update, under way or over.
+class _Update:
+    """The state of a running or finished update.
 
     Attributes:
-        deadline_s: for the stop of the first of `steps`, on `time.monotonic`; None before it.
+        deadline_s: when stopping the current group times out, on `time.monotonic`; None until that
+            stop begins.
     """
 
     digest: str = ""
@@ -72,15 +74,15 @@ class _Run:
     caller: int = field(default_factory=lambda: next(_callers))
 
     @property
-    def is_under_way(self) -> bool:
+    def is_in_progress(self) -> bool:
         return bool(self.steps) and not self.problem
 
 
 class GroupUpdate:
-    """The readings and updates of one supervisord, from its start to its end or reload.
+    """Rereads the configuration and updates the groups of one supervisord, until it reloads.
 
     Args:
-        soon: makes its loop turn once more at once.
+        soon: makes supervisord run its next loop iteration without waiting.
     """
 
     def __init__(self, guard: Guard, supervisord: Any, soon: Callable[[], None]) -> None:
@@ -88,22 +90,28 @@ class GroupUpdate:
         self._supervisord = supervisord
         self._soon = soon
         self._secret = secrets.token_bytes(16)
-        self._run = _Run()
+        self._run = _Update()
         self._is_hooked = False
 
     def reread(self) -> dict[str, Any]:
-        """Read the configuration anew; return what an update would do, and the options."""
+        """Reread the configuration; return the pending changes, their digest and our options."""
         found = self._read()
         steps = [step for step in found if not step.has_agent]
         return {
-            **{w: [s.name for s in steps if s.word == w] for w in ("added", "changed", "removed")},
+            **{
+                w: [s.name for s in steps if s.change == w] for w in ("added", "changed", "removed")
+            },
             "digest": self._digest(steps),
             "spared": [step.name for step in found if step.has_agent],
-            "options": self._supervisord.options.supvisors.in_force,
+            "options": self._supervisord.options.supvisors.effective,
         }
 
     def begin(self, digest: str) -> dict[str, Any]:
-        """Begin what the reading with this digest has shown, once; return how far it is."""
+        """Start the update with this digest, unless it has already started; return `progress()`.
+
+        Raises:
+            RPCError: the changes no longer match the digest, or the configuration cannot be reread.
+        """
         if digest != self._run.digest or not digest:
             steps = [step for step in self._read() if not step.has_agent]
             if digest != self._digest(steps):
@@ -111,12 +119,12 @@ class GroupUpdate:
                 raise RPCError(
                     Faults.FAILED, f"nothing was updated because {text}. Hint: run the update again"
                 )
-            self._run = _Run(digest, deque(steps))
+            self._run = _Update(digest, deque(steps))
             self._hook()
         return self.progress()
 
     def progress(self) -> dict[str, Any]:
-        """Return how far the last update is, and how the processes of its groups are now."""
+        """Return the progress of the last update, and the current health of the groups."""
         run = self._run
         groups = self._supervisord.process_groups
         processes = {
@@ -125,20 +133,22 @@ class GroupUpdate:
             if step.new is not None and step.name in groups
             for name, process in groups[step.name].processes.items()
         }
-        begun = (ProcessStates.STARTING, ProcessStates.BACKOFF)
+        starting_states = (ProcessStates.STARTING, ProcessStates.BACKOFF)
         return {
             "digest": run.digest,
             "done": [step.name for step in run.done],
             "waiting": [step.name for step in run.steps],
             "problem": run.problem,
-            "starting": [name for name, process in processes.items() if process.state in begun],
+            "starting": [
+                name for name, process in processes.items() if process.state in starting_states
+            ],
             "failed": [f"{name} {why}" for name, p in processes.items() if (why := _failure(p))],
             "groups": [health for group in groups.values() if (health := _group_health(group))],
         }
 
     def _read(self) -> list[_Step]:
-        """Return what differs, in the order of `supervisorctl update`."""
-        if self._run.is_under_way:
+        """Reread the configuration; return the changes in `supervisorctl update` order."""
+        if self._run.is_in_progress:
             text = (
                 f"another update is in progress (at the group {self._run.steps[0].name}). Hint: "
                 "try again when it has finished"
@@ -153,10 +163,10 @@ class GroupUpdate:
             with strict_expansion(supervisor.options):
                 SupervisorNamespaceRPCInterface(self._supervisord).reloadConfig()
         except RPCError as error:
-            words = without_environment(error.text.removeprefix("CANT_REREAD: "))
-            words = " ".join(words.split())[:PROBLEM_LENGTH_MAX]
+            message = without_environment(error.text.removeprefix("CANT_REREAD: "))
+            message = " ".join(message.split())[:PROBLEM_LENGTH_MAX]
             hint = "correct the configuration; run 'supvisors cluster check' for details"
-            raise RPCError(Faults.CANT_REREAD, f"{words}. Hint: {hint}") from error
+            raise RPCError(Faults.CANT_REREAD, f"{message}. Hint: {hint}") from error
         added, changed, removed = self._supervisord.diff_to_active()
         groups = self._supervisord.process_groups
         return [
@@ -166,8 +176,11 @@ class GroupUpdate:
         ]
 
     def _digest(self, steps: list[_Step]) -> str:
-        """Return a name of these very steps, from which no password in them can be guessed."""
-        facts = [self._run.digest, *((step.name, step.word, _facts(step.new)) for step in steps)]
+        """Return a digest of the steps. It is keyed, so it cannot be used to guess passwords."""
+        facts = [
+            self._run.digest,
+            *((step.name, step.change, _canonical(step.new)) for step in steps),
+        ]
         text = ascii(facts).encode()
         return hmac.new(self._secret, text, "sha256").hexdigest()[:_DIGEST_LENGTH]
 
@@ -175,14 +188,14 @@ class GroupUpdate:
         return bool(self._supervisord.options.mood < SupervisorStates.RUNNING)
 
     def _hook(self) -> None:
-        """Go on at the end of each turn, where supervisord holds no list of its groups."""
+        """Advance the update after each loop iteration, when no list of groups is in use."""
         if self._is_hooked:
             return
         tick = self._supervisord.tick
         advance = self._guard.wrap(self._advance, False)
 
         def tick_and_advance(*arguments: Any, **options: Any) -> Any:
-            if self._run.is_under_way and not advance():
+            if self._run.is_in_progress and not advance():
                 self._run.problem = "internal error in supervisord. Hint: see supervisord's log"
             return tick(*arguments, **options)
 
@@ -190,7 +203,7 @@ class GroupUpdate:
         self._is_hooked = True
 
     def _advance(self) -> bool:
-        """Do what can be done now for one group; return True, which an error does not."""
+        """Advance the current step. Always return True; the guard returns False after an error."""
         run = self._run
         step = self._run.steps[0]
         group = self._supervisord.process_groups.get(step.name)
@@ -204,16 +217,16 @@ class GroupUpdate:
         elif group is None or self._remove(group):
             self._add(step)
         if run.problem:
-            self._guard.say("warn", f"the update has failed: {run.problem}")
+            self._guard.log("warn", f"the update has failed: {run.problem}")
         return True
 
     def _remove(self, group: Any) -> bool:
-        """Stop a group, and remove it when all has stopped; return whether it is gone."""
+        """Stop a group and remove it once it has stopped; return whether it has been removed."""
         run = self._run
         name = group.config.name
         if run.deadline_s is None:
             wait_s = max((c.stopwaitsecs for c in group.config.process_configs), default=0)
-            run.deadline_s = time.monotonic() + wait_s + KILL_PATIENCE_S
+            run.deadline_s = time.monotonic() + wait_s + KILL_TIMEOUT_S
         with own_caller(run.caller):
             for process in sorted(group.processes.values()):
                 if process.state in RUNNING_STATES and (problem := process.stop()):
@@ -237,24 +250,26 @@ class GroupUpdate:
         try:
             if step.new is not None:
                 self._supervisord.add_process_group(step.new)
-        except (OSError, ValueError) as error:  # a log file, the socket of a FastCGI program
+        except (OSError, ValueError) as error:  # a log file or a FastCGI socket cannot be opened
             run.problem = (
                 f"cannot add the group {step.name} ({error}). Hint: fix the cause and run the "
                 "update again"
             )
             return
         run.done.append(run.steps.popleft())
-        self._guard.say("info", f"the update has {step.word} the group {step.name}")
+        self._guard.log("info", f"the update has {step.change} the group {step.name}")
         self._soon()
 
 
-def _facts(value: Any) -> Any:
-    """Return all that a configuration says, in values that read the same at each reading."""
+def _canonical(value: Any) -> Any:
+    """Return the content of a configuration object in a form that is equal on every reread."""
     if isinstance(value, list):
-        return sorted(map(ascii, map(_facts, value)))
+        return sorted(map(ascii, map(_canonical, value)))
     if isinstance(value, type) or callable(value) or not hasattr(value, "__dict__"):
         return value
-    return [(key, _facts(each)) for key, each in sorted(vars(value).items()) if key != "options"]
+    return [
+        (key, _canonical(each)) for key, each in sorted(vars(value).items()) if key != "options"
+    ]
 
 
 def _failure(process: Any) -> str:

@@ -1,7 +1,7 @@
-"""The rule that nothing of ours ever ends supervisord.
+"""Keeps exceptions in the plugin from terminating supervisord.
 
-Supervisord catches no exception of event callbacks, `readable()`, `writable()` and `poll`. An
-exception there ends it, and with it the care for every supervised program.
+supervisord does not catch exceptions from event callbacks, `readable()`, `writable()` or `poll`.
+One such exception would terminate it and leave all its programs unsupervised.
 """
 
 from __future__ import annotations
@@ -26,43 +26,45 @@ class Logger(Protocol):
 
 
 class Guard:
-    """Calls functions of the plugin such that none of their errors goes further.
+    """Catches, counts and logs the exceptions of the plugin's functions.
 
     Attributes:
-        failures: number of errors caught, by the name of the function that raised.
+        failures: function name -> the number of exceptions caught.
     """
 
-    #: how many tracebacks of one function are logged; later ones are only counted
+    #: The number of tracebacks that are logged per function. Later ones are only counted.
     TRACEBACKS_LOGGED = 5
 
     def __init__(self) -> None:
         self._logger: Logger | None = None
         self.failures: dict[str, int] = {}
-        self._early: list[str] = []
+        self._buffered: list[str] = []
 
     def log_to(self, logger: Logger) -> None:
-        """Log to `logger` from now on, and first what was caught before there was one."""
+        """Start logging to `logger`, beginning with the errors that were buffered without one."""
         self._logger = logger
-        early = self._early
-        self._early = []
-        for text in early:
+        buffered = self._buffered
+        self._buffered = []
+        for text in buffered:
             logger.critical(text)
 
-    def log_to_nobody(self) -> None:
-        """Keep from now on what is caught, until there is a logger again."""
+    def detach_logger(self) -> None:
+        """Stop logging, and buffer errors until `log_to` is called again."""
         self._logger = None
 
-    def say(self, level: str, text: str) -> None:
-        """Write a text to supervisord's log, if there is one: one line, whatever it holds.
+    def log(self, level: str, text: str) -> None:
+        """Write one line to supervisord's log, with control characters replaced.
+
+        The line is dropped if there is no logger.
 
         Args:
-            level: name of a method of the logger.
+            level: the name of a method of `Logger`.
         """
         if self._logger is not None:
             getattr(self._logger, level)(printable(f"supvisors: {text}"))
 
     def wrap(self, function: Callable[..., T], default: T) -> Callable[..., T]:
-        """Return `function` with its errors logged, counted and replaced by `default`."""
+        """Return a wrapper of `function` that reports an exception and then returns `default`."""
         where = getattr(function, "__qualname__", repr(function))
 
         @functools.wraps(function)
@@ -76,8 +78,9 @@ class Guard:
         return guarded
 
     def report(self, where: str) -> None:
-        """Count the exception being handled and log its traceback, unless it repeats."""
-        count = self.failures[where] = self.failures.get(where, 0) + 1
+        """Count the current exception, and log it unless `where` has already failed too often."""
+        count = self.failures.get(where, 0) + 1
+        self.failures[where] = count
         if count > self.TRACEBACKS_LOGGED:
             return
         last = (
@@ -89,9 +92,9 @@ class Guard:
             f"supvisors: internal error inside the plugin, in {where}; supervisord keeps "
             f"running{last}: {traceback.format_exc()}"
         )
-        # no line of it can be taken for another entry of the log
+        # Indent the traceback, so that none of its lines looks like a separate log entry.
         text = printable_lines(text.rstrip()).replace("\n", "\n  ")
         if self._logger is None:
-            self._early.append(text)
+            self._buffered.append(text)
         else:
             self._logger.critical(text)

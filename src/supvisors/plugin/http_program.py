@@ -1,6 +1,7 @@
-"""The HTTP door as a program of supervisord.
+"""Supervises the Supvisors HTTP server, which runs as a program of supervisord.
 
-Invariants: supervisord never waits for the door; a refusal comes in a file, after its exit.
+supervisord never waits for the HTTP server. If the server rejects its configuration, it writes the
+reason to a file, which the plugin reads after the server has exited.
 """
 
 from __future__ import annotations
@@ -17,17 +18,17 @@ from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.own_program import OwnProgram
 from supvisors.shared.files import read_whole
 from supvisors.shared.run_directory import (
+    CONFIG_ERROR_NAME,
     CONTROL_SOCKET_VARIABLE,
     HTTP_VARIABLE,
-    REFUSAL_NAME,
     locate,
 )
 
-REFUSAL_BYTES_MAX = 64 * 1024
+CONFIG_ERROR_BYTES_MAX = 64 * 1024
 
 
 class HttpProgram(OwnProgram):
-    """The door's process in one supervisord."""
+    """The HTTP server's process in one supervisord."""
 
     def __init__(self, guard: Guard) -> None:
         super().__init__(guard, "the HTTP server", is_http_server)
@@ -35,22 +36,27 @@ class HttpProgram(OwnProgram):
     def admit_spawn(self, process: Any) -> bool:
         """Also keep the HTTP server away from the tokens and hooks of another supervisord."""
         if is_http_server(process) and (conflict := state_dir_conflict(process.config.options)):
-            self.refuse(conflict)
+            self.mark_refused(conflict)
             if process.state == ProcessStates.FATAL:  # an operator's start
                 return False
         return super().admit_spawn(process)
 
-    def _died(self) -> None:
-        super()._died()
-        with contextlib.suppress(FileNotFoundError):  # no door has refused
-            path = locate(os.path.join(PATHS.directory, REFUSAL_NAME), self.process().config.uid)
-            left = read_whole(path, REFUSAL_BYTES_MAX)
-            pid, _, text = left.decode(errors="replace").partition(" ")
+    def _record_exit(self) -> None:
+        super()._record_exit()
+        with contextlib.suppress(FileNotFoundError):  # the server has not reported an error
+            path = locate(
+                os.path.join(PATHS.directory, CONFIG_ERROR_NAME), self.process().config.uid
+            )
+            content = read_whole(path, CONFIG_ERROR_BYTES_MAX)
+            pid, _, text = content.decode(errors="replace").partition(" ")
             if pid == str(self.process().pid):
-                self.refuse(text)
+                self.mark_refused(text)
 
 
 def is_http_server(process: Any) -> bool:
-    """Tell whether a process was given the options of this supervisord's door."""
+    """Return whether a process is this supervisord's HTTP server, based on its environment."""
     environment = process.config.environment or {}
-    return HTTP_VARIABLE in environment and environment.get(CONTROL_SOCKET_VARIABLE) == PATHS.desk
+    return (
+        HTTP_VARIABLE in environment
+        and environment.get(CONTROL_SOCKET_VARIABLE) == PATHS.control_socket
+    )

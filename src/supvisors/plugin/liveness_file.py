@@ -1,10 +1,11 @@
-"""Secret and place of the witness, in a file for a supervisord that takes our programs over.
+"""Saves the secret and address of the liveness probe port for the next supervisord.
 
-Invariants: only supervisord's user can read the file, and nobody else may have written it. A file
-that cannot be used is said once, and changes nothing else.
+A supervisord that adopts the programs of a killed predecessor reads this file. Peers that cannot
+reach the new agent know only the old secret. It lets them confirm that the programs are still
+running, so they do not start second copies.
 
-Peers that do not hear the new agent know only the old secret. With it they learn that the programs
-still run, and start no second copies.
+Only supervisord's user can read the file, and it is ignored if another user could have written it.
+A failure to read or write it is logged once and has no other effect.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ class ProbeFile:
         self._has_failed = False
 
     def read(self) -> ProbeEndpoint | None:
-        """Return what the supervisord before has written, None without anything to believe."""
+        """Return the endpoint that the previous supervisord saved, or None without a valid file."""
         try:
             match json.loads(read_whole(self._path(), BYTES_MAX, {os.geteuid()})):
                 case [str(secret), str(host), int(port)]:
@@ -46,24 +47,24 @@ class ProbeFile:
         except FileNotFoundError:
             pass
         except (OSError, ValueError) as error:
-            self._say("read", error)
+            self._log_failure("read", error)
         return None
 
-    def write(self, place: ProbeEndpoint) -> None:
-        """Keep what the agent has handed over; also again, after a cleaner of old files."""
-        self._wanted = place if place[0] else None
-        if not place[0]:
+    def write(self, endpoint: ProbeEndpoint) -> None:
+        """Save the endpoint, unless the file already has it. An empty secret deletes the file."""
+        self._wanted = endpoint if endpoint[0] else None
+        if not endpoint[0]:
             self.delete()
-        elif place != self._written or not os.path.exists(self._path()):
+        elif endpoint != self._written or not os.path.exists(self._path()):
             self.delete()
             try:
                 flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
                 with open(os.open(self._path(), flags, 0o600), "w", encoding="ascii") as stream:
-                    json.dump(place, stream)
+                    json.dump(endpoint, stream)
             except OSError as error:
-                self._say("write", error)
+                self._log_failure("write", error)
             else:
-                self._written = place
+                self._written = endpoint
 
     def repair(self) -> None:
         """Write the file again if it has been removed or the last write failed."""
@@ -71,17 +72,17 @@ class ProbeFile:
             self.write(self._wanted)
 
     def delete(self) -> None:
-        """Leave nothing for the next supervisord."""
+        """Delete the file, ignoring errors."""
         self._written = None
-        with contextlib.suppress(OSError):  # the next write says why
+        with contextlib.suppress(OSError):  # the next write logs the error
             os.unlink(self._path())
 
-    def _say(self, verb: str, error: Exception) -> None:
+    def _log_failure(self, operation: str, error: Exception) -> None:
         if not self._has_failed:
-            self._guard.say(
+            self._guard.log(
                 "warn",
-                f"cannot {verb} the liveness probe file {self._path()} ({error}): if supervisord "
-                "is killed and restarted, other hosts may declare this host lost until its new "
-                "agent connects to them",
+                f"cannot {operation} the liveness probe file {self._path()} ({error}): if "
+                "supervisord is killed and restarted, other hosts may declare this host lost until "
+                "its new agent connects to them",
             )
         self._has_failed = True

@@ -29,7 +29,7 @@ def own_instance(options: Any) -> Instance:
         boot=boot_id(),
         pid_namespace=pid_namespace(),
         runtime_directory=PATHS.directory,
-        state_dir=options.supvisors.in_force.get("state_dir", "").strip(),
+        state_dir=options.supvisors.effective.get("state_dir", "").strip(),
         state_dir_option=options.supvisors.state_dir_option,
     )
 

@@ -25,7 +25,7 @@ class PidTable:
         self._guard = guard
         self._directory = ""
         self._instance: Instance | None = None
-        self._roll = PidTableFile("")
+        self._file = PidTableFile("")
 
     @property
     def path(self) -> str:
@@ -40,7 +40,7 @@ class PidTable:
     def open(self, instance: Instance) -> tuple[PidEntry, ...]:
         """Start the table after a start or a reload; return the predecessor's running processes."""
         self._instance = instance
-        left: list[PidEntry] = []
+        still_running: list[PidEntry] = []
         ended: list[Instance] = []
         obsolete: list[str] = []
         for directory, owner in pid_table_files.find({os.geteuid()}):
@@ -48,26 +48,26 @@ class PidTable:
                 continue
             ended.append(owner)
             found = self._read(directory)
-            left += found
+            still_running += found
             if found and not self._directory:
                 # It has the liveness secret, and shows the old agent that it has been replaced.
                 self._directory = directory
             else:
                 obsolete.append(directory)
-        self._roll = PidTableFile(self.path, tuple(left))
+        self._file = PidTableFile(self.path, tuple(still_running))
         self._write()
         for directory in obsolete:
             pid_table_files.remove(directory)
         for owner in (*ended, *pid_table_files.remove_stale()):
             _remove_sockets(owner, instance)
-        return tuple(left)
+        return tuple(still_running)
 
     def change(self, apply: Callable[[PidTableFile], None]) -> None:
         """Apply a change. If the file cannot take it, `repair` writes it later."""
         if self._instance is None:
             return
         try:
-            apply(self._roll)
+            apply(self._file)
         except OSError:
             if not self.problem:
                 self._write()
@@ -82,7 +82,7 @@ class PidTable:
     def close(self, *, is_last: bool) -> None:
         """Close the file before a reload, or remove the directory if `is_last`."""
         self._instance = None
-        self._roll.close()
+        self._file.close()
         if is_last:
             pid_table_files.remove(self._directory)
 
@@ -91,7 +91,7 @@ class PidTable:
         try:
             return survivors(path)
         except (OSError, ValueError) as error:
-            self._guard.say(
+            self._guard.log(
                 "error",
                 f"cannot read the PID table {path} ({error}): if an earlier supervisord was "
                 "killed, its programs may still be running and autostart will start them a "
@@ -117,7 +117,7 @@ class PidTable:
             self._directory = directory
             self.problem = ""
             return
-        self._roll.path = self.path
+        self._file.path = self.path
         is_new = not self.problem
         causes = "; ".join(f"{parent}: {cause}" for parent, cause in errors.items())
         self.problem = (
@@ -126,15 +126,15 @@ class PidTable:
             "these directories writable for supervisord, which keeps retrying"
         )
         if is_new:
-            self._guard.say("error", self.problem)
+            self._guard.log("error", self.problem)
 
     def _write_to(self, directory: str) -> None:
         assert self._instance is not None
         if not self._is_ours(directory):
             os.mkdir(directory, 0o700)
             os.chmod(directory, 0o755)  # the agent and the command line may run as other users
-        self._roll.path = os.path.join(directory, pid_table_files.TABLE_NAME)
-        self._roll.rewrite()
+        self._file.path = os.path.join(directory, pid_table_files.TABLE_NAME)
+        self._file.rewrite()
         record = os.path.join(directory, OWNER_NAME)
         with contextlib.suppress(FileNotFoundError):
             os.unlink(f"{record}.new")

@@ -121,7 +121,7 @@ class RunFiles:
         except FileNotFoundError:
             return None
         except (OSError, ValueError, LookupError, TypeError, RecursionError) as error:
-            self._guard.say("error", f"cannot read {path} ({error}), so {consequence}")
+            self._guard.log("error", f"cannot read {path} ({error}), so {consequence}")
             return None
 
     # --- writing ---------------------------------------------------------------------------
@@ -147,7 +147,7 @@ class RunFiles:
             self._wait()
 
     def finish(self, _pid: int, status: int) -> None:
-        """Take the writer's wait status. Supervisor calls this as it does for its own children."""
+        """Handle the writer's exit. Supervisor calls this as it does for its own children."""
         self._writer_pid = 0
         code = os.WEXITSTATUS(status) if os.WIFEXITED(status) else errno.EINTR
         self._guard.wrap(self._note_result, None)(code)
@@ -162,7 +162,7 @@ class RunFiles:
             "not full and that the agent's user can write to this directory"
         )
         if problem != self.problem:
-            self._guard.say("error", problem)
+            self._guard.log("error", problem)
         self.problem = problem
         self._saved_stops = None  # the next successful write also clears the problem
         self._next_write_s = time.monotonic() + RETRY_S

@@ -47,7 +47,7 @@ class RuntimeDirectory:
         """Recreate the directory and the socket if they are missing. A failure sets `problem`."""
         listener = self._listener
         if listener is not None and not listener.is_reachable() and self._listen(listener):
-            self._guard.say("info", f"recreated the missing socket in {listener.directory}")
+            self._guard.log("info", f"recreated the missing socket in {listener.directory}")
 
     def resume_cursor(self) -> tuple[str, int] | None:
         """Return the previous agent's position, and keep the current cursor file open."""
@@ -80,7 +80,7 @@ class RuntimeDirectory:
                 "another TMPDIR"
             )
             if is_new:
-                self._guard.say("error", self.problem)
+                self._guard.log("error", self.problem)
             return False
         self.problem = ""
         return True

@@ -1,11 +1,11 @@
-"""Makes supervisord's loop turn when there is something to do.
+"""Wakes supervisord's loop as soon as there is work to do.
 
-Invariants: the time-out is only ever shortened; a failure leaves Supervisor's own.
+supervisord polls for up to one second, and a SIGCHLD does not interrupt the poll (PEP 475). Timed
+steps also wait for the next iteration: RUNNING after `startsecs`, a retry from BACKOFF, and SIGKILL
+after `stopwaitsecs`. This module makes signals write to a polled pipe, and ends the poll at the
+next deadline of a process.
 
-Supervisord polls for up to one second. A SIGCHLD does not end the poll (PEP 475 restarts it). Timed
-steps wait for the next turn: RUNNING after `startsecs`, the next try of a BACKOFF, SIGKILL after
-`stopwaitsecs`. So a signal writes to a pipe in the poll, and the poll never sleeps past the next
-deadline of a process.
+The timeout is only ever shortened. After an internal error, Supervisor's own timeout is used.
 """
 
 from __future__ import annotations
@@ -19,27 +19,27 @@ from typing import Any
 
 from supvisors.plugin.guard import Guard
 
-#: The processes compare strictly with their deadline, so we look just after it.
+#: Supervisor compares deadlines with `>`, so wake up slightly later.
 AFTER_DEADLINE_S = 0.001
 
 
 class Wakeups:
-    """The wake-ups of one supervisord, from its start or reload to its end or next reload.
+    """Schedules the wake-ups of one supervisord, until it exits or reloads.
 
     Args:
-        guard: catches what goes wrong.
-        nothing_to_wait_for: tells that the next turn has work already.
+        guard: keeps exceptions from reaching supervisord's loop.
+        has_pending_work: returns whether the next iteration should run without waiting.
     """
 
-    def __init__(self, guard: Guard, nothing_to_wait_for: Callable[[], bool]) -> None:
+    def __init__(self, guard: Guard, has_pending_work: Callable[[], bool]) -> None:
         self._guard = guard
-        self._nothing_to_wait_for = nothing_to_wait_for
+        self._has_pending_work = has_pending_work
         self._soon = False
         self._deadlines: list[float] = []
         self._pipe: SignalPipe | None = None
 
     def open(self, poller: Any, socket_map: dict[int, Any]) -> None:
-        """Take hold of `poller.poll` on the instance and of the signal wake-up descriptor."""
+        """Wrap `poller.poll`, and install the signal wake-up pipe."""
         original = poller.poll
         shorten = self._guard.wrap(self.shorten, None)
 
@@ -52,22 +52,22 @@ class Wakeups:
         self._pipe.open(socket_map)
 
     def close(self) -> None:
-        """Give the signal wake-up descriptor back. The poller ends with its supervisord."""
+        """Remove the signal wake-up pipe. The poller needs no cleanup, as a reload replaces it."""
         if self._pipe is not None:
             self._pipe.close()
             self._pipe = None
 
     def soon(self) -> None:
-        """Ask for one more turn at once."""
+        """Make the next poll return without waiting."""
         self._soon = True
 
     def at(self, wall_s: float) -> None:
-        """Ask for a turn at a time of the clock that processes compare with (`time.time`)."""
+        """Schedule a wake-up at a `time.time` value, the clock of Supervisor's deadlines."""
         heapq.heappush(self._deadlines, wall_s + AFTER_DEADLINE_S)
 
     def shorten(self, timeout_s: float) -> float:
         """Return how long the poll may sleep, at most `timeout_s`, in seconds."""
-        if self._soon or self._nothing_to_wait_for():
+        if self._soon or self._has_pending_work():
             self._soon = False
             return 0
         now = time.time()
@@ -85,12 +85,13 @@ class SignalPipe:
     def __init__(self, guard: Guard) -> None:
         self._guard = guard
         self._socket_map: dict[int, Any] = {}
-        self._read_fd = self._write_fd = -1
+        self._read_fd = -1
+        self._write_fd = -1
 
     def open(self, socket_map: dict[int, Any]) -> None:
         self._read_fd, self._write_fd = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         others_fd = signal.set_wakeup_fd(self._write_fd, warn_on_full_buffer=False)
-        if others_fd != -1:  # somebody else's plugin had it first: theirs it stays
+        if others_fd != -1:  # another plugin has already set one, so restore it
             signal.set_wakeup_fd(others_fd, warn_on_full_buffer=False)
         self._socket_map = socket_map
         socket_map[self._read_fd] = self
@@ -104,9 +105,10 @@ class SignalPipe:
         self._socket_map.pop(self._read_fd, None)
         os.close(self._read_fd)
         os.close(self._write_fd)
-        self._read_fd = self._write_fd = -1
+        self._read_fd = -1
+        self._write_fd = -1
 
-    # what supervisord's loop calls; none of these can raise
+    # supervisord's loop calls the following methods, which must not raise.
 
     def readable(self) -> bool:
         return True
@@ -119,7 +121,7 @@ class SignalPipe:
             while os.read(self._read_fd, 4096):
                 pass
         except OSError:
-            pass  # drained, or closed in this turn
+            pass  # the pipe is empty, or was closed in this iteration
 
     def handle_write_event(self) -> None:
         pass

@@ -1,7 +1,7 @@
-"""Whether another user of this host could change what lies at a path.
+"""Checks whether another user of this host could change or replace a path.
 
-Invariants: root, whoever owns the root directory, and the users that are named count as no others.
-Every directory counts in which a name of the path is looked up, those behind a link too.
+Root, the owner of `/` and the users that the caller names are trusted. Every directory that the
+kernel traverses to resolve the path is checked, including those behind symbolic links.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-#: As many links as the kernel follows.
+#: The kernel's limit on symbolic links in one path.
 _LINKS_MAX: Final = 40
 _OTHERS: Final = "Run 'chmod o-w {}'"
 _GROUP: Final = "Run 'chmod g-w {}'"
@@ -25,7 +25,7 @@ class Exposure:
     """A way for another user to change a path.
 
     Attributes:
-        path: a directory, or a link, on the way.
+        path: the unsafe component, such as a parent directory or a symbolic link.
     """
 
     path: str
@@ -34,66 +34,68 @@ class Exposure:
 
 
 def exposed(path: str, users: Collection[int], *, to_groups: bool = True) -> Exposure | None:
-    """Return what lets somebody else change what lies at a path, None when nothing does.
+    """Return the first component that lets another user change `path`, or None if it is safe.
 
-    Parts that do not exist yet are passed over. A directory where all may write, and only remove
-    what is theirs, as /tmp, may lie above.
+    Components that do not exist yet are skipped. A parent directory with the sticky bit, such as
+    /tmp, may be writable by all users.
 
     Args:
-        path: absolute.
-        users: the users that may change it, beside root.
-        to_groups: whether the members of a group are others; else it was somebody's choice to let
-            them write, as for /var/log.
+        path: an absolute path.
+        users: the IDs of the trusted users, in addition to root.
+        to_groups: whether write access for a group is unsafe. Pass False where it is deliberate, as
+            in /var/log.
     """
     trusted = {0, os.stat("/").st_uid, *users}
     last = os.path.realpath(path)
-    for place in _passed(path):
-        info = os.lstat(place)
+    for component in _components(path):
+        info = os.lstat(component)
         if info.st_uid not in trusted:
-            owner = f"-R {_name_of(max(users, default=0))}" if place == last else "root"
-            hint = f"Run 'chown {owner} {place}', or choose another directory"
-            return Exposure(place, f"it is owned by {_name_of(info.st_uid)}", hint)
-        if not stat.S_ISDIR(info.st_mode) or (info.st_mode & stat.S_ISVTX and place != last):
+            owner = f"-R {_name_of(max(users, default=0))}" if component == last else "root"
+            hint = f"Run 'chown {owner} {component}', or choose another directory"
+            return Exposure(component, f"it is owned by {_name_of(info.st_uid)}", hint)
+        if not stat.S_ISDIR(info.st_mode) or (info.st_mode & stat.S_ISVTX and component != last):
             continue
         mode = f"(mode {stat.S_IMODE(info.st_mode):04o})"
         if info.st_mode & stat.S_IWOTH:
-            return Exposure(place, f"it is writable by all users {mode}", _OTHERS.format(place))
+            return Exposure(
+                component, f"it is writable by all users {mode}", _OTHERS.format(component)
+            )
         if to_groups and info.st_mode & stat.S_IWGRP and not _members(info.st_gid) <= trusted:
             problem = f"it is writable by the group {_group_name(info.st_gid)} {mode}"
-            return Exposure(place, problem, _GROUP.format(place))
+            return Exposure(component, problem, _GROUP.format(component))
     return None
 
 
-def _passed(path: str) -> Iterator[str]:
-    """Yield what the kernel passes on its way to a path, as far as that is there."""
-    at = "/"
+def _components(path: str) -> Iterator[str]:
+    """Yield each component that the kernel visits to resolve a path, until one is missing."""
+    directory = "/"
     links = 0
     names = path.split("/")[::-1]
-    yield at
+    yield directory
     while names:
         name = names.pop()
         if name in ("", "."):
             continue
         if name == "..":
-            at = os.path.dirname(at)
+            directory = os.path.dirname(directory)
             continue
-        place = os.path.join(at, name)
-        if not os.path.lexists(place):
+        component = os.path.join(directory, name)
+        if not os.path.lexists(component):
             return
-        yield place
-        if not os.path.islink(place):
-            at = place
+        yield component
+        if not os.path.islink(component):
+            directory = component
             continue
         links += 1
         if links > _LINKS_MAX:
-            return  # nothing can lie there
-        target = os.readlink(place)
-        at = "/" if target.startswith("/") else at
+            return  # the kernel cannot resolve this path
+        target = os.readlink(component)
+        directory = "/" if target.startswith("/") else directory
         names += target.split("/")[::-1]
 
 
 def _members(group: int) -> set[int]:
-    """Return the users that are in a group, as far as this host has names for them."""
+    """Return the IDs of a group's members, as far as the user database lists them."""
     members = {user.pw_uid for user in pwd.getpwall() if user.pw_gid == group}
     try:
         names = grp.getgrgid(group).gr_mem

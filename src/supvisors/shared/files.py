@@ -1,7 +1,6 @@
-"""Reading a file without ever waiting for it, whatever lies in its place.
+"""Reads regular files without blocking, and with a size limit.
 
-Invariants: a pipe, a device or a terminal in the place of a file is an error, not a wait; what is
-read is bounded.
+A named pipe, device or terminal at the path causes an error instead of a blocked read.
 """
 
 from __future__ import annotations
@@ -13,24 +12,24 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from typing import IO, Final
 
-_WITHOUT_WAITING: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC
+_NONBLOCKING_READ: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC
 
 
 class UnreadableFileError(OSError):
-    """The path leads to no file that can be read, today or later."""
+    """The path is not an acceptable regular file, so a retry will not help."""
 
 
 @contextmanager
 def opened(path: str, *, follows: bool = True) -> Iterator[IO[bytes]]:
-    """Give a regular file to be read.
+    """Open a regular file for unbuffered binary reading.
 
     Args:
-        follows: whether it may be a link to one, of root or ourselves. A link of another user could
-            lead to any file that we may read.
+        follows: whether to follow a symbolic link that root or this user owns. A link of another
+            user is never followed, because it could point to any file that this process can read.
 
     Raises:
-        UnreadableFileError: it is something else.
-        OSError: it cannot be read.
+        UnreadableFileError: the path is a forbidden link, or not a regular file.
+        OSError: the file cannot be opened.
     """
     is_link = os.path.islink(path)
     if is_link and not follows:
@@ -39,7 +38,7 @@ def opened(path: str, *, follows: bool = True) -> Iterator[IO[bytes]]:
         raise UnreadableFileError(
             errno.ELOOP, "refusing to follow a symbolic link owned by another user", path
         )
-    descriptor = os.open(path, _WITHOUT_WAITING | (0 if is_link else os.O_NOFOLLOW))
+    descriptor = os.open(path, _NONBLOCKING_READ | (0 if is_link else os.O_NOFOLLOW))
     try:
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             raise UnreadableFileError(errno.EINVAL, "not a regular file", path)
@@ -50,10 +49,10 @@ def opened(path: str, *, follows: bool = True) -> Iterator[IO[bytes]]:
 
 
 def read_end(path: str, bytes_max: int) -> bytes:
-    """Return the last bytes of a regular file.
+    """Return the last `bytes_max` bytes of a regular file.
 
     Raises:
-        OSError: it cannot be read, or is something else than a file.
+        OSError: the file cannot be read, or is not a regular file.
     """
     with opened(path) as stream:
         stream.seek(max(0, os.fstat(stream.fileno()).st_size - bytes_max))
@@ -61,14 +60,15 @@ def read_end(path: str, bytes_max: int) -> bytes:
 
 
 def read_whole(path: str, bytes_max: int, writers: Collection[int] | None = None) -> bytes:
-    """Return what is in a file that was written in its place, so that it is no link.
+    """Return the content of a regular file, which must not be a symbolic link.
 
     Args:
-        writers: the users that may have written it, beside root; None for all.
+        writers: the users, in addition to root, that may own the file. It must then be writable
+            only by its owner. None skips this check.
 
     Raises:
-        UnreadableFileError: it is something else than a file, or longer.
-        OSError: it cannot be read, or another user may have written it.
+        UnreadableFileError: the path is not a regular file, or the file exceeds `bytes_max`.
+        OSError: the file cannot be read, or another user may have written it.
     """
     with opened(path, follows=False) as stream:
         info = os.fstat(stream.fileno())
@@ -76,8 +76,8 @@ def read_whole(path: str, bytes_max: int, writers: Collection[int] | None = None
             raise UnreadableFileError(
                 errno.EFBIG, f"the file is larger than {bytes_max} bytes", path
             )
-        is_open = info.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
-        if writers is not None and (is_open or info.st_uid not in (0, *writers)):
+        is_shared = info.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
+        if writers is not None and (is_shared or info.st_uid not in (0, *writers)):
             raise PermissionError(
                 errno.EPERM, "the file is owned or writable by another user", path
             )

@@ -1,19 +1,17 @@
-"""The witness: the process that looks after the programs of a host tells peers that it lives.
+r"""The server side of the liveness probe, which shows peers that a host's programs are supervised.
 
-That is supervisord, whatever became of its agent; or the agent, when supervisord has died alone.
+supervisord runs this server, so it responds even if the agent is down. If supervisord dies alone,
+the agent runs it instead. The secret and the address survive a restart of the agent and a reload.
 
-Invariants: never blocks; connections, their age and their bytes are bounded; a client without the
-secret gets no answer and is cut. Secret and place survive the agent and a reload.
-
-A peer sends requests `<nonce> <proof>\\n`. The first request on a connection could be a recording,
-so the response is only `<proof> <challenge>\\n`, with a random challenge. The proof of each later
-request covers that challenge and a sequence number, and the response is `<proof> <JSON>\\n`.
+A peer sends requests `<nonce> <proof>\n`. The first request on a connection could be a replay, so
+the response is only `<proof> <challenge>\n`, with a random challenge. The proof of each later
+request covers that challenge and a sequence number, and the response is `<proof> <JSON>\n`.
 Responses are authenticated but not encrypted, because the standard library has no cipher.
 
-Between two questions the connection is held: its end is the fastest news of the end of supervisord.
-
-Descriptors are closed at `exec`, as Python makes them: no program keeps the port of a supervisord
-that was killed.
+The server never blocks, and limits the number of connections and their input. A client without the
+secret is disconnected without a response. Connections stay open between requests, because a closed
+connection is the fastest sign that supervisord has died. Python closes descriptors at `exec`, so no
+program keeps the port of a killed supervisord open.
 """
 
 from __future__ import annotations
@@ -28,37 +26,38 @@ import time
 from collections.abc import Callable
 from typing import Any, Protocol
 
-#: Connections of peers, who have proved that they know the secret; then the most idle is cut.
+#: The limit on authenticated connections. Above it, the longest idle one is closed.
 PEERS_MAX = 64
 #: Connections that have yet to respond to their challenge. They have a limit of their own, so that
 #: replayed requests cannot evict peers, and clients without any valid request cannot evict them.
 CHALLENGED_MAX = 64
-#: Connections of strangers: peers are among them for a moment only.
-STRANGERS_MAX = 16
-#: How long a stranger may take to become a peer; looked at every 5 s.
-STRANGER_AGE_MAX_S = 3.0
+#: The limit on connections without a valid request. A peer is in this group only briefly.
+UNAUTHENTICATED_MAX = 16
+#: The time that a client has to authenticate. It is checked every 5 s.
+AUTHENTICATION_TIMEOUT_S = 3.0
 LINE_BYTES_MAX = 256
 WHY_CHARACTERS_MAX = 1000
-#: A peer whose host is gone is noticed after this idle time and three probes.
+#: A dead peer is detected after this idle time and three TCP keepalive probes.
 KEEPALIVE_S = 30
-#: What accepting fails with where supervisord or the host has no descriptor left.
+#: The errors of `accept` when supervisord or the host is out of descriptors or memory.
 FULL_ERRNOS = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 
-QUESTION = re.compile(rb"([0-9a-f]{32}) ([0-9a-f]{64})")
+REQUEST_PATTERN = re.compile(rb"([0-9a-f]{32}) ([0-9a-f]{64})")
 RETRY_ERRNOS = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
 
 #: The secret, the IP address to listen at or '*', and the port.
 ProbeEndpoint = tuple[str, str, int]
 
 
-def proof(secret: str, speaker: str, nonce: str, words: str = "") -> str:
-    """Return the HMAC-SHA-256 of what is said, in hexadecimal digits.
+def proof(secret: str, speaker: str, nonce: str, payload: str = "") -> str:
+    """Return the HMAC-SHA-256 of a message, in hexadecimal.
 
     Args:
         speaker: `peer`, `challenge` or `witness`, so that a proof is valid for one kind of message.
-        nonce: of the question, so that an answer is one to this question alone.
+        nonce: the request's nonce, which binds a response to that request.
+        payload: the content of the message.
     """
-    text = f"{speaker} {nonce} {words}".encode()
+    text = f"{speaker} {nonce} {payload}".encode()
     return hmac.new(secret.encode(), text, "sha256").hexdigest()
 
 
@@ -73,20 +72,20 @@ def request_proof(secret: str, nonce: str, challenge: str, sequence: int) -> str
 
 
 class Reporter(Protocol):
-    """The log of the process that has the port."""
+    """The log of the process that runs the probe server."""
 
-    def say(self, level: str, text: str) -> None: ...
+    def log(self, level: str, text: str) -> None: ...
 
     def report(self, where: str) -> None:
-        """Deal with the exception that is being handled."""
+        """Report the exception that is being handled."""
 
 
 class ProbeClient:
     """One accepted connection.
 
     Attributes:
-        received_s: when it was accepted or asked last, on `time.monotonic`.
-        nonce: of its last request, '' until it has responded to the challenge.
+        received_s: when it was accepted or last sent an authenticated request, on `time.monotonic`.
+        nonce: the nonce of its last request; '' until it has responded to the challenge.
         challenge: '' until it has sent a first request with a valid proof.
     """
 
@@ -107,12 +106,12 @@ class ProbeClient:
             self._owner.forget(self)
             self._sock.close()
 
-    def say(self, words: str) -> None:
-        """Send a line that answers the last question; a client that does not read is cut."""
-        self._send("witness", self.nonce, words)
+    def respond(self, payload: str) -> None:
+        """Send a response to the last request. Close the connection if the send would block."""
+        self._send("witness", self.nonce, payload)
 
-    def _send(self, speaker: str, nonce: str, words: str) -> None:
-        line = f"{proof(self._owner.secret, speaker, nonce, words)} {words}\n".encode()
+    def _send(self, speaker: str, nonce: str, payload: str) -> None:
+        line = f"{proof(self._owner.secret, speaker, nonce, payload)} {payload}\n".encode()
         try:
             is_sent = self._sock.send(line) == len(line)
         except OSError:
@@ -120,7 +119,7 @@ class ProbeClient:
         if not is_sent:
             self.close()
 
-    # what supervisord's loop calls
+    # supervisord's loop calls the following methods.
 
     def readable(self) -> bool:
         return not self.closed
@@ -156,11 +155,11 @@ class ProbeClient:
             self.close()
         for line in lines:
             if not self.closed:
-                self._asked(line)
+                self._handle_request(line)
 
-    def _asked(self, line: bytes) -> None:
-        question = QUESTION.fullmatch(line)
-        nonce, given = (word.decode() for word in question.groups()) if question else ("", "")
+    def _handle_request(self, line: bytes) -> None:
+        request = REQUEST_PATTERN.fullmatch(line)
+        nonce, given = (word.decode() for word in request.groups()) if request else ("", "")
         expected = request_proof(self._owner.secret, nonce, self.challenge, self._sequence)
         if not hmac.compare_digest(given, expected):
             self.close()
@@ -169,7 +168,7 @@ class ProbeClient:
         if self.challenge:
             self.nonce = nonce
             self.received_s = time.monotonic()
-            self.say(self._owner.words())
+            self.respond(self._owner.status_json())
         else:
             self.challenge = os.urandom(16).hex()
             self._send("challenge", nonce, self.challenge)
@@ -177,15 +176,15 @@ class ProbeClient:
 
 
 class ProbePort:
-    """The port, over all reloads of one supervisord.
+    """The liveness probe server of one supervisord, across its reloads.
 
     Args:
-        boot: identity of this life of supervisord.
-        agent: tells what became of the agent (as in `ProbeReport`), and why.
+        boot: the ID of this incarnation of supervisord.
+        agent: returns the agent's status, as in `ProbeReport`, and the reason for it.
 
     Attributes:
-        secret: what proofs are made with, '' until an agent handed it over.
-        problem: why nobody is answered, '' when that is not so.
+        secret: the key for proofs; '' until an agent has provided it.
+        problem: why the port cannot be opened, or ''.
     """
 
     def __init__(self, reporter: Reporter, boot: str, agent: Callable[[], tuple[str, str]]) -> None:
@@ -203,37 +202,37 @@ class ProbePort:
         self._is_inherited = False
 
     def begin(self, socket_map: dict[int, Any]) -> None:
-        """Supervisord runs, or runs again after a reload: listen, if it is known where."""
+        """Start listening after a start or reload of supervisord, if the endpoint is known."""
         self._socket_map = socket_map
         self._listen()
 
-    def end(self, *, reloads: bool) -> None:
-        """Close everything.
+    def close(self, *, reloads: bool) -> None:
+        """Close the port and all connections.
 
         Args:
-            reloads: peers hear that it is no end, since the port will be opened again.
+            reloads: whether to notify the peers that the port will be opened again.
         """
         for client in list(self._clients):
             if reloads and client.nonce:
-                client.say(self.words(reloads=True))
+                client.respond(self.status_json(reloads=True))
             client.close()
-        self._close()
+        self._stop_listening()
         self._socket_map = None
 
-    def take(self, secret: str, host: str, port: int) -> str:
-        """Take from the agent what proofs are made with, and where peers ask.
+    def configure(self, secret: str, host: str, port: int) -> str:
+        """Set the secret and the address, and start listening. A change closes all connections.
 
         Args:
-            secret: '' where there are no peers: nobody is answered then.
-            host: IP address to listen at, '*' for all.
+            secret: '' disables the server, for a host without peers.
+            host: the IP address to listen on, or '*' for all.
 
         Returns:
-            Why nobody can ask there, '' when everybody can.
+            Why the port cannot be opened, or '' on success.
         """
         if (secret, host, port) != (self.secret, self._host, self._port):
             for client in list(self._clients):
                 client.close()
-            self._close()
+            self._stop_listening()
             self.secret = secret
             self._host = host
             self._port = port
@@ -243,26 +242,26 @@ class ProbePort:
         return self.problem
 
     def inherit(self, secret: str, host: str, port: int) -> None:
-        """Answer in the place of a supervisord that died, as soon as its agent leaves the port."""
+        """Use the endpoint of a dead supervisord, as soon as its current user releases the port."""
         self.secret = secret
         self._host = host
         self._port = port
         self._is_inherited = True
 
-    def look(self) -> None:
-        """Cut strangers, and try again what could not be done. Called every 5 s."""
-        oldest_s = time.monotonic() - STRANGER_AGE_MAX_S
+    def poll(self) -> None:
+        """Close expired unauthenticated connections, and retry listening. Call this every 5 s."""
+        oldest_s = time.monotonic() - AUTHENTICATION_TIMEOUT_S
         for client in list(self._clients):
             if not client.nonce and client.received_s < oldest_s:
                 client.close()
         self._is_full = False
         self._listen()
 
-    def words(self, *, reloads: bool = False) -> str:
-        """Return what a peer is answered."""
+    def status_json(self, *, reloads: bool = False) -> str:
+        """Return the payload of a response, as JSON."""
         agent, why = self._agent()
-        what = {"boot": self._boot, "agent": agent, "why": why[:WHY_CHARACTERS_MAX]}
-        return json.dumps({**what, "reloads": True} if reloads else what)
+        status = {"boot": self._boot, "agent": agent, "why": why[:WHY_CHARACTERS_MAX]}
+        return json.dumps({**status, "reloads": True} if reloads else status)
 
     def enforce_limits(self) -> None:
         """Close the longest idle connection of each kind that exceeds its limit."""
@@ -272,18 +271,18 @@ class ProbePort:
         for clients, limit in (
             (peers, PEERS_MAX),
             (challenged, CHALLENGED_MAX),
-            (unknown, STRANGERS_MAX),
+            (unknown, UNAUTHENTICATED_MAX),
         ):
             if len(clients) > limit:
                 min(clients, key=lambda client: client.received_s).close()
 
     def forget(self, client: ProbeClient) -> None:
-        """Let go of a connection that is being closed."""
+        """Unregister a connection that is being closed."""
         if self._socket_map is not None:
             self._socket_map.pop(client.fd, None)
         self._clients.remove(client)
 
-    # what supervisord's loop calls
+    # supervisord's loop calls the following methods.
 
     def readable(self) -> bool:
         return self._sock is not None and not self._is_full
@@ -314,13 +313,13 @@ class ProbePort:
             problem = f"cannot listen for liveness probes on port {self._port}: "
             problem += str(error.strerror or error)
             if problem != self.problem:
-                self.reporter.say("warn", f"{problem}; retrying every 5 s")
+                self.reporter.log("warn", f"{problem}; retrying every 5 s")
             self.problem = problem
             return
         self.problem = ""
         self._socket_map[self._sock.fileno()] = self
 
-    def _close(self) -> None:
+    def _stop_listening(self) -> None:
         if self._sock is not None:
             if self._socket_map is not None:
                 self._socket_map.pop(self._sock.fileno(), None)
@@ -333,7 +332,7 @@ class ProbePort:
         try:
             sock, _ = self._sock.accept()
         except OSError as error:
-            # it would be asked again and again: the loop turns on without us until `look`
+            # The socket stays readable, so stop polling it until the next call of `poll`.
             self._is_full = error.errno in FULL_ERRNOS
             return
         sock.setblocking(False)
@@ -343,20 +342,20 @@ class ProbePort:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
         client = ProbeClient(self, sock)
         self._clients.append(client)
-        assert self._socket_map is not None, "it listens in a loop only"
+        assert self._socket_map is not None, "the port is open only while it has a socket map"
         self._socket_map[client.fd] = client
-        client.handle_read_event()  # a peer has asked already: it is no stranger for long
+        client.handle_read_event()  # a peer's first request has usually arrived already
         self.enforce_limits()
 
 
 def listening(host: str, port: int) -> socket.socket:
-    """Return a socket that listens.
+    """Return a non-blocking, listening TCP socket.
 
     Args:
-        host: IP address, '*' for all, of both versions where there are both.
+        host: an IP address, or '*' for all IPv4 and IPv6 addresses.
 
     Raises:
-        OSError: the port is taken, or the host has no such address at this moment.
+        OSError: the port is in use, or the host does not have this address at the moment.
     """
     both = host == "*" and socket.has_dualstack_ipv6()
     family = socket.AF_INET6 if both or ":" in host else socket.AF_INET
@@ -366,7 +365,7 @@ def listening(host: str, port: int) -> socket.socket:
         if family == socket.AF_INET6:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, int(not both))
         sock.bind(("" if host == "*" else host, port))
-        sock.listen(STRANGERS_MAX)
+        sock.listen(UNAUTHENTICATED_MAX)
     except OSError:
         sock.close()
         raise

@@ -90,7 +90,7 @@ class _Walk:
 
     def _examine(self, directory: os.stat_result, entry: os.stat_result) -> None:
         is_directory = stat.S_ISDIR(entry.st_mode)
-        # Anyone may have made a hard link, whoever owns the inode.
+        # Any user may have created a hard link, regardless of the inode's owner.
         creator = entry.st_uid if is_directory or entry.st_nlink == 1 else -1
         is_shared = directory.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
         is_protected = directory.st_mode & stat.S_ISVTX and creator in self.trusted

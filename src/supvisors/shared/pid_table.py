@@ -1,11 +1,11 @@
-"""The roll: which processes a supervisord has running, in a file that outlives it.
+"""The PID table: a file that lists a supervisord's running processes, and outlives it.
 
-Invariants: a process is known by its pid, its start time and the boot of the machine. So neither a
-reused pid nor a file from before a reboot names a stranger. Nobody but root and ourselves may have
-written what is believed.
+A process is identified by its PID, its start time and the machine's boot ID. A reused PID or a file
+from before a reboot therefore never matches an unrelated process. A table is trusted only if no
+user other than root and the current user could have written it.
 
-The file has a line for its writer, then one for each process that began, and one for each that
-ended. It need not survive the machine, so that nothing is written through to a disk.
+The file has one JSON line for its writer, then one for each process that starts, changes or exits.
+It is useless after a reboot, so it is never synced to disk.
 """
 
 from __future__ import annotations
@@ -23,27 +23,27 @@ from supvisors.shared.files import read_whole
 from supvisors.shared.run_json import run_from_json
 
 VERSION: Final = 1
-#: A longer file is damaged: it is written anew before it has that many lines.
+#: A larger file must be corrupt, because the table is compacted long before this size.
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
-#: Lines beyond those of the living after which the file is written anew.
+#: The file is rewritten when its obsolete lines outnumber the running processes by this much.
 STALE_LINES_MAX: Final = 1000
 
 _BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
-#: Places in /proc/PID/stat, counted behind the name of the program.
+#: Field indexes in /proc/PID/stat, counted after the program name.
 _STATE = 0
 _STARTED = 19
 
 
 @dataclass(frozen=True, slots=True)
 class PidEntry:
-    """One process that supervisord spawned, and how it is to be stopped.
+    """One process that supervisord spawned, and how to stop it.
 
     Attributes:
-        started: when it began, in clock ticks since the machine did.
-        stopsignal, stopwaitsecs, stopasgroup, killasgroup: as its configuration says.
-        is_tied: it is of no use without the supervisord that started it: the agent, or an event
-            listener.
-        stopping: why it was being stopped, as a message; '' when it was not.
+        started: its start time, in clock ticks since boot.
+        stopsignal, stopwaitsecs, stopasgroup, killasgroup: the options of its program.
+        is_tied: it cannot work without the supervisord that started it. This applies to the agent,
+            the HTTP server and event listeners.
+        stopping: the cause of the stop in progress, or ''.
         run: the run that it belongs to, or None for the agent.
     """
 
@@ -63,34 +63,34 @@ class PidEntry:
     def namespec(self) -> str:
         return f"{self.group}:{self.name}"
 
-    def lives(self) -> bool:
-        """Tell whether this very process still runs."""
+    def is_running(self) -> bool:
+        """Return whether this process is still running, and its PID has not been reused."""
         return start_time(self.pid) == self.started
 
     def stop(self) -> None:
-        """Send it its stop signal; nobody else gets one.
+        """Send the stop signal, if the process is still running.
 
         Raises:
-            OSError: we may not.
+            OSError: this user may not signal the process.
         """
         self._send(self.stopsignal, self.stopasgroup)
 
     def kill(self) -> None:
-        """End it at once, as supervisord does when it does not stop.
+        """Send SIGKILL, if the process is still running.
 
         Raises:
-            OSError: we may not.
+            OSError: this user may not signal the process.
         """
         self._send(signal.SIGKILL, self.killasgroup)
 
     def _send(self, number: int, as_group: bool) -> None:
-        if self.lives():
+        if self.is_running():
             with contextlib.suppress(ProcessLookupError):  # it has just ended
                 (os.killpg if as_group else os.kill)(self.pid, number)
 
 
 def start_time(pid: int) -> int | None:
-    """Return when a process began, in clock ticks since boot; None when it has ended."""
+    """Return a process's start time in clock ticks since boot, or None if it has exited."""
     try:
         with open(f"/proc/{pid}/stat", "rb") as stream:
             fields = stream.read().rpartition(b")")[2].split()
@@ -100,16 +100,15 @@ def start_time(pid: int) -> int | None:
 
 
 def boot_ns(started: int) -> int:
-    """Return a start time as one of CLOCK_BOOTTIME, in ns."""
+    """Convert a start time in clock ticks to ns on CLOCK_BOOTTIME."""
     return started * 1_000_000_000 // os.sysconf("SC_CLK_TCK")
 
 
 class PidTableFile:
-    """The roll of this supervisord.
+    """Writes the PID table of this supervisord.
 
     Args:
-        path: of the file.
-        living: the processes that run already.
+        living: the processes that are already running.
     """
 
     def __init__(self, path: str, living: tuple[PidEntry, ...] = ()) -> None:
@@ -119,27 +118,27 @@ class PidTableFile:
         self._stale_lines = 0
 
     def add(self, entry: PidEntry) -> None:
-        """Note that a process runs, or what else is known of it now.
+        """Add or update the entry of a running process.
 
         Raises:
-            OSError: it cannot be written.
+            OSError: the file cannot be written.
         """
         self._stale_lines += entry.pid in self._living
         self._living[entry.pid] = entry
         self._append(asdict(entry))
 
     def remove(self, pid: int) -> None:
-        """Note that a process has ended; nothing, when it is not in the roll.
+        """Record that a process has exited. An unknown PID is ignored.
 
         Raises:
-            OSError: it cannot be written.
+            OSError: the file cannot be written.
         """
         if self._living.pop(pid, None) is not None:
             self._stale_lines += 2
             self._append({"ended": pid})
 
     def close(self) -> None:
-        """Let go of the file; what was written stays."""
+        """Close the file without deleting it."""
         if self._fd != -1:
             os.close(self._fd)
             self._fd = -1
@@ -163,19 +162,19 @@ class PidTableFile:
         self.close()
         if not self.path:
             raise FileNotFoundError(errno.ENOENT, "the PID table has no directory")
-        begun = f"{self.path}.new"
+        temporary = f"{self.path}.new"
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(begun)
+            os.unlink(temporary)
         own_pid = os.getpid()
         writer = {"v": VERSION, "boot": boot_id(), "pid": own_pid, "started": start_time(own_pid)}
         lines = [writer, *map(asdict, self._living.values())]
         flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
-        # everybody may read it: the agent may run as another user, and `ps` tells the same
-        fd = os.open(begun, flags, 0o644)
+        # World-readable, because the agent may run as another user. `ps` shows the same data.
+        fd = os.open(temporary, flags, 0o644)
         try:
             os.fchmod(fd, 0o644)  # whatever the umask is
             _write_all(fd, b"".join(map(_line, lines)))
-            os.replace(begun, self.path)
+            os.replace(temporary, self.path)
         except OSError:
             os.close(fd)
             raise
@@ -184,21 +183,21 @@ class PidTableFile:
 
 
 class PidTableReplacedError(Exception):
-    """Another supervisord has begun its roll in the place of the one that was asked for."""
+    """Another supervisord has replaced the requested PID table with its own."""
 
 
 def survivors(path: str, dead_pid: int | None = None) -> tuple[PidEntry, ...]:
-    """Return what still runs of all that a supervisord had running when it died.
+    """Return the processes of a dead supervisord that are still running.
 
     Args:
-        dead_pid: of the supervisord that has just died. With None it is whoever wrote the file;
-            then nothing is returned when there is none, when that supervisord lives, or after a
-            reboot.
+        dead_pid: the PID of the supervisord that has just died, or None to accept any writer. With
+            None, the result is empty if the file is missing, its writer is still running, or the
+            machine has rebooted.
 
     Raises:
         OSError: the file cannot be read, or another user may have written it.
-        ValueError: it is damaged.
-        PidTableReplacedError: it is of another one than `dead_pid`.
+        ValueError: the file is corrupt.
+        PidTableReplacedError: the file was not written by `dead_pid`.
     """
     try:
         data = read_whole(path, FILE_BYTES_MAX, {os.geteuid()})
@@ -213,7 +212,7 @@ def survivors(path: str, dead_pid: int | None = None) -> tuple[PidEntry, ...]:
 
 
 def _living(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
-    # the last line may have been cut off with its writer
+    # The last line may be incomplete if the writer was killed.
     lines = [json.loads(line) for line in data.splitlines(keepends=True) if line[-1:] == b"\n"]
     writer = lines[0]
     changes = lines[1:]
@@ -231,7 +230,7 @@ def _living(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
         else:
             run = change.pop("run", None)
             living[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
-    return tuple(entry for entry in living.values() if entry.lives())
+    return tuple(entry for entry in living.values() if entry.is_running())
 
 
 def _write_all(fd: int, data: bytes) -> None:

@@ -1,8 +1,8 @@
-"""The directory of the tap's socket, which belongs to the agent's user.
+"""The runtime directory, which holds the tap's socket and belongs to the agent's user.
 
-Invariants: supervisord may be root, and that user may change the directory between any two calls.
-So a name in it is only ever given to a file that is ready, or taken away; owner and mode are set
-where nobody but ourselves comes in. The target of a link is never touched.
+supervisord may run as root, and the agent's user can change the directory between any two system
+calls. The socket is therefore created in a private directory, gets its owner and mode there, and is
+then moved in. Symbolic links in the runtime directory are never followed.
 """
 
 from __future__ import annotations
@@ -21,14 +21,15 @@ from collections.abc import Iterator
 from typing import Final
 
 SOCKET_NAME: Final = "tap.sock"
-#: Where the agent stands in the tap: its own file beside the socket.
+#: The file in which the agent stores its position in the tap's records.
 CURSOR_NAME: Final = "cursor"
 #: The content of that file: supervisord's boot identity and a record number.
 CURSOR_FORMAT: Final = struct.Struct("16sQ")
-#: The agent's socket for the door, and the file in which a door leaves its pid and its refusal.
+#: The agent's control socket, and the file in which the HTTP server writes its PID and the reason
+#: for rejecting its configuration.
 CONTROL_SOCKET_NAME: Final = "desk.sock"
-REFUSAL_NAME: Final = "refusal"
-#: The variables that tell both where the desk is, and the door its options.
+CONFIG_ERROR_NAME: Final = "refusal"
+#: The environment variables with the path of the control socket and the HTTP server's options.
 CONTROL_SOCKET_VARIABLE: Final = "SUPVISORS_DESK"
 HTTP_VARIABLE: Final = "SUPVISORS_DOOR"
 
@@ -71,14 +72,14 @@ def claim(directory: str, uid: int) -> str:
     finally:
         os.umask(umask)
     try:
-        with _of_user(directory, uid):
+        with _user_directory(directory, uid):
             return directory
     except OSError:
         if not os.path.lexists(directory):
             raise
     # The suffix is short because a socket's path is limited to 107 bytes.
     substitute = f"{directory}~{secrets.token_urlsafe(4)[:5]}"
-    with _of_user(substitute, uid):
+    with _user_directory(substitute, uid):
         return substitute
 
 
@@ -108,9 +109,9 @@ def open_cursor(directory: str) -> int:
         OSError: it is missing, or is not a regular file of the directory's owner.
     """
     flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC
-    with _entered(directory) as place:
-        owner = os.fstat(place).st_uid
-        fd = os.open(CURSOR_NAME, flags, dir_fd=place)
+    with _open_directory(directory) as directory_fd:
+        owner = os.fstat(directory_fd).st_uid
+        fd = os.open(CURSOR_NAME, flags, dir_fd=directory_fd)
     info = os.fstat(fd)
     if not stat.S_ISREG(info.st_mode) or info.st_uid != owner:
         os.close(fd)
@@ -128,23 +129,26 @@ def read_cursor(fd: int) -> tuple[str, int] | None:
 
 
 def listen(directory: str, uid: int, connections_max: int) -> socket.socket:
-    """Return a socket that listens in `directory`, for user `uid` alone.
+    """Return a listening unix socket in `directory`, accessible only to the user `uid`.
 
-    The directory is made if need be. A link there, or anything of another user, makes room.
+    The directory is created if necessary. A link or another user's file at its path is moved aside.
 
     Raises:
-        OSError: one of them cannot be made.
+        OSError: the directory or the socket cannot be created.
     """
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
     try:
-        with _workshop(os.path.dirname(directory)) as made, _of_user(directory, uid) as place:
-            # a descriptor has no name that somebody could give to another directory
-            sock.bind(f"/proc/self/fd/{made}/{SOCKET_NAME}")
-            os.chmod(SOCKET_NAME, 0o600, dir_fd=made)
+        with (
+            _staging_directory(os.path.dirname(directory)) as new_fd,
+            _user_directory(directory, uid) as directory_fd,
+        ):
+            # Bind through the descriptor, because another user could redirect a path.
+            sock.bind(f"/proc/self/fd/{new_fd}/{SOCKET_NAME}")
+            os.chmod(SOCKET_NAME, 0o600, dir_fd=new_fd)
             if uid != os.geteuid():
-                os.chown(SOCKET_NAME, uid, -1, dir_fd=made, follow_symlinks=False)
+                os.chown(SOCKET_NAME, uid, -1, dir_fd=new_fd, follow_symlinks=False)
             sock.listen(connections_max)
-            os.rename(SOCKET_NAME, SOCKET_NAME, src_dir_fd=made, dst_dir_fd=place)
+            os.rename(SOCKET_NAME, SOCKET_NAME, src_dir_fd=new_fd, dst_dir_fd=directory_fd)
     except OSError:
         sock.close()
         raise
@@ -152,82 +156,82 @@ def listen(directory: str, uid: int, connections_max: int) -> socket.socket:
 
 
 def remove_socket(directory: str) -> None:
-    """Remove the socket: nobody listens any more.
+    """Remove the tap's socket file.
 
     Raises:
-        OSError: it cannot be removed, or is not there.
+        OSError: the file is missing, or cannot be removed.
     """
-    with _entered(directory) as place:
-        os.unlink(SOCKET_NAME, dir_fd=place)
+    with _open_directory(directory) as directory_fd:
+        os.unlink(SOCKET_NAME, dir_fd=directory_fd)
 
 
 def remove(directory: str) -> None:
-    """Remove the directory with all that belongs there: nobody comes back to it.
+    """Remove our files and the directory, ignoring errors.
 
-    Other files that a user has put there stay, and so does the directory then.
+    The directory remains if it contains any other files.
     """
     with contextlib.suppress(OSError):
-        with _entered(directory) as place:
-            for name in (SOCKET_NAME, CURSOR_NAME, CONTROL_SOCKET_NAME, REFUSAL_NAME):
-                _remove_from(place, name)
+        with _open_directory(directory) as directory_fd:
+            for name in (SOCKET_NAME, CURSOR_NAME, CONTROL_SOCKET_NAME, CONFIG_ERROR_NAME):
+                _remove_from(directory_fd, name)
         os.rmdir(directory)
 
 
-def _remove_from(place: int, name: str) -> None:
+def _remove_from(directory_fd: int, name: str) -> None:
     with contextlib.suppress(FileNotFoundError):
         try:
-            os.unlink(name, dir_fd=place)
+            os.unlink(name, dir_fd=directory_fd)
         except IsADirectoryError:
-            os.rmdir(name, dir_fd=place)
+            os.rmdir(name, dir_fd=directory_fd)
 
 
 @contextlib.contextmanager
-def _workshop(parent: str) -> Iterator[int]:
-    """Give a directory that only we may enter, for as long as a file is made there."""
+def _staging_directory(parent: str) -> Iterator[int]:
+    """Create a private temporary directory for the block, and yield its descriptor."""
     path = tempfile.mkdtemp(prefix="supvisors-", dir=parent)
     try:
-        with _entered(path) as made:
+        with _open_directory(path) as new_fd:
             try:
-                if os.fstat(made).st_uid != os.geteuid():
+                if os.fstat(new_fd).st_uid != os.geteuid():
                     raise PermissionError(
                         errno.EPERM, "another user has replaced the directory", path
                     )
-                yield made
+                yield new_fd
             finally:
                 with contextlib.suppress(FileNotFoundError):
-                    os.unlink(SOCKET_NAME, dir_fd=made)
+                    os.unlink(SOCKET_NAME, dir_fd=new_fd)
     finally:
         os.rmdir(path)
 
 
 @contextlib.contextmanager
-def _of_user(directory: str, uid: int) -> Iterator[int]:
-    """Give the directory, made for that user unless it is there."""
+def _user_directory(directory: str, uid: int) -> Iterator[int]:
+    """Yield a descriptor of the directory, after creating it for `uid` if that user has none."""
     if not _belongs_to(directory, uid):
         remove(directory)
-        with contextlib.suppress(FileNotFoundError):  # what is still there is not ours to remove
+        with contextlib.suppress(FileNotFoundError):  # move aside what could not be removed
             os.rename(directory, f"{directory}.{secrets.token_hex(4)}")
         os.mkdir(directory, 0o700)
-        with _entered(directory) as made:
-            if uid != os.geteuid() and not os.listdir(made):
-                os.fchown(made, uid, -1)
-    with _entered(directory) as place:
-        if os.fstat(place).st_uid != uid:
+        with _open_directory(directory) as new_fd:
+            if uid != os.geteuid() and not os.listdir(new_fd):
+                os.fchown(new_fd, uid, -1)
+    with _open_directory(directory) as directory_fd:
+        if os.fstat(directory_fd).st_uid != uid:
             raise PermissionError(errno.EPERM, "another user has replaced the directory", directory)
-        yield place
+        yield directory_fd
 
 
 def _belongs_to(directory: str, uid: int) -> bool:
     try:
-        with _entered(directory) as place:
-            return os.fstat(place).st_uid == uid
+        with _open_directory(directory) as directory_fd:
+            return os.fstat(directory_fd).st_uid == uid
     except OSError:
         return False
 
 
 @contextlib.contextmanager
-def _entered(directory: str) -> Iterator[int]:
-    """Give a descriptor of a directory, of no link to one."""
+def _open_directory(directory: str) -> Iterator[int]:
+    """Yield a descriptor of a directory, without following a symbolic link."""
     descriptor = os.open(directory, _DIRECTORY)
     try:
         yield descriptor

@@ -32,7 +32,7 @@ _LEAVING_PHASES: Final = {"shutdown": Phase.SUPERVISORD_EXITED, "reload": Phase.
 class Rejection(Enum):
     """Why a run may not begin."""
 
-    #: The command is for another incarnation or its ID is used up, or `autostart` had its turn.
+    #: The command is for another incarnation or its ID is used up, or `autostart` has already run.
     STALE = auto()
     LEAVING = auto()
     ALIVE = auto()
@@ -86,7 +86,7 @@ class RunTracker:
         #: The programs for which `autostart` is over, until their group is added again.
         self._past_autostart: set[str] = set()
         self._monotonic_s = monotonic_s
-        #: From when the host's lease counts. A new incarnation has none.
+        #: When the host's lease was last renewed. A new incarnation has no lease.
         self._renewed_s = -math.inf
         #: The `self_fence_s` of each active run that has one.
         self._leased: dict[str, int] = {}
@@ -143,7 +143,7 @@ class RunTracker:
         return own or self._instructions.get(f"{namespec.partition(':')[0]}:*", _NO_INSTRUCTION)
 
     def is_stopped(self, namespec: str) -> bool:
-        """Return whether an operator's stop is in force that no start here has ended."""
+        """Return whether an operator's stop applies that no later start on this host has ended."""
         return self.instruction(namespec).stopped_at > self._generations.get(namespec, 0)
 
     # --- starts ----------------------------------------------------------------------------
@@ -344,7 +344,7 @@ class RunTracker:
             self._end(namespec, self._unless_leaving(Phase.CRASHED))
 
     def gone(self, namespec: str) -> None:
-        """Record that the program has no process left. A run that Supervisor continues lives on."""
+        """Record that the program has no process left. An active run is not affected."""
         run = self.run(namespec)
         if run is not None and run.is_alive and run.phase not in ACTIVE_PHASES:
             self._update(namespec, is_alive=False)

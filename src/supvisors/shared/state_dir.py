@@ -1,7 +1,7 @@
 """The default of `state_dir`, and which supervisord owns a given directory.
 
 The plugin and the command line both use this module. It only reads. A directory that exists is
-chosen whoever asks and whatever its permissions are: silently switching to an empty one would
+chosen for any user, regardless of its permissions: silently switching to an empty one would
 forget which programs were stopped, whereas the agent reports a directory that it cannot use.
 """
 
@@ -34,11 +34,11 @@ def default_state_dir(
         uid: the user that the agent runs as.
     """
     conf = os.path.abspath(conf_file)
-    places = _candidates(conf, identifier, system_directory)
+    candidates = _candidates(conf, identifier, system_directory)
     # The file may be a link to the one that supervisord was started with.
     aliased = _candidates(os.path.realpath(conf), identifier, system_directory)
-    existing = (place for place in (*places, *aliased) if _exists_for(place, conf))
-    return next(existing, None) or next((p for p in places if _can_create(p, uid)), None)
+    existing = (candidate for candidate in (*candidates, *aliased) if _exists_for(candidate, conf))
+    return next(existing, None) or next((p for p in candidates if _can_create(p, uid)), None)
 
 
 def _candidates(conf: str, identifier: str, system_directory: str) -> tuple[str, str]:
@@ -51,26 +51,26 @@ def _candidates(conf: str, identifier: str, system_directory: str) -> tuple[str,
     return beside, os.path.join(system_directory, f"{name}-{digest}")
 
 
-def _exists_for(place: str, conf: str) -> bool:
+def _exists_for(candidate: str, conf: str) -> bool:
     """Return whether the directory exists, unless just any user could have put it there."""
     try:
-        is_public = os.stat(os.path.dirname(place)).st_mode & stat.S_IWOTH
-        is_planted = is_public and os.lstat(place).st_uid not in (0, os.stat(conf).st_uid)
+        is_public = os.stat(os.path.dirname(candidate)).st_mode & stat.S_IWOTH
+        is_planted = is_public and os.lstat(candidate).st_uid not in (0, os.stat(conf).st_uid)
     except OSError:
         return False
-    return os.path.isdir(place) and not is_planted
+    return os.path.isdir(candidate) and not is_planted
 
 
-def _can_create(place: str, uid: int) -> bool:
-    nearest = place
+def _can_create(candidate: str, uid: int) -> bool:
+    nearest = candidate
     while not os.path.lexists(nearest):
         nearest = os.path.dirname(nearest)
     try:
         info = os.stat(nearest)
         is_writable = uid in (0, info.st_uid) and not os.statvfs(nearest).f_flag & os.ST_RDONLY
-        # in a directory for all, somebody else could make it first
+        # In a world-writable directory, another user could create it first.
         is_own = stat.S_ISDIR(info.st_mode) and not info.st_mode & stat.S_IWOTH
-        return is_writable and is_own and exposed(place, {uid}) is None
+        return is_writable and is_own and exposed(candidate, {uid}) is None
     except OSError:
         return False
 

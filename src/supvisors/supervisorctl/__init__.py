@@ -1,7 +1,7 @@
-"""Commands of Supvisors in supervisorctl.
+"""The supervisorctl plugin, which adds the Supvisors commands.
 
-Invariants: every fault is printed with its reason, and sets the exit status that Supervisor's
-own commands set for it.
+Every fault is printed with its reason, and sets the same exit status as in Supervisor's own
+commands.
 """
 
 from __future__ import annotations
@@ -26,58 +26,60 @@ __all__ = ["make_supvisors_controller_plugin"]
 
 
 class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # it has no types
-    """The commands above, as supervisorctl looks for them: `do_NAME` and `help_NAME`."""
+    """The plugin object. `_add_methods` gives it `do_NAME` and `help_NAME` for each command."""
 
     def do_help(self, arg: str) -> None:
-        """Explain a command of ours; of others, others know."""
+        """Print help for our commands, and leave other commands to their own plugins."""
         if not arg or arg in COMMANDS:
             super().do_help(arg)
 
-    def _say(self, text: str) -> None:
-        """Print a text that may come from anywhere: it does not steer the terminal."""
+    def _print(self, text: str) -> None:
+        """Print untrusted text, with terminal control characters replaced."""
         self.ctl.output(printable_lines(text))
 
     def _do(self, name: str, line: str) -> None:
         command = COMMANDS[name]
         try:
-            about, params = ("", []) if command.one else read(command.params, line)
+            subject, params = ("", []) if command.method_for_name else read(command.params, line)
         except UsageError as error:
-            self._say(f"Error: {name}: {error}")
+            self._print(f"Error: {name}: {error}")
             self.ctl.exitstatus = LSBInitExitStatuses.INVALID_ARGS
             self._help(name)
             return
         if not self.ctl.upcheck() or not self._confirmed(command):
             return
-        if command.one and line.split():
-            for word in line.split():
-                self._call(name, command.one, word, [word])
+        if command.method_for_name and line.split():
+            for argument in line.split():
+                self._call(name, command.method_for_name, argument, [argument])
         else:
-            self._call(name, command.method, about, params)
+            self._call(name, command.method, subject, params)
 
     def _confirmed(self, command: Command) -> bool:
-        if not command.asks or not self.ctl.options.interactive:
+        if not command.confirmation or not self.ctl.options.interactive:
             return True
-        return input(command.asks).lower().startswith("y")
+        return input(command.confirmation).lower().startswith("y")
 
-    def _call(self, name: str, method: str, about: str, params: list[object]) -> None:
+    def _call(self, name: str, method: str, subject: str, params: list[object]) -> None:
         try:
             result = getattr(self.ctl.get_server_proxy("supvisors"), method)(*params)
         except Fault as fault:
-            self._say_fault(about or name, method, fault)
+            self._print_fault(subject or name, method, fault)
             return
-        for line in self._lines(COMMANDS[name], about, params, result):
-            self._say(line)
+        for line in self._lines(COMMANDS[name], subject, params, result):
+            self._print(line)
 
-    def _lines(self, command: Command, about: str, params: list[object], result: Any) -> Lines:
+    def _lines(self, command: Command, subject: str, params: list[object], result: Any) -> Lines:
         if command.done and result is True:
             waits = dict(zip(command.params.split(), params, strict=True)).get("wait", True)
             done = command.done if waits else f"will be {command.done}"
-            return [f"{about}: {done}" if about else done]
+            return [f"{subject}: {done}" if subject else done]
         if command.lines is None:
             return tree(result)
-        return command.lines([result] if command.one and isinstance(result, dict) else result)
+        return command.lines(
+            [result] if command.method_for_name and isinstance(result, dict) else result
+        )
 
-    def _say_fault(self, about: str, method: str, fault: Fault) -> None:
+    def _print_fault(self, subject: str, method: str, fault: Fault) -> None:
         text = fault.faultString
         if text == "UNKNOWN_METHOD":
             text = (
@@ -86,9 +88,9 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
                 "Supvisors"
             )
         if fault.faultCode == Faults.SUCCESS:  # the command was applied, but not saved
-            self._say(f"{about}: WARNING ({text.removeprefix('SUCCESS: ')})")
+            self._print(f"{subject}: WARNING ({text.removeprefix('SUCCESS: ')})")
             return
-        self._say(f"{about}: ERROR ({text})")
+        self._print(f"{subject}: ERROR ({text})")
         if fault.faultCode == Faults.UNKNOWN_METHOD:
             self.ctl.exitstatus = LSBInitExitStatuses.UNIMPLEMENTED_FEATURE
         else:
@@ -96,8 +98,8 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
 
     def _help(self, name: str) -> None:
         command = COMMANDS[name]
-        takes = "[<name> …]" if command.one else usage(command.params)
-        self._say(f"{' '.join([name, takes]).rstrip()}\t{command.text}")
+        arguments = "[<name> …]" if command.method_for_name else usage(command.params)
+        self._print(f"{' '.join([name, arguments]).rstrip()}\t{command.text}")
 
 
 def _add_methods(name: str) -> None:
@@ -131,11 +133,11 @@ def _explain_rejections(own: Any) -> None:
 
 
 def make_supvisors_controller_plugin(controller: Any, **options: str) -> SupvisorsControllerPlugin:
-    """Return the commands of Supvisors for one supervisorctl.
+    """Create the plugin. supervisorctl calls this factory.
 
     Args:
         controller: Supervisor's `Controller`.
-        options: further options of `[ctlplugin:supvisors]`: none is known.
+        options: the other options of `[ctlplugin:supvisors]`. Each is ignored with a warning.
     """
     for plugin in controller.options.plugins:
         if isinstance(plugin, DefaultControllerPlugin):

@@ -1,6 +1,7 @@
-"""What is written behind a command of supervisorctl, and what it means.
+"""Parses the arguments of our supervisorctl commands.
 
-Invariants: a word that is not understood is an error that names it.
+A command lists its parameters by name. A name in `FLAGS` is an option, and any other name is a
+positional argument. An unrecognised argument causes an error that quotes it.
 """
 
 from __future__ import annotations
@@ -12,17 +13,17 @@ from supvisors.shared.plain_text import in_xml
 
 
 class UsageError(Exception):
-    """The words of a command are not those that it takes."""
+    """The arguments of a command are invalid."""
 
 
 @dataclass(frozen=True)
 class Flag:
-    """A word that begins with `--` and may be left out.
+    """An option that begins with `--`.
 
     Attributes:
-        usage: how it is written.
-        value: what holds without it.
-        read: from what is written behind `=` to the value, None where nothing is.
+        usage: its syntax, such as `--port=NUMBER`.
+        value: its default.
+        read: converts the text after `=`; None for a switch, which inverts the default.
     """
 
     usage: str
@@ -66,7 +67,7 @@ FLAGS = {
     "force": Flag("--force", value=False),
 }
 READ = {"conciliation_strategy": _strategy, "path": _content}
-#: Words that may be left out, and what holds then; the rest of the line are the arguments.
+#: The optional positional arguments and their defaults. `arguments` takes the rest of the line.
 OPTIONAL = {
     "arguments": "",
     "channel": "stdout",
@@ -77,36 +78,39 @@ OPTIONAL = {
 
 
 def usage(params: str) -> str:
-    """Return the words that a command with these parameters takes."""
+    """Return the usage text for a space-separated list of parameter names."""
     names = params.split()
     flags = [f"[{FLAGS[name].usage}]" for name in names if name in FLAGS]
-    words = [_word(name) for name in names if name not in FLAGS]
+    words = [_positional_usage(name) for name in names if name not in FLAGS]
     return " ".join([*flags, *words])
 
 
 def read(params: str, line: str) -> tuple[str, list[object]]:
-    """Return what a command is about, '' for the whole, and the values of its parameters.
+    """Parse a command's arguments; return its subject and the values for its XML-RPC method.
+
+    The subject is the first positional argument, which is used in messages. It is '' if there is
+    none or the command reads a file.
 
     Args:
-        params: what its method takes, in its order: flags, and words by what they name.
-        line: what is written behind the command.
+        params: the space-separated parameter names, in the order of the method.
+        line: the text after the command name.
 
     Raises:
-        UsageError: the words are not those that it takes.
+        UsageError: the arguments are invalid, or a file cannot be read.
     """
     names = params.split()
     flags, line = _read_flags([name for name in names if name in FLAGS], line)
-    words = _read_words([name for name in names if name not in FLAGS], line)
-    about = "" if "path" in words else str(next(iter(words.values()), ""))
-    return about, [{**flags, **words}[name] for name in names]
+    words = _read_positionals([name for name in names if name not in FLAGS], line)
+    subject = "" if "path" in words else str(next(iter(words.values()), ""))
+    return subject, [{**flags, **words}[name] for name in names]
 
 
-def _word(name: str) -> str:
+def _positional_usage(name: str) -> str:
     return f"[<{name}>]" if name in OPTIONAL else f"<{name}>"
 
 
 def _read_flags(names: list[str], line: str) -> tuple[dict[str, object], str]:
-    """Return the values of flags, and what stands behind those that are written."""
+    """Parse the leading options; return the values of all options and the rest of the line."""
     values = {name: FLAGS[name].value for name in names}
     by_key = {FLAGS[name].usage.partition("=")[0]: name for name in names}
     line = line.strip()
@@ -126,7 +130,7 @@ def _read_flags(names: list[str], line: str) -> tuple[dict[str, object], str]:
     return values, line
 
 
-def _read_words(names: list[str], line: str) -> dict[str, object]:
+def _read_positionals(names: list[str], line: str) -> dict[str, object]:
     values: dict[str, object] = {}
     for name in names:
         limit = 0 if name == "arguments" else 1

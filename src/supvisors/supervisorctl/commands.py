@@ -1,4 +1,4 @@
-"""The commands of Supvisors in supervisorctl."""
+"""The table of the commands that Supvisors adds to supervisorctl."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from supvisors.supervisorctl.rendering import Lines
 
 @dataclass(frozen=True)
 class Command:
-    """One command.
+    """One supervisorctl command.
 
     Attributes:
-        method: of `supvisors.*`.
-        text: what it does.
-        params: what the method takes, in its order: flags, and words by what they name.
-        done: what is said when the method has only said yes.
-        lines: what is printed of a result.
-        one: method for each word, where there may be any number of words.
-        asks: what an interactive user has to confirm.
+        method: the `supvisors.*` method that it calls.
+        text: its help text.
+        params: the space-separated parameter names, in the method's order; see `arguments.py`.
+        done: the message to print when the method returns True.
+        lines: formats the result. The default is `rendering.tree`.
+        method_for_name: if the user gives names, this method is called for each instead.
+        confirmation: the question that an interactive user must confirm.
     """
 
     method: str
@@ -29,8 +29,8 @@ class Command:
     params: str = ""
     done: str = ""
     lines: Callable[[Any], Lines] | None = None
-    one: str = ""
-    asks: str = ""
+    method_for_name: str = ""
+    confirmation: str = ""
 
 
 COMMANDS = {
@@ -48,19 +48,19 @@ COMMANDS = {
         "get_all_addresses_info",
         "Show the state of all hosts, or of the named hosts.",
         lines=rendering.addresses,
-        one="get_address_info",
+        method_for_name="get_address_info",
     ),
     "sapplications": Command(
         "get_all_applications_info",
         "Show the state of all applications, or of the named applications.",
         lines=rendering.applications,
-        one="get_application_info",
+        method_for_name="get_application_info",
     ),
     "sprocesses": Command(
         "get_all_process_info",
         "Show the state of all or the named processes, and the hosts that run them.",
         lines=rendering.processes,
-        one="get_process_info",
+        method_for_name="get_process_info",
     ),
     "sapplication_rules": Command(
         "get_application_rules", "Show the rules of an application.", "application"
@@ -272,12 +272,12 @@ COMMANDS = {
         "restart",
         "Stop all applications in stop order, then restart every supervisord.",
         done="restarting",
-        asks="Really restart every supervisord y/N? ",
+        confirmation="Really restart every supervisord y/N? ",
     ),
     "sshutdown": Command(
         "shutdown",
         "Stop all applications in stop order, then shut down every supervisord.",
         done="shutting down",
-        asks="Really shut every supervisord down y/N? ",
+        confirmation="Really shut every supervisord down y/N? ",
     ),
 }

@@ -1,4 +1,4 @@
-"""Results of `supvisors.*` as lines."""
+"""Formats the results of `supvisors.*` methods as lines of text."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ Lines = Iterable[str]
 
 
 def table(rows: Iterable[Iterable[str]]) -> list[str]:
-    """Return rows as lines, each column as wide as its widest word."""
+    """Format rows as lines with aligned columns."""
     cells = [list(row) for row in rows]
     if not cells:
         return ["none"]
@@ -19,12 +19,12 @@ def table(rows: Iterable[Iterable[str]]) -> list[str]:
 
 
 def tree(value: Any) -> list[str]:
-    """Return any value of XML-RPC as lines: what is in something stands further right."""
+    """Format any XML-RPC value as lines, with nested values indented."""
     if isinstance(value, dict):
         return [line for key, item in value.items() for line in _branch(f"{key}:", item)]
     if isinstance(value, list):
         return [line for item in value for line in _branch("-", item)] or ["none"]
-    if isinstance(value, float) and value.is_integer():  # such as a date in ms
+    if isinstance(value, float) and value.is_integer():  # such as a timestamp in ms
         value = int(value)
     return str(value).splitlines() or ["-"]
 
@@ -41,12 +41,12 @@ def _branch(head: str, value: Any) -> list[str]:
 
 
 def addresses(bodies: list[dict[str, Any]]) -> Lines:
-    """Return the statuses of addresses, one a line."""
+    """Format the status of hosts as a table."""
     return table([b["address_name"], b["statename"], f"loading {b['loading']}%"] for b in bodies)
 
 
 def applications(bodies: list[dict[str, Any]]) -> Lines:
-    """Return the statuses of applications, one a line."""
+    """Format the status of applications as a table."""
 
     def failures(body: dict[str, Any]) -> str:
         kinds = [kind for kind in ("major", "minor") if body[f"{kind}_failure"]]
@@ -56,7 +56,7 @@ def applications(bodies: list[dict[str, Any]]) -> Lines:
 
 
 def processes(bodies: list[dict[str, Any]]) -> Lines:
-    """Return the statuses of processes, one a line."""
+    """Format the status of processes as a table."""
 
     def name(body: dict[str, Any]) -> str:
         return f"{body['application_name']}:{body['process_name']}"
@@ -64,20 +64,20 @@ def processes(bodies: list[dict[str, Any]]) -> Lines:
     return table([name(b), b["statename"], ", ".join(b["addresses"])] for b in bodies)
 
 
-def status(found: dict[str, Any]) -> Iterator[str]:
-    """Yield all that is known, as `get_status` tells it."""
-    yield f"{found['supvisors']['statename']}, master {found['master'] or 'none'}"
+def status(result: dict[str, Any]) -> Iterator[str]:
+    """Format the result of `get_status`."""
+    yield f"{result['supvisors']['statename']}, master {result['master'] or 'none'}"
     sections = {"addresses": addresses, "applications": applications, "processes": processes}
     for title, lines in sections.items():
-        yield from ("", f"{title}:", *lines(found[title]))
-    yield from (f"WARNING: {warning}" for warning in found["warnings"])
+        yield from ("", f"{title}:", *lines(result[title]))
+    yield from (f"WARNING: {warning}" for warning in result["warnings"])
 
 
-def state(found: dict[str, Any]) -> Lines:
-    """Return the name of a state."""
-    return [found["statename"]]
+def state(result: dict[str, Any]) -> Lines:
+    """Format the result of `get_supvisors_state` as the name of the state."""
+    return [result["statename"]]
 
 
-def text(found: str) -> Lines:
-    """Return what a process wrote, as it wrote it."""
-    return [found.rstrip("\n")]
+def text(result: str) -> Lines:
+    """Return a process's output without trailing newlines."""
+    return [result.rstrip("\n")]

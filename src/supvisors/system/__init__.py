@@ -1,1 +1,1 @@
-"""The machine under the agent: files, disks, descriptors, connections, the log."""
+"""Operating system services for the agent: files, descriptors, connections and logging."""

@@ -1,8 +1,8 @@
-"""Writing a file so that a kill or a full disk leaves the old one or the new one, whole.
+"""Writes files atomically and durably.
 
-Invariants: a reader of `path` sees the old data or all of the new, even after the machine lost its
-power. A file that was begun and not finished has a name of its own, `.NAME.new`, and the next
-writing of the same file removes it.
+After a kill, a full disk or a power failure, the file has either its old or its complete new
+content. The data is first written to `.NAME.new`. If that file is left behind, the next write
+removes it.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 
 
 def make_directory(path: str) -> None:
-    """Make a directory that only we may enter, and those above it; one may be there.
+    """Create a private directory and its missing parents, unless it already exists.
 
     Raises:
-        OSError: it cannot be made.
+        OSError: a directory cannot be created.
     """
     if os.path.isdir(path):
         return
@@ -37,47 +37,53 @@ def make_directory(path: str) -> None:
 
 
 def write_file(path: str, data: bytes, *, replace: bool = True) -> None:
-    """Write `data` to `path`, readable by its owner alone.
+    """Atomically write `data` to `path`, readable only by its owner.
 
-    All is done in the directory that `path` leads to at first, whatever takes its place then.
+    The parent directory is opened once, so replacing it during the call cannot redirect the write.
 
     Args:
-        replace: whether a file that is there may be replaced.
+        replace: whether an existing file may be replaced.
 
     Raises:
-        FileExistsError: it is there, and `replace` is false.
-        OSError: it cannot be written; what was there before is still there.
+        FileExistsError: the file exists and `replace` is false.
+        OSError: the file cannot be written. It is never left partly written.
     """
     directory, name = os.path.split(path)
-    begun = f".{name}.new"
-    place = os.open(directory, _DIRECTORY)
+    temporary = f".{name}.new"
+    directory_fd = os.open(directory, _DIRECTORY)
     try:
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(begun, dir_fd=place)
+            os.unlink(temporary, dir_fd=directory_fd)
         try:
-            _write_through(begun, data, place)
+            _write_and_sync(temporary, data, directory_fd)
             if replace:
-                os.replace(begun, name, src_dir_fd=place, dst_dir_fd=place)
+                os.replace(temporary, name, src_dir_fd=directory_fd, dst_dir_fd=directory_fd)
             else:
-                os.link(begun, name, src_dir_fd=place, dst_dir_fd=place, follow_symlinks=False)
+                os.link(
+                    temporary,
+                    name,
+                    src_dir_fd=directory_fd,
+                    dst_dir_fd=directory_fd,
+                    follow_symlinks=False,
+                )
         finally:
             with contextlib.suppress(OSError):
-                os.unlink(begun, dir_fd=place)
-        os.fsync(place)
+                os.unlink(temporary, dir_fd=directory_fd)
+        os.fsync(directory_fd)
     finally:
-        os.close(place)
+        os.close(directory_fd)
 
 
-def _write_through(name: str, data: bytes, place: int) -> None:
+def _write_and_sync(name: str, data: bytes, directory_fd: int) -> None:
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
-    with open(os.open(name, flags, PRIVATE_FILE, dir_fd=place), "wb") as stream:
+    with open(os.open(name, flags, PRIVATE_FILE, dir_fd=directory_fd), "wb") as stream:
         stream.write(data)
         stream.flush()
         os.fsync(stream.fileno())
 
 
 def sync_directory(path: str) -> None:
-    """Let the names in a directory outlive a loss of power."""
+    """Flush a directory's entries to disk, so that a rename survives a power failure."""
     fd = os.open(path, _DIRECTORY)
     try:
         os.fsync(fd)

@@ -1,4 +1,4 @@
-"""The date of this host, as messages carry it."""
+"""The wall clock, in the unit that messages use for timestamps."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The limit of open files: how many addresses fit into it, and warnings near it."""
+"""Checks the limit on open files against the cluster's size and the current usage."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ from typing import Final
 
 from supvisors.config import ConfigProblem, Where
 
-#: A limit is near when this part of it is taken.
+#: A warning is shown when this fraction of the limit is in use.
 FULL: Final = 0.8
 #: Descriptors of an agent without peers: journal, log, ports, and some dozen clients.
 BASE_FILES: Final = 128
-#: With keys a peer takes two sockets of ZeroMQ, four connections, and one to its witness. One that
-#: does not answer takes two connections and four descriptors for their monitors instead.
+#: With keys, each peer needs two ZeroMQ sockets, four connections and one liveness probe
+#: connection. An unreachable peer needs two connections and four monitor descriptors instead.
 PEER_FILES: Final = 8
-#: Without keys the monitors stay.
+#: Without keys, the socket monitors stay open too.
 PEER_FILES_WITHOUT_KEYS: Final = 11
-#: On a hub it takes the connection to its witness alone.
-PEER_FILES_ON_HUB: Final = 1
+#: In NATS mode, each peer needs only its liveness probe connection.
+PEER_FILES_WITH_NATS: Final = 1
 _FILES: Final = "/proc/self/fd"
 
 
 def hard_limit() -> int:
-    """Return up to how many open files this process may raise its limit."""
+    """Return the hard limit on open files for this process."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     return sys.maxsize if hard == resource.RLIM_INFINITY else hard
 
 
 def raise_limit() -> int:
-    """Raise the soft limit to the hard one; return the limit that is in force."""
+    """Try to raise the soft limit to the hard limit; return the resulting soft limit."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.suppress(OSError, ValueError):  # above `fs.nr_open`: the limit stays as it is
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
@@ -43,9 +43,9 @@ def raise_limit() -> int:
 def too_many_addresses(
     count: int, limit: int, where: Where, *, has_keys: bool, uses_nats: bool = False
 ) -> list[ConfigProblem]:
-    """Return the mistake of an address list whose agent needs more than `limit` files, or none."""
+    """Return one problem if `count` hosts need more than `limit` open files, otherwise none."""
     each = PEER_FILES if has_keys else PEER_FILES_WITHOUT_KEYS
-    each = PEER_FILES_ON_HUB if uses_nats else each
+    each = PEER_FILES_WITH_NATS if uses_nats else each
     needed = BASE_FILES + each * (count - 1)
     if count == 1 or needed <= limit:
         return []
@@ -62,7 +62,10 @@ def too_many_addresses(
 
 
 def open_files() -> Sequence[int]:
-    """Return the descriptors of this process; to look takes one, and if none is left, all are."""
+    """Return this process's descriptors, or all possible numbers if they cannot be listed.
+
+    Listing them needs a free descriptor, so a failure usually means that all are in use.
+    """
     try:
         return [int(name) for name in os.listdir(_FILES)]
     except OSError:
@@ -70,13 +73,13 @@ def open_files() -> Sequence[int]:
 
 
 def near_limits() -> list[str]:
-    """Return what an operator should look at. At the limit of files no peer can be connected."""
-    most, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    """Return a warning if the agent is near its limit, at which it cannot connect to peers."""
+    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     count = open_count()
-    if most == resource.RLIM_INFINITY or count < FULL * most:
+    if limit == resource.RLIM_INFINITY or count < FULL * limit:
         return []
     return [
-        f"the agent has {count} of {most} allowed files open, and each additional host needs "
+        f"the agent has {count} of {limit} allowed files open, and each additional host needs "
         "about eight. Hint: raise minfds in [supervisord], and restart supervisord"
     ]
 

@@ -1,8 +1,8 @@
-"""The names and IP addresses of this host, learnt without asking any name server.
+"""Finds the names and IP addresses of this host without querying DNS.
 
-Names are the host name, `localhost`, and what `/etc/hosts` calls the addresses of this host,
-which is where Linux keeps its fully qualified name. A host that is known by other names only
-to a name server is told apart by supervisord's `identifier`.
+The names are the host name, `localhost`, and the names that `/etc/hosts` gives to this host's
+addresses, which usually include its fully qualified name. A host whose name exists only in DNS is
+identified by supervisord's `identifier` instead.
 """
 
 from __future__ import annotations
@@ -77,18 +77,18 @@ def _is_routable(address: str) -> bool:
 
 
 def ipv4_addresses(fib_trie: str) -> Iterator[str]:
-    """Yield the local addresses in the kernel's routing trie, repeated as they are there."""
+    """Yield the local addresses in the text of /proc/net/fib_trie, including duplicates."""
     return (match[1] for match in _LOCAL_IPV4.finditer(fib_trie))
 
 
 def ipv6_addresses(if_inet6: str) -> Iterator[str]:
-    """Yield the addresses in the kernel's list of them: 32 hexadecimal digits begin a line."""
+    """Yield the addresses in /proc/net/if_inet6, whose lines begin with 32 hexadecimal digits."""
     for line in if_inet6.splitlines():
         yield ipaddress.IPv6Address(int(line.split()[0], 16)).compressed
 
 
 def names_in_hosts(hosts: str, facts: HostFacts) -> Iterator[str]:
-    """Yield, in lower case, what a text in the form of `/etc/hosts` calls this host."""
+    """Yield the names of this host's addresses in the text of /etc/hosts, in lower case."""
     for line in hosts.splitlines():
         address, *names = line.partition("#")[0].split() or [""]
         if facts.has(_shortest(address)):
@@ -103,7 +103,7 @@ def _shortest(address: str) -> str:
 
 
 def _text(path: str) -> str:
-    """Return the text of a file, '' where the system has none or keeps it to itself."""
+    """Return the text of a file, or '' if it is missing or unreadable."""
     try:
         with open(path, encoding="utf-8", errors="replace") as stream:
             return stream.read()

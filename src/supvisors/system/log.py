@@ -1,9 +1,9 @@
-"""The agent's log: one line for each entry, with its reason and facts.
+"""The agent's structured log, with one line for each entry.
 
-A line reads `2026-01-31T12:00:00.123Z info address state changed address=alpha to=RUNNING`:
-time in UTC, level, a sentence without variable parts, then name=value facts. A value with
-blanks or quotes is quoted as JSON quotes it; one that a terminal, a reader of lines or UTF-8
-would stumble over has all but ASCII escaped. So a line stays a line.
+A line looks like `2026-01-31T12:00:00.123Z info address state changed address=alpha to=RUNNING`. It
+has the time in UTC, the level, a fixed message, and `name=value` pairs. A value with spaces, quotes
+or `=` is quoted as a JSON string. Non-printable characters are escaped, so an entry never spans
+several lines.
 """
 
 from __future__ import annotations
@@ -30,32 +30,33 @@ LEVELS = {
 }
 _NAMES = {number: name for name, number in LEVELS.items()}
 
-#: Of a new log file.
+#: The permissions of a new log file.
 _MODE: Final = 0o640
-#: Errors that a fault of the disk causes. Any other error in opening is one of the configuration.
+#: The errors caused by a full or faulty disk. Any other failure to open the log is a configuration
+#: error.
 _DISK_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO})
 
 Facts = Iterable[tuple[str, object]]
 
 
 class Log:
-    """Writes lines to the standard output until it is told of a file."""
+    """Writes log lines to standard output and, after `to_file`, also to a file."""
 
     def __init__(self) -> None:
         self._level = logging.NOTSET
-        # its own level stays open: a logger remembers what was enabled when it was asked first
+        # `write` filters by level, because a `Logger` caches which levels are enabled.
         self._logger = logging.Logger("supvisors.agent")
         self._logger.addHandler(_formatted(logging.StreamHandler(sys.stdout)))
         self._file: _RotatingFileHandler | None = None
 
     def to_file(self, path: str, max_bytes: int, backups: int) -> None:
-        """Write to `path` as well, in at most `backups` + 1 files of `max_bytes` each.
+        """Also write to `path`, rotating through `backups` + 1 files of at most `max_bytes` each.
 
-        With `max_bytes` 0 it is one file without bounds.
+        If `max_bytes` is 0, the file is never rotated.
 
         Raises:
-            OSError: the file cannot be opened for writing. A full, read-only or failing disk is
-                not an error here; see `warnings`.
+            OSError: the file cannot be opened for writing. A full, read-only or failing disk is not
+                an error here; see `warnings`.
         """
         self._file = _RotatingFileHandler(path, max_bytes, backups)
         self._logger.addHandler(_formatted(self._file))
@@ -105,7 +106,7 @@ class Log:
             self._logger.log(number, "%s", line(reason, facts))
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the log file."""
         for handler in self._logger.handlers:
             handler.close()
 
@@ -192,7 +193,7 @@ class _RotatingFileHandler(logging.handlers.RotatingFileHandler):
 
     def doRollover(self) -> None:  # noqa: N802
         if self.backupCount == 0 and self.stream is not None:
-            # nothing is moved away: begin anew, as Supervisor does
+            # Without backups, truncate the file, as Supervisor does.
             os.ftruncate(self.stream.fileno(), 0)
         super().doRollover()
 
@@ -210,10 +211,10 @@ class _RotatingFileHandler(logging.handlers.RotatingFileHandler):
 
 
 def _opened(path: str) -> int:
-    """Open a file to write on; a new one is its owner's, and its group may read it.
+    """Open a log file for appending, and return the descriptor. A new file gets mode 0640.
 
     Raises:
-        OSError: it cannot be opened, is a pipe that nobody reads, or a link of another user.
+        OSError: the file cannot be opened, is a pipe without a reader, or is another user's link.
     """
     flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC
     try:

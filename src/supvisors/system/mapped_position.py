@@ -1,8 +1,8 @@
-"""The agent's position in the tap, in a memory-mapped file, so that its successor goes on there.
+"""Stores the agent's position in the tap in a memory-mapped file, so the next agent can resume.
 
-Invariants: a write is one store to memory; it is whole at every instant, survives a `kill -9`
-of the agent and costs no system call. It need not survive the machine: the numbers die with
-supervisord.
+An update is a single store to memory. It is atomic, needs no system call, and survives a `kill -9`
+of the agent. It need not survive a reboot, because record numbers are valid only for one
+incarnation of supervisord.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ FILE_BYTES = BOOT_BYTES + 8
 
 
 class MappedPosition:
-    """The last record that an agent has handled completely.
+    """The position of the last record that the agent has handled completely.
 
     Args:
-        path: file beside the socket of the tap; made when it is not there. If the disk is full,
+        path: a file beside the tap's socket, which is created if necessary. If the disk is full,
             the position stays in memory, and the next agent reports a gap for what it has missed.
 
     Raises:
-        OSError: the file cannot be made.
+        OSError: the file cannot be created.
     """
 
     def __init__(self, path: str) -> None:
@@ -34,26 +34,26 @@ class MappedPosition:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                 raise
             self._memory = mmap.mmap(-1, FILE_BYTES)
-        # `struct` would clear the bytes first and fill them one by one: a kill in between
-        # would leave a number that nobody wrote. An aligned integer is stored at once.
+        # `struct` clears the bytes and then fills them one by one, so a kill could leave a wrong
+        # number. An aligned integer is stored atomically.
         self._number = memoryview(self._memory)[BOOT_BYTES:].cast("Q")
         self._boot = ""
 
     def read(self) -> tuple[str, int] | None:
-        """Return boot identity and record number, None when there is none yet."""
+        """Return the boot identity and the record number, or None if none was written yet."""
         boot = self._memory[:BOOT_BYTES]
         return (boot.decode("ascii"), self._number[0]) if boot.isalnum() else None
 
     def write(self, boot: str, seq: int) -> None:
-        """Move to record `seq` of `boot`, 16 hexadecimal digits."""
+        """Store the record number `seq` for `boot`, an identity of 16 hexadecimal digits."""
         if boot != self._boot:
-            self._number[0] = 0  # never another boot's number beside this boot
+            self._number[0] = 0  # never pair the new identity with the old number
             self._memory[:BOOT_BYTES] = boot.encode("ascii")
             self._boot = boot
         self._number[0] = seq
 
     def close(self) -> None:
-        """Let go of the file; what was written stays."""
+        """Unmap the file without deleting it."""
         self._number.release()
         self._memory.close()
 

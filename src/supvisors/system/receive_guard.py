@@ -30,7 +30,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from supvisors.system.far_ends import FarEnds, surplus
+from supvisors.system.connection_inspector import ConnectionInspector, surplus
 
 _MIB: Final = 1024 * 1024
 #: Memory for the pending input of all accepted connections together.
@@ -149,7 +149,7 @@ class ReceiveGuard:
 
     def __init__(self, classify: Classify) -> None:
         self._classify = classify
-        self._far = FarEnds()
+        self._inspector = ConnectionInspector()
         # Opened once, so that the guard also works when no descriptor is left.
         self._status = os.open("/proc/self/status", os.O_RDONLY)
         self._statm = os.open("/proc/self/statm", os.O_RDONLY)
@@ -157,7 +157,8 @@ class ReceiveGuard:
         #: by cookie; None for a connection that is not guarded
         self._connections: dict[bytes, _Connection | None] = {}
         self._delivered: dict[int, int] = {}
-        self._size = self._lowest_size = self._resident_bytes()
+        self._size = self._resident_bytes()
+        self._lowest_size = self._size
         self._main_bytes = self._main_thread_bytes()
         self._scanned_s = time.monotonic()
         #: by port name and reason: the number of disconnections, the latest sender, and its time
@@ -190,7 +191,7 @@ class ReceiveGuard:
             self._thread.join()
         for fd in (self._status, self._statm, self._main_stat):
             os.close(fd)
-        self._far.close()
+        self._inspector.close()
 
     def warnings(self) -> list[str]:
         """Return one message for each port on which a sender was recently disconnected."""
@@ -255,8 +256,10 @@ class ReceiveGuard:
 
     def _sender(self, connection: _Connection) -> str:
         if not connection.sender:
-            with self._far.borrow(connection.fd) as sock:
-                connection.sender = self._far.whose(sock) if sock is not None else "unknown"
+            with self._inspector.borrow(connection.fd) as sock:
+                connection.sender = (
+                    self._inspector.describe_peer(sock) if sock is not None else "unknown"
+                )
         return connection.sender
 
     def _guarded(self) -> list[_Connection]:
@@ -274,7 +277,8 @@ class ReceiveGuard:
                 cookie = sock.getsockopt(socket.SOL_SOCKET, _SO_COOKIE, 8)
                 if cookie in found:
                     continue
-                connection = found[cookie] = self._find(sock, cookie)
+                connection = self._find(sock, cookie)
+                found[cookie] = connection
                 if connection is not None:
                     connection.fd = sock.fileno()  # the first one seen may have been a duplicate
                     delivered = total - self._delivered.get(connection.fd, 0)
@@ -309,7 +313,7 @@ class ReceiveGuard:
     def _disconnect(self, connection: _Connection, reason: str) -> None:
         sender = self._sender(connection)
         key = (connection.limit.name, reason)
-        with self._far.borrow(connection.fd) as sock:
+        with self._inspector.borrow(connection.fd) as sock:
             if (
                 sock is None
                 or sock.getsockopt(socket.SOL_SOCKET, _SO_COOKIE, 8) != connection.cookie

@@ -1,6 +1,6 @@
-"""The use of this host and of its processes, by psutil.
+"""Measures the resource usage of this host and its processes with psutil.
 
-Invariants: a rate is measured since the sample before, or over `WINDOW_S` without a recent one.
+Rates are measured since the previous sample, or over `WINDOW_S` if there is no recent sample.
 """
 
 from __future__ import annotations
@@ -121,10 +121,10 @@ class UsageMeter:
         )
 
     def processes(self, pids: Mapping[str, int]) -> list[ProcessStatistics]:
-        """Return the use of processes with their descendants; one that has ended is left out.
+        """Return the usage of each process and its descendants, omitting those that have exited.
 
         Args:
-            pids: by namespec.
+            pids: namespec -> PID.
         """
         before, after, window_s = self._processes.measure()
         old = _families(before, pids)
@@ -162,7 +162,7 @@ class UsageMeter:
                 total += pss
             elif (resident := _optional(partial(_resident_bytes, each.pid))) is not None:
                 # Reading the PSS needs the permission to trace the process. Without it, we can
-                # tell only which pages belong to files and shared memory.
+                # determine only which pages belong to files and shared memory.
                 total += resident[0]
                 shared = max(shared, resident[1])
         return total + shared
@@ -200,8 +200,10 @@ def _network_counters() -> _Pair | None:
     found = psutil.net_io_counters(pernic=True)
     if not found:  # every host has a loopback interface, so the file is masked
         return None
-    cards = [card for name, card in found.items() if name != "lo"]
-    return sum(card.bytes_recv for card in cards), sum(card.bytes_sent for card in cards)
+    interfaces = [interface for name, interface in found.items() if name != "lo"]
+    return sum(interface.bytes_recv for interface in interfaces), sum(
+        interface.bytes_sent for interface in interfaces
+    )
 
 
 def _rates(before: _Pair | None, after: _Pair | None, window_s: float) -> list[float] | None:

@@ -1,7 +1,4 @@
-"""Tasks that nobody awaits.
-
-Invariants: the error of such a task reaches the exception handler of the loop at once.
-"""
+"""Starts background tasks whose exceptions are reported immediately."""
 
 from __future__ import annotations
 
@@ -11,8 +8,9 @@ from typing import Any
 
 
 def start_task(work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-    """Run something in the background of the running loop, until it ends or is cancelled."""
+    """Start a task that is never awaited. An exception goes to the loop's exception handler."""
     task = asyncio.create_task(work)
-    # else asyncio tells of an error only when the task is collected, and its owner still holds it
+    # Otherwise asyncio reports the exception only when the task is garbage collected, which does
+    # not happen while its owner holds a reference.
     task.add_done_callback(lambda done: done.cancelled() or done.result())
     return task

@@ -1,9 +1,8 @@
-"""A short time slice, with which a thread that wakes gets a processor at once.
+"""Requests a short scheduler time slice, so that a woken thread gets a CPU immediately.
 
-Invariants: nothing fails where the system cannot do it.
-
-Linux (EEVDF) lets a running task finish its slice of some ms, unless the woken one has a shorter
-slice. Since Linux 6.12 any task may ask for one (sched_setattr(2)); older kernels ignore the wish.
+Linux's EEVDF scheduler lets a running task finish its slice of a few ms, unless the woken task has
+a shorter slice. Since Linux 6.12, any task can request one with sched_setattr(2). Older kernels
+ignore the request, and it is not an error if the system does not support it.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ import os
 import struct
 from typing import Final
 
-#: Below the usual one of any machine (0.7 ms and more), and long enough to publish one change.
+#: Shorter than the default slice (at least 0.7 ms), but long enough to publish one change.
 SLICE_NS: Final = 400_000
 #: The number of `sched_setattr`, for which neither Python nor glibc before 2.41 has a function.
 _SYSCALLS: Final = {"x86_64": 314, "aarch64": 274, "riscv64": 274, "ppc64le": 355, "s390x": 345}
@@ -21,7 +20,7 @@ _ATTRIBUTES: Final = struct.Struct("=IIQiIQQQ")
 
 
 def shorten_time_slice() -> bool:
-    """Ask for it for this thread and those that it will start; return whether that was accepted."""
+    """Request a short slice for this thread and those it starts; return whether that succeeded."""
     try:
         return _set_scheduler_attributes()
     except (ImportError, AttributeError, OSError):
@@ -34,7 +33,7 @@ def _set_scheduler_attributes() -> bool:
     import ctypes
 
     number = _SYSCALLS.get(os.uname().machine)
-    is_64_bits = ctypes.sizeof(ctypes.c_void_p) == 8  # a program of 32 bits has other numbers
+    is_64_bits = ctypes.sizeof(ctypes.c_void_p) == 8  # 32-bit programs use other syscall numbers
     if number is None or not is_64_bits or os.sched_getscheduler(0) != os.SCHED_OTHER:
         return False
     nice = os.getpriority(os.PRIO_PROCESS, 0)

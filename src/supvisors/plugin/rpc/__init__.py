@@ -1,1 +1,1 @@
-"""The namespace `supvisors` on supervisord's HTTP servers."""
+"""The XML-RPC namespace `supvisors` on supervisord's HTTP servers."""

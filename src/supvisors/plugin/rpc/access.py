@@ -1,10 +1,8 @@
 """The access policy of each HTTP server of supervisord, from the option `xmlrpc_commands`.
 
-Invariants: a mistake in the option denies access, and never grants it; every refusal names the
-reason and the cure.
-
-A call reaches the whole site: where a stranger may call, a password of one host would else be
-missing for all of them.
+A call can affect the whole cluster, so one host without a password would expose all hosts. By
+default, an inet server without a password therefore allows only read-only methods. An invalid
+option denies all access. Every rejection includes the reason and a hint.
 """
 
 from __future__ import annotations
@@ -33,16 +31,15 @@ class RpcAccess:
     """The access policy of one HTTP server.
 
     Attributes:
-        allows: `cluster` for everything; `local` for what informs about this site; `off` for
-            nothing.
-        why: why not everything, and what to do.
-        is_mistake: the option cannot be understood.
-        is_unix: its callers come through a unix socket.
+        allows: `cluster` for all methods, `local` for those of the role `watch`, or `off` for none.
+        why: the reason for the restriction, with a hint.
+        is_invalid: the option has an invalid value.
+        is_unix: the server listens on a unix socket.
     """
 
     allows: str = CLUSTER
     why: str = ""
-    is_mistake: bool = False
+    is_invalid: bool = False
     is_unix: bool = False
 
     @property
@@ -50,40 +47,40 @@ class RpcAccess:
         """The role of the HTTP API that corresponds to this server's callers."""
         return "admin" if self.allows == CLUSTER else "watch"
 
-    def refusal(self, *, controls: bool) -> str:
-        """Return why a method is refused, '' when it is not.
+    def denial_reason(self, *, is_privileged: bool) -> str:
+        """Return why a method is forbidden, or '' if it is allowed.
 
         Args:
-            controls: it starts or stops something, or reaches other hosts.
+            is_privileged: the method needs a role higher than `watch`.
         """
-        is_open = self.allows == CLUSTER or (self.allows == LOCAL and not controls)
+        is_open = self.allows == CLUSTER or (self.allows == LOCAL and not is_privileged)
         return "" if is_open else self.why
 
 
-CURE = (
+HINT = (
     "use cluster, local or off, or one value for each kind of server, such as 'unix:cluster, "
     "inet:local'"
 )
 
-#: Of a server that could not be looked at.
-SHUT = RpcAccess(OFF, "internal error in the Supvisors plugin. Hint: see supervisord's log")
+#: The policy after an internal error, when the server's own policy is unknown.
+DENY_ALL = RpcAccess(OFF, "internal error in the Supvisors plugin. Hint: see supervisord's log")
 
 
 def read_access(text: str, family: str, has_password: bool) -> RpcAccess:
-    """Return what an HTTP server lets through.
+    """Return the access policy of an HTTP server.
 
     Args:
-        text: value of the option, '' when it is not written.
-        family: of the server: `unix` or `inet`.
-        has_password: callers need one.
+        text: the value of the option, or '' if it is not set.
+        family: the kind of server, `unix` or `inet`.
+        has_password: whether the server requires a password.
     """
-    if problem := mistake_in(text):
-        why = f"{WHERE} is '{text}', but {problem}. Hint: {CURE}, then restart supervisord"
-        return RpcAccess(OFF, why, is_mistake=True)
+    if problem := option_problem(text):
+        why = f"{WHERE} is '{text}', but {problem}. Hint: {HINT}, then restart supervisord"
+        return RpcAccess(OFF, why, is_invalid=True)
     allows = _read(text).get(family)
     if allows is None:
-        open_to_strangers = family == INET and not has_password
-        return RpcAccess(LOCAL, NO_PASSWORD) if open_to_strangers else RpcAccess()
+        is_unauthenticated = family == INET and not has_password
+        return RpcAccess(LOCAL, NO_PASSWORD) if is_unauthenticated else RpcAccess()
     why = (
         f"{WHERE} is '{allows}' for this HTTP server. Hint: use another of supervisord's HTTP "
         "servers, or change the option"
@@ -91,8 +88,8 @@ def read_access(text: str, family: str, has_password: bool) -> RpcAccess:
     return RpcAccess() if allows == CLUSTER else RpcAccess(allows, why)
 
 
-def mistake_in(text: str) -> str:
-    """Return what is wrong with the option, '' when nothing is."""
+def option_problem(text: str) -> str:
+    """Return why the option's value is invalid, or '' if it is valid."""
     try:
         _read(text)
     except ValueError as error:
@@ -101,10 +98,10 @@ def mistake_in(text: str) -> str:
 
 
 def _read(text: str) -> dict[str, str]:
-    """Return what is written for each family of servers.
+    """Parse the option into a mapping from `unix` or `inet` to the allowed access.
 
     Raises:
-        ValueError: something else than words for all, or pairs, is written.
+        ValueError: a part is neither `ACCESS` nor `FAMILY:ACCESS`, or a family is set twice.
     """
     written: dict[str, str] = {}
     for part in text.split(",") if text.strip() else []:

@@ -1,11 +1,11 @@
-"""The caller of the request that supervisord is serving right now.
+"""Identifies the caller of the request that supervisord is currently serving.
 
-Invariants: what Supervisor does by itself, or because the agent asks, has no caller. An update
-that the agent asks for is a caller of its own.
+`supervisorctl update` stops and removes a group over one connection, whereas an operator's `stop`
+and `remove` use two. The calls and their timing can be identical, so only the connection
+distinguishes an intended stop from one that is part of an update.
 
-`supervisorctl update` stops a group and removes it over one connection; an operator's `stop` and
-`remove` come over two. Nothing else tells an intended stop from one that only serves the removal.
-Both are the same calls, and may follow on each other as fast.
+Supervisor's automatic actions and the agent's requests have no caller. The exception is an update
+requested by the agent, which gets its own caller ID.
 """
 
 from __future__ import annotations
@@ -21,118 +21,123 @@ from supervisor.http import supervisor_af_unix_http_server
 from supervisor.web import DeferredWebProducer
 from supervisor.xmlrpc import DeferredXMLRPCResponse, supervisor_xmlrpc_handler
 
-from supvisors.plugin.rpc.access import CLUSTER, SHUT, RpcAccess
-from supvisors.plugin.rpc.web_pages import why_foreign
+from supvisors.plugin.rpc.access import CLUSTER, DENY_ALL, RpcAccess
+from supvisors.plugin.rpc.cross_site import cross_site_reason
 
 ATTRIBUTE = "supvisors"
 NAME_LENGTH_MAX = 64
 
 
 @dataclass(frozen=True)
-class CallerEntry:
-    """One HTTP server.
+class ServerInfo:
+    """The information that the plugin attaches to one of supervisord's HTTP servers.
 
     Attributes:
-        names: of this host, in lower case; None where no web page can send anything.
+        names: this host's names in lower case; None for a unix socket, which browsers cannot reach.
     """
 
     access: RpcAccess
     names: frozenset[str] | None
 
 
-#: Of a server that nobody has noted.
-UNKNOWN = CallerEntry(SHUT, frozenset())
+#: The fallback for a server that was not registered.
+UNKNOWN = ServerInfo(DENY_ALL, frozenset())
 
 _requests: list[Any] = []
-_own: list[int] = []
+_own_callers: list[int] = []
 
 
 @contextmanager
 def own_caller(number: int) -> Iterator[None]:
-    """Let what is done meanwhile have a caller, by a number that no connection has."""
-    _own.append(number)
+    """Use `number` as the caller ID within the block. It must not be that of a connection."""
+    _own_callers.append(number)
     try:
         yield
     finally:
-        _own.pop()
+        _own_callers.pop()
 
 
 def caller() -> int | None:
-    """Return the number of the connection that asks right now, None for none."""
-    if _own:
-        return _own[-1]
-    # medusa numbers the connections of all servers in one row
+    """Return the ID of the current caller, usually a connection number, or None without one."""
+    if _own_callers:
+        return _own_callers[-1]
+    # Medusa, Supervisor's HTTP library, uses one counter for the connections of all servers.
     return _requests[-1].channel.channel_number if _requests else None
 
 
 def caller_name() -> str:
-    """Return the name that a caller at the unix socket gives in its header `From`, else ''."""
-    if not _requests or _entry().names is not None:
+    """Return the `From` header of a request on the unix socket, otherwise ''."""
+    if not _requests or _server_info().names is not None:
         return ""
     return str(_requests[-1].get_header("from") or "")[:NAME_LENGTH_MAX]
 
 
 def is_local() -> bool:
-    """Tell whether somebody asks right now whose word counts on this host alone.
+    """Return whether a request is being served that may affect only this host.
 
-    Such a caller used a server that lets nobody reach other hosts, or is a page of another site.
+    This is the case if its server does not allow `cluster` access, or if it may be a cross-site
+    request.
     """
-    return bool(_requests) and (_entry().access.allows != CLUSTER or why_refused() != "")
+    return bool(_requests) and (
+        _server_info().access.allows != CLUSTER or cross_site_problem() != ""
+    )
 
 
-def why_refused() -> str:
-    """Return why a page of another site may ask right now, '' when none does."""
-    names = _entry().names if _requests else None
-    return "" if names is None else why_foreign(_requests[-1].header, names)
+def cross_site_problem() -> str:
+    """Return why the current request may be a cross-site request, or '' if it is not one."""
+    names = _server_info().names if _requests else None
+    return "" if names is None else cross_site_reason(_requests[-1].header, names)
 
 
-def _entry() -> CallerEntry:
-    entry: CallerEntry = getattr(_requests[-1].channel.server, ATTRIBUTE, UNKNOWN)
+def _server_info() -> ServerInfo:
+    entry: ServerInfo = getattr(_requests[-1].channel.server, ATTRIBUTE, UNKNOWN)
     return entry
 
 
-def note_server(server: Any, access: RpcAccess, identifier: str) -> None:
-    """Note what is known of an HTTP server of supervisord's.
+def register_server(server: Any, access: RpcAccess, identifier: str) -> None:
+    """Attach the access policy and this host's names to one of supervisord's HTTP servers.
 
     Args:
-        identifier: supervisord's own, which is often the name of the host.
+        identifier: supervisord's `identifier`, which is often the host name.
     """
     names = None
     if not isinstance(server, supervisor_af_unix_http_server):
-        said = ("localhost", platform.node(), identifier, server.server_name, server.ip)
-        names = frozenset(name.lower() for name in said if name)
-    setattr(server, ATTRIBUTE, CallerEntry(access, names))
+        candidates = ("localhost", platform.node(), identifier, server.server_name, server.ip)
+        names = frozenset(name.lower() for name in candidates if name)
+    setattr(server, ATTRIBUTE, ServerInfo(access, names))
 
 
-def note_callers() -> None:
-    """Have the requests of Supervisor's HTTP servers noted.
+def track_callers() -> None:
+    """Patch Supervisor's HTTP handlers to record which request is being served.
 
-    That includes the requests that it continues in later turns, such as all those of its page."""
-    asked: Callable[..., Any] = supervisor_xmlrpc_handler.continue_request
-    if hasattr(asked, ATTRIBUTE):
+    This includes deferred requests, which continue in later loop iterations, such as those of
+    Supervisor's web page.
+    """
+    original: Callable[..., Any] = supervisor_xmlrpc_handler.continue_request
+    if hasattr(original, ATTRIBUTE):
         return
 
-    @functools.wraps(asked)
+    @functools.wraps(original)
     def continue_request(self: Any, data: Any, request: Any) -> Any:
-        return _ask(request, lambda: asked(self, data, request))
+        return _serve(request, lambda: original(self, data, request))
 
     continue_request.supvisors = True  # type: ignore[attr-defined]
     supervisor_xmlrpc_handler.continue_request = continue_request
     for producer in (DeferredXMLRPCResponse, DeferredWebProducer):
-        producer.more = _noted(producer.more)
+        producer.more = _with_tracking(producer.more)
 
 
-def _noted(more: Callable[..., Any]) -> Callable[..., Any]:
+def _with_tracking(more: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(more)
-    def noted(self: Any) -> Any:
-        return _ask(self.request, lambda: more(self))
+    def tracked(self: Any) -> Any:
+        return _serve(self.request, lambda: more(self))
 
-    return noted
+    return tracked
 
 
-def _ask(request: Any, do: Callable[[], Any]) -> Any:
+def _serve(request: Any, handler: Callable[[], Any]) -> Any:
     _requests.append(request)
     try:
-        return do()
+        return handler()
     finally:
         _requests.pop()

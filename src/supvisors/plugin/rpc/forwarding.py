@@ -1,7 +1,7 @@
-"""Calls of `supvisors.*` on their way to the agent and back.
+"""Forwards calls of `supvisors.*` to the agent, and returns its responses.
 
-Invariants: never blocks; every call is answered, by a fault at its deadline at the latest;
-fault codes are Supervisor's own, since supervisorctl ends at one that it does not know.
+Nothing here blocks. Every call gets a response, at the latest a fault at its deadline. Only
+Supervisor's own fault codes are used, because supervisorctl crashes on an unknown code.
 """
 
 from __future__ import annotations
@@ -14,23 +14,24 @@ from typing import Any, Protocol
 from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults
 
-from supvisors.plugin.rpc.callers import caller_name
+from supvisors.plugin.rpc.access import RpcAccess
+from supvisors.plugin.rpc.callers import caller_name, cross_site_problem
 from supvisors.plugin.rpc.responses import fault
 from supvisors.shared.plain_text import in_xml
 
-#: How long the agent may take to answer.
+#: The timeout for an ordinary call.
 CALL_TIMEOUT_S = 10.0
-#: How long a command may take that waits for processes: longer than the agent lets it wait.
+#: The timeout for a call that waits for processes. It is longer than the agent's own timeout.
 WAIT_TIMEOUT_S = 610.0
-#: Calls that may wait at a time, so that a hanging agent does not fill supervisord.
+#: The limit on pending calls, so that a hung agent cannot exhaust supervisord's memory.
 CALLS_MAX = 1000
-#: Supervisor asks a deferred answer at each turn of its loop, but not more often than this.
+#: The interval at which Supervisor polls a deferred response.
 DEFERRED_DELAY_S = 1.0
 
 XMLRPC_INT_MAX = 2**31 - 1
 
 
-class AnswerConnection(Protocol):
+class AgentConnection(Protocol):
     """The connection to the agent."""
 
     closed: bool
@@ -40,26 +41,26 @@ class AnswerConnection(Protocol):
 
 @dataclass(slots=True)
 class PendingCall:
-    """A call under way: until when it may wait, on `time.monotonic`, and its answer."""
+    """A forwarded call, with its deadline on `time.monotonic` and, later, its response."""
 
     deadline_s: float
-    answer: dict[str, Any] | None = None
+    response: dict[str, Any] | None = None
 
 
 class PendingCalls:
-    """Calls under way to the agent.
+    """The calls that are waiting for a response from the agent.
 
     Args:
-        why_absent: tells why nobody answers.
-        connection: returns the connection to the agent, None while there is none.
-        socket_map: returns supervisord's channels, among which the callers wait.
-        timeout_s: how long an answer may take.
+        why_absent: returns the error message for an agent that does not respond.
+        connection: returns the connection to the agent, or None if there is none.
+        socket_map: returns supervisord's socket map, which has the callers' HTTP channels.
+        timeout_s: the timeout for an ordinary call.
     """
 
     def __init__(
         self,
         why_absent: Callable[[], str],
-        connection: Callable[[], AnswerConnection | None],
+        connection: Callable[[], AgentConnection | None],
         socket_map: Callable[[], dict[int, Any]] = dict,
         timeout_s: float = CALL_TIMEOUT_S,
     ) -> None:
@@ -73,17 +74,17 @@ class PendingCalls:
     def forward(
         self, method: str, params: tuple[Any, ...], wait: bool = False, role: str = "watch"
     ) -> Callable[[], Any]:
-        """Send a call to the agent; return what Supervisor asks until the answer is there.
+        """Send a call to the agent; return a callback that Supervisor polls for the response.
 
         Args:
-            wait: the answer comes when processes have come to their end.
-            role: of the caller; the agent removes from the result what this role may not see.
+            wait: whether the call waits for processes, and so needs `WAIT_TIMEOUT_S`.
+            role: the caller's role. The agent omits from the result what this role may not see.
 
         Raises:
-            RPCError: there is no agent, it does not read, or a parameter is neither a text, nor a
-                number, nor a boolean.
+            RPCError: the agent is disconnected or overloaded, or a parameter is not a string,
+                number or boolean.
         """
-        # no command takes others, and the agent could not read one of a thousand levels
+        # No command accepts these types, and the agent could not parse a deeply nested value.
         if any(isinstance(param, list | tuple | dict) for param in params):
             raise fault(
                 Faults.INCORRECT_PARAMETERS,
@@ -101,12 +102,11 @@ class PendingCalls:
         if by := caller_name():
             content["by"] = by
         connection = self._send(content)
-        call = self._calls[number] = PendingCall(
-            time.monotonic() + (WAIT_TIMEOUT_S if wait else self._timeout_s)
-        )
+        call = PendingCall(time.monotonic() + (WAIT_TIMEOUT_S if wait else self._timeout_s))
+        self._calls[number] = call
 
-        def answer() -> Any:
-            line = call.answer
+        def response() -> Any:
+            line = call.response
             if line is None:
                 if not connection.closed and time.monotonic() < call.deadline_s:
                     return NOT_DONE_YET
@@ -117,44 +117,87 @@ class PendingCalls:
                 raise fault(code, line.get("text"))
             return marshallable(line.get("result"))
 
-        answer.delay = DEFERRED_DELAY_S  # type: ignore[attr-defined]
-        return answer
+        response.delay = DEFERRED_DELAY_S  # type: ignore[attr-defined]
+        return response
 
-    def _send(self, content: dict[str, Any]) -> AnswerConnection:
+    def _send(self, content: dict[str, Any]) -> AgentConnection:
         connection = self._connection()
         try:
             sent = connection is not None and connection.send(content)
-        except (TypeError, ValueError) as error:  # a date, bytes, or not a number
+        except (TypeError, ValueError) as error:  # a date, bytes or NaN
             raise fault(Faults.INCORRECT_PARAMETERS, str(error)) from error
         if connection is None or not sent:
             raise fault(Faults.FAILED, self._why_absent())
         return connection
 
     def _forget_abandoned(self) -> None:
-        """Drop the calls whose callers hung up: nobody asks for their answers any more."""
-        asked_last_s = time.monotonic() - 2 * DEFERRED_DELAY_S
-        abandoned = [n for n, call in self._calls.items() if call.deadline_s <= asked_last_s]
+        """Drop expired calls. These remain only if the caller has disconnected and never polls."""
+        cutoff_s = time.monotonic() - 2 * DEFERRED_DELAY_S
+        abandoned = [n for n, call in self._calls.items() if call.deadline_s <= cutoff_s]
         for number in abandoned:
             del self._calls[number]
 
-    def answered(self, line: dict[str, Any]) -> None:
-        """Take an answer of the agent and let the waiting channels look at once."""
+    def handle_response(self, line: dict[str, Any]) -> None:
+        """Store a response from the agent, and wake the waiting HTTP channels."""
         call = self._calls.get(line.get("id", 0))
-        if call is not None:  # else its caller was told that the deadline had passed
-            call.answer = line
-            self.look_again()
+        if call is not None:  # otherwise the call has already timed out
+            call.response = line
+            self.wake_channels()
 
-    def look_again(self) -> None:
-        """Let every waiting channel ask for its answer in the next turn of the loop."""
+    def wake_channels(self) -> None:
+        """Make every waiting HTTP channel poll for its response in the next loop iteration."""
         for channel in self._socket_map().values():
             if isinstance(channel, deferring_http_channel) and channel.delay:
                 channel.last_writable_check = 0
 
 
-def marshallable(value: Any) -> Any:
-    """Return `value` in the types of XML-RPC: its integers have 32 bits, and it has no null.
+class ForwardingNamespace:
+    """The base class of the generated XML-RPC methods. It checks access and forwards each call.
 
-    Larger integers, such as dates in ms, become doubles, which hold them exactly.
+    Every method is listed on every HTTP server, including those on which calling it is forbidden.
+
+    Args:
+        access: the policy of the HTTP server that this instance belongs to.
+    """
+
+    def __init__(self, calls: PendingCalls, access: RpcAccess) -> None:
+        self._calls = calls
+        self._access = access
+
+    def _forward(
+        self,
+        method: str,
+        params: tuple[Any, ...],
+        *,
+        required_role: str,
+        wait: Any = False,
+        unix_only: bool = False,
+    ) -> Any:
+        """Forward a call to the agent, and return Supervisor's deferred response.
+
+        Args:
+            required_role: the role of the command in `api/table.py`. Any role other than `watch`
+                needs full access.
+            wait: whether the call gets the long timeout.
+            unix_only: whether the method is available only through the unix socket.
+
+        Raises:
+            RPCError: the call is forbidden, or cannot be sent to the agent.
+        """
+        problem = cross_site_problem() or self._access.denial_reason(
+            is_privileged=required_role != "watch"
+        )
+        if not problem and unix_only and not self._access.is_unix:
+            problem = "this method is available only through [unix_http_server]"
+        if problem:
+            raise fault(Faults.FAILED, f"{method} is refused: {problem}")
+        return self._calls.forward(method, params, wait=bool(wait), role=self._access.role)
+
+
+def marshallable(value: Any) -> Any:
+    """Convert `value` to the types of XML-RPC, which has 32-bit integers and no null.
+
+    Larger integers, such as timestamps in ms, become doubles, and None becomes ''.
     """
     if isinstance(value, str):
         return in_xml(value)

@@ -1,10 +1,8 @@
-"""Answers that arrive whole, whatever text they hold.
+"""Makes XML-RPC responses safe for non-ASCII text and control characters.
 
-Invariants: no text makes an answer that cannot be read.
-
-Supervisor tells the length of a deferred answer in characters, and sends bytes: one `é` in it,
-and its reader misses the end. All answers of `supvisors.*` are deferred ones, and so are those
-of `supervisorctl stop all`, which are mended with them.
+Supervisor computes the Content-Length of a deferred response in characters, but sends bytes. A
+single `é` therefore makes the client miss the end of the response. All responses of `supvisors.*`
+are deferred. The fix also applies to Supervisor's own, such as that of `supervisorctl stop all`.
 """
 
 from __future__ import annotations
@@ -19,19 +17,19 @@ from supvisors.shared.plain_text import printable
 
 
 def fault(code: int, text: object) -> RPCError:
-    """Return a fault of Supervisor's whose text can be read, on one line."""
+    """Return an `RPCError` whose text is one line without control characters."""
     return RPCError(code, None if text is None else printable(str(text)))
 
 
-def count_bytes() -> None:
-    """Make Supervisor tell the length of a deferred answer in bytes, as it does of any other."""
+def fix_content_length() -> None:
+    """Patch Supervisor to compute the length of a deferred response in bytes."""
     original: Callable[..., Any] = DeferredXMLRPCResponse.getresponse
     if hasattr(original, "supvisors"):
         return
 
     @functools.wraps(original)
     def getresponse(self: Any, body: str | bytes) -> Any:
-        # "replace", since a name of Supervisor's may hold half a character
+        # "replace" is needed because a process name may contain a lone surrogate.
         return original(self, body.encode("utf-8", "replace") if isinstance(body, str) else body)
 
     getresponse.supvisors = True  # type: ignore[attr-defined]

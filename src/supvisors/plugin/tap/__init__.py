@@ -1,1 +1,1 @@
-"""The tap: changes of supervisord's processes, as records for the agent."""
+"""The tap, which streams the state changes of supervisord's processes to the agent."""

@@ -1,10 +1,8 @@
-"""Processes that an earlier supervisord of this host left running are taken over, not doubled.
+"""Adopts the processes that a killed supervisord has left running, so they do not run twice.
 
-Invariants: a process that is taken over is one of Supervisor's like any other. Only its output and
-its exit status are unknown; `autostart` starts no second copy of it.
-
-A supervisord that dies alone leaves its programs running. They are nobody's children any more,
-so that no SIGCHLD tells of their end: a pidfd in supervisord's poll does.
+Supervisor treats an adopted process like any other, and `autostart` does not start a second copy.
+Only its output and exit status are unavailable. It is not a child of this supervisord, so its exit
+causes no SIGCHLD and is detected by polling a pidfd instead.
 """
 
 from __future__ import annotations
@@ -21,7 +19,7 @@ from supervisor import events
 from supervisor.options import EventListenerConfig, ProcessGroupConfig
 from supervisor.process import ProcessStates
 
-from supvisors.plugin.agent_program import is_agent, is_ours
+from supvisors.plugin.agent_program import is_agent, is_own_program
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
@@ -30,17 +28,17 @@ from supvisors.runs import ACTIVE_PHASES, Phase, Run
 from supvisors.shared.pid_table import PidEntry, boot_ns, start_time
 from supvisors.shared.run_tracker import RunTracker
 
-#: How long an agent or an event listener may take to make room for its successor, in s.
+#: How long the previous agent, HTTP server or event listener has to exit before it is killed.
 TIED_TIMEOUT_S = 3.0
 #: A process that was being stopped for a shutdown or reload may start again once it has ended.
 _REPLACED_PHASES = (Phase.SUPERVISORD_EXITED, Phase.STOPPED_BY_UPDATE)
 
 
 class Takeover:
-    """The processes of an earlier supervisord in this one, and the roll for the next.
+    """Adopts the previous supervisord's processes, and maintains the PID table for the next.
 
     Args:
-        guard: logs the survivors.
+        guard: logs the adopted processes.
         table: lists the running processes for the next supervisord.
         tracker: takes over their runs.
     """
@@ -52,79 +50,81 @@ class Takeover:
         self._table = table
         self._socket_map: dict[int, Any] = {}
         self._adopted: list[tuple[Any, PidEntry]] = []
-        self._tied: dict[str, tuple[PidEntry, float]] = {}
+        self._replacing: dict[str, tuple[PidEntry, float]] = {}
         self._strays: set[str] = set()
 
     @property
     def has_survivors(self) -> bool:
-        """Whether programs of an earlier supervisord were taken over, and still run."""
+        """Whether any adopted process is still running."""
         return self._adopted != []
 
-    # --- when supervisord runs -------------------------------------------------------------
+    # --- startup and shutdown --------------------------------------------------------------
 
     def adopt(self, supervisord: Any) -> None:
-        """Take over what runs, before anybody looks at the processes."""
+        """Adopt or replace the processes in the PID table, before the tap reads any state."""
         self._supervisord = supervisord
         self._adopted = []
-        left = self._table.open(own_instance(supervisord.options))
-        for entry in left:
-            ends = entry.is_tied or (entry.run is not None and entry.run.phase in _REPLACED_PHASES)
-            self._guard.wrap(self._replace if ends else self._take_over, None)(entry)
+        survivors = self._table.open(own_instance(supervisord.options))
+        for entry in survivors:
+            must_exit = entry.is_tied or (
+                entry.run is not None and entry.run.phase in _REPLACED_PHASES
+            )
+            self._guard.wrap(self._replace if must_exit else self._take_over, None)(entry)
 
-    def watch(self, socket_map: dict[int, Any], made_room: Callable[[], None]) -> None:
-        """Wait for the ends of what was taken over; its processes are held now.
+    def watch(self, socket_map: dict[int, Any], on_replaced: Callable[[], None]) -> None:
+        """Start watching the surviving processes for their exits. Call this after `Tap.begin`.
 
         Args:
-            made_room: called at the end of each process that is replaced, such as the old agent.
+            on_replaced: called when a process that is being replaced exits, such as the old agent.
         """
         self._socket_map = socket_map
         for process, entry in self._adopted:
             hooks = hooks_of(process)
-            assert hooks is not None, "every process is held before its end is watched"
+            assert hooks is not None, "hooks are installed before exits are watched"
             hooks.note_survival(boot_ns(entry.started))
-            self._watch_end(entry, functools.partial(self._ended, process, entry))
+            self._watch_exit(entry, functools.partial(self._on_exit, process, entry))
             if not self._tracker.is_active(entry.namespec):
-                with hooks.causes.given(entry.stopping):
+                with hooks.causes.attributed_to(entry.stopping):
                     process.stop()
 
         def replaced() -> None:
             self._check_replaced()
-            made_room()
+            on_replaced()
 
-        for entry, _ in self._tied.values():
-            self._watch_end(entry, replaced)  # its end lets the loop turn, too
+        for entry, _ in self._replacing.values():
+            self._watch_exit(entry, replaced)  # its exit also wakes the loop
         events.subscribe(events.Tick5Event, self._guard.wrap(self._on_tick, None))
 
     def close(self, *, is_last: bool) -> None:
-        """Supervisord has stopped all its programs.
+        """Close the pidfds and the PID table, after supervisord has stopped all its programs.
 
         Args:
-            is_last: it ends; else it reloads.
+            is_last: True if supervisord is exiting, False if it is reloading.
         """
-        for watched in [w for w in self._socket_map.values() if isinstance(w, _End)]:
+        for watched in [w for w in self._socket_map.values() if isinstance(w, _ExitWatcher)]:
             watched.close()
         self._table.close(is_last=is_last)
 
-    # --- while it runs ---------------------------------------------------------------------
+    # --- while supervisord runs ------------------------------------------------------------
 
     def admit_spawn(self, process: Any) -> bool:
-        """Tell whether nothing has to end before this process begins."""
+        """Return False while the process's predecessor is still exiting."""
         name = f"{process.group.config.name}:{process.config.name}" if process.group else ""
-        if name in self._tied:
+        if name in self._replacing:
             self._check_replaced()
-        return name not in self._tied
+        return name not in self._replacing
 
     def _check_replaced(self) -> None:
         """Notice when a process that is being replaced has ended, and kill it if it is late."""
-        for name, (entry, deadline_s) in list(self._tied.items()):
-            if not entry.lives():
-                del self._tied[name]
+        for name, (entry, deadline_s) in list(self._replacing.items()):
+            if not entry.is_running():
+                del self._replacing[name]
                 self._tracker.gone(name)
             elif time.monotonic() > deadline_s:
                 self._guard.wrap(entry.kill, None)()
 
     def changed(self, hooks: ProcessHooks, state: int) -> None:
-        """A process changed state: keep the roll."""
+        """Update the PID table after a process has changed its state."""
         process = hooks.process
         if not process.pid:
             return
@@ -133,9 +133,9 @@ class Takeover:
             if started is not None:
                 stopping = hooks.causes.cause if state == ProcessStates.STOPPING else ""
                 entry = _entry(hooks, started, stopping, self._tracker.run(hooks.namespec))
-                self._table.change(lambda roll: roll.add(entry))
+                self._table.change(lambda table: table.add(entry))
         elif state != ProcessStates.RUNNING:
-            self._table.change(lambda roll: roll.remove(process.pid))
+            self._table.change(lambda table: table.remove(process.pid))
 
     # --- one survivor ----------------------------------------------------------------------
 
@@ -143,7 +143,7 @@ class Takeover:
         process = self._find(entry) or self._add_stray(entry)
         now = time.time()
         began_s = now - (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - boot_ns(entry.started)) / 1e9
-        # Supervisor would take an end within `startsecs` for a start that failed
+        # Supervisor would treat an exit within `startsecs` as a failed start.
         process.laststart = min(began_s, now - process.config.startsecs - 1)
         process.pid = entry.pid
         process.state = ProcessStates.RUNNING
@@ -151,7 +151,7 @@ class Takeover:
         self._adopted.append((process, entry))
         self._tracker.adopt(entry.namespec, entry.run)
         self._tracker.running(entry.namespec)
-        self._guard.say(
+        self._guard.log(
             "warn",
             f"{entry.namespec} is still running as pid {entry.pid} after the previous supervisord "
             "died: this supervisord takes the process over, so it is not started again. Its output "
@@ -159,9 +159,9 @@ class Takeover:
         )
 
     def _replace(self, entry: PidEntry) -> None:
-        """End what cannot go on, or was not to, without the supervisord that is gone."""
-        patience_s = TIED_TIMEOUT_S if entry.is_tied else entry.stopwaitsecs
-        self._tied[entry.namespec] = entry, time.monotonic() + patience_s
+        """Stop a process that depends on the old supervisord, or that it was already stopping."""
+        timeout_s = TIED_TIMEOUT_S if entry.is_tied else entry.stopwaitsecs
+        self._replacing[entry.namespec] = entry, time.monotonic() + timeout_s
         if (run := entry.run) is not None:
             phase = Phase.SUPERVISORD_EXITED if run.phase in ACTIVE_PHASES else run.phase
             self._tracker.adopt(entry.namespec, replace(run, phase=phase))
@@ -172,9 +172,10 @@ class Takeover:
         return group.processes.get(entry.name) if group is not None else None
 
     def _add_stray(self, entry: PidEntry) -> Any:
-        """Show a program that the configuration has no more, so that nobody doubles it.
+        """Add a surviving process that is no longer configured, so that the cluster can see it.
 
-        It can be stopped, not started. `supervisorctl update` removes its group.
+        This keeps other hosts from starting a second copy. The process can be stopped but not
+        started, and `supervisorctl update` removes its group.
         """
         groups = self._supervisord.process_groups
         config = _stray_config(self._supervisord, entry)
@@ -184,33 +185,34 @@ class Takeover:
                 ProcessGroupConfig(config.options, entry.group, config.priority, [])
             )
         group = groups[entry.group]
-        group.processes[entry.name] = process = config.make_process(group)
+        process = config.make_process(group)
+        group.processes[entry.name] = process
         return process
 
-    def _watch_end(self, entry: PidEntry, ended: Callable[[], None]) -> None:
+    def _watch_exit(self, entry: PidEntry, on_exit: Callable[[], None]) -> None:
         try:
-            end = _End(self._guard, self._socket_map, entry.pid, ended)
+            watcher = _ExitWatcher(self._guard, self._socket_map, entry.pid, on_exit)
         except (OSError, AttributeError):
             # The process has exited, or this kernel or Python build has no pidfd.
             return  # the next tick polls the process
-        self._socket_map[end.fd] = end
+        self._socket_map[watcher.fd] = watcher
 
     def _on_tick(self, _event: Any) -> None:
         self._check_replaced()
         for process, entry in list(self._adopted):
-            if not entry.lives():
-                self._ended(process, entry)
+            if not entry.is_running():
+                self._on_exit(process, entry)
 
-    def _ended(self, process: Any, entry: PidEntry) -> None:
+    def _on_exit(self, process: Any, entry: PidEntry) -> None:
         if (process, entry) not in self._adopted:
             return
         self._adopted.remove((process, entry))
         hooks = hooks_of(process)
-        assert hooks is not None, "every process is held before its end is watched"
+        assert hooks is not None, "hooks are installed before exits are watched"
         if process.state == ProcessStates.RUNNING and self._tracker.is_stopped(entry.namespec):
-            # an operator's stop was under way when the agent made room for its successor
+            # An operator's stop was in progress when the previous agent exited.
             self._tracker.stop_by_command(entry.namespec)
-            hooks.causes.assume("operator: a stop that began under the previous supervisord")
+            hooks.causes.set_cause("operator: a stop that began under the previous supervisord")
             process.killing = True
             process.change_state(ProcessStates.STOPPING)
         process.finish(entry.pid, UNKNOWN_STATUS)
@@ -219,15 +221,15 @@ class Takeover:
             self._strays.discard(group)
 
 
-class _End:
-    """The end of one process that is not our child, in supervisord's poll."""
+class _ExitWatcher:
+    """A pidfd in supervisord's socket map, which reports the exit of a non-child process."""
 
     def __init__(
-        self, guard: Guard, socket_map: dict[int, Any], pid: int, ended: Callable[[], None]
+        self, guard: Guard, socket_map: dict[int, Any], pid: int, on_exit: Callable[[], None]
     ) -> None:
         self._guard = guard
         self._socket_map = socket_map
-        self._ended = guard.wrap(ended, None)
+        self._on_exit = guard.wrap(on_exit, None)
         self.fd = os.pidfd_open(pid)
 
     def close(self) -> None:
@@ -236,7 +238,7 @@ class _End:
             os.close(self.fd)
             self.fd = -1
 
-    # what supervisord's loop calls; none of these can raise
+    # supervisord's loop calls the following methods, which must not raise.
 
     def readable(self) -> bool:
         return self.fd != -1
@@ -246,7 +248,7 @@ class _End:
 
     def handle_read_event(self) -> None:
         self.close()
-        self._ended()
+        self._on_exit()
 
     def handle_write_event(self) -> None:
         pass
@@ -266,14 +268,14 @@ def _entry(hooks: ProcessHooks, started: int, stopping: str, run: Run | None) ->
         int(config.stopwaitsecs),
         bool(config.stopasgroup),
         bool(config.killasgroup),
-        is_ours(hooks.process) or isinstance(config, EventListenerConfig),
+        is_own_program(hooks.process) or isinstance(config, EventListenerConfig),
         stopping,
         run,
     )
 
 
 def _stray_config(supervisord: Any, entry: PidEntry) -> Any:
-    """Return a configuration as that of the agent is, but of a program that cannot start."""
+    """Return a configuration for a stray process: a copy of the agent's, without a command."""
     groups = supervisord.process_groups.values()
     agents = (p for group in groups for p in group.processes.values() if is_agent(p))
     config = copy.copy(next(agents).config)

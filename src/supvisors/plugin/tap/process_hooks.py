@@ -1,10 +1,9 @@
-"""The plugin's state for one process, and its hooks on five methods of Supervisor's.
+"""The plugin's state for one process, and its hooks on Supervisor's `Subprocess` object.
 
-Invariants: an overridden method does what Supervisor's own does, and raises what that raises.
-
-Supervisor's events lack the pid of a STARTING, the exit code and signal of an end, and why a
-process is started or stopped. All are known inside `spawn`, `finish`, `stop` and `transition`,
-so these are overridden on the instance.
+Supervisor's events lack the PID of a STARTING process, the exit code and signal, and the cause of a
+start or stop. These are known inside `spawn`, `finish`, `stop` and `transition`, so those methods
+are wrapped on the instance. `get_execv_args` is wrapped to add extra arguments. The wrappers pass
+on the results and exceptions of the original methods.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from supervisor.datatypes import RestartUnconditionally
 from supervisor.loggers import FileHandler
 from supervisor.states import ProcessStates
 
-from supvisors.plugin.causes import BY_SURVIVAL, Causes, why_leaving
+from supvisors.plugin.causes import BY_SURVIVAL, Causes, shutdown_cause
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.log_reading import ProgramLog
@@ -31,14 +30,14 @@ from supvisors.plugin.rpc.callers import is_local
 
 ATTRIBUTE = "supvisors"
 CHANNELS = ("stdout", "stderr")
-#: Wait status of a process that is not our child, for whose end nobody could wait: neither an
-#: exit nor a signal.
+#: The wait status used for an adopted process, whose real status is unavailable. It is neither an
+#: exit code nor a signal.
 UNKNOWN_STATUS = 0x7F
 
 
 @dataclass(slots=True)
 class ReportedState:
-    """The state of a process as the last record told it."""
+    """The state of a process in its latest record. `again` means that `autorestart` follows."""
 
     state: int
     expected: bool = True
@@ -51,16 +50,16 @@ class ReportedState:
 
 
 class ProcessHooks:
-    """The plugin's part of one process.
+    """The plugin's state and hooks for one process.
 
     Args:
         process: Supervisor's `Subprocess`.
-        admit_spawn: asked before each spawn; False when it took the process elsewhere.
-        flush: tells the STARTING that was kept back until the pid is known.
+        admit_spawn: called before each spawn; returns False to prevent it.
+        flush: records the STARTING event that was deferred until the PID is known.
         defers_exit: see `RunControl.defers_exit`.
 
     Attributes:
-        spawns: how often Supervisor has tried to spawn it.
+        spawns: how often Supervisor has tried to spawn the process.
         logs: the log of each output channel that has a log file.
     """
 
@@ -96,21 +95,21 @@ class ProcessHooks:
         self._flush = guard.wrap(flush, None)
         self._defers_exit = guard.wrap(defers_exit, False)
         self._override_runs()
+        self._override_arguments()
         self._override_causes()
 
     def _override_runs(self) -> None:
         process = self.process
-        starts = self._guard.wrap(self.causes.starts, None)
+        record_start = self._guard.wrap(self.causes.record_start, None)
         watch_logs = self._guard.wrap(self._watch_logs, None)
         spawn = process.spawn
         finish = process.finish
-        get_execv_args = process.get_execv_args
 
         def spawn_with_pid() -> Any:
             if not self._admit_spawn(process):
                 return None
             self.spawns += 1
-            starts(process.state)
+            record_start(process.state)
             try:
                 return spawn()
             finally:
@@ -128,17 +127,23 @@ class ProcessHooks:
             finish_now = functools.partial(finish_with_status, pid, status)
             return None if self._defers_exit(self, pid, status, finish_now) else finish_now()
 
+        process.spawn = spawn_with_pid
+        process.finish = finish_unless_deferred
+
+    def _override_arguments(self) -> None:
+        process = self.process
+        get_execv_args = process.get_execv_args
+
         def execv_args_with_extra() -> Any:
             filename, argv = get_execv_args()
-            # Supervisor's own start tests the command before it spawns: a plain start
+            # `startProcess` calls this to validate the command before it spawns. Unless the agent
+            # made that call, this is a plain start without extra arguments.
             if process.state != ProcessStates.STARTING and not self._starting_with_args:
                 self.extra_args = ""
             if self.extra_args:
                 argv = [*argv, *shlex.split(self.extra_args)]
             return filename, argv
 
-        process.spawn = spawn_with_pid
-        process.finish = finish_unless_deferred
         process.get_execv_args = execv_args_with_extra
 
     def _watch_logs(self) -> None:
@@ -153,38 +158,38 @@ class ProcessHooks:
     def _override_causes(self) -> None:
         process = self.process
         causes = self.causes
-        stops = self._guard.wrap(causes.stops, None)
+        record_stop = self._guard.wrap(causes.record_stop, None)
         stop = process.stop
         transition = process.transition
 
         def stop_with_cause() -> Any:
-            stops(process.config.options.mood)
+            record_stop(process.config.options.mood)
             return stop()
 
-        def transition_by_itself() -> Any:
-            return causes.run_by_itself(transition)
+        def automatic_transition() -> Any:
+            return causes.run_automatically(transition)
 
         process.stop = stop_with_cause
-        process.transition = transition_by_itself
+        process.transition = automatic_transition
 
     @property
-    def is_ordered(self) -> bool:
-        """Whether the agent has it started right now."""
+    def is_started_by_agent(self) -> bool:
+        """Whether a start command from the agent is being executed."""
         return self._starting_with_args
 
     def restore_args(self, extra_args: str) -> None:
-        """Take the extra arguments of an earlier run, unless the process has some."""
-        with contextlib.suppress(ValueError):  # no shell could split them
+        """Restore the extra arguments of an earlier run, unless the process already has some."""
+        with contextlib.suppress(ValueError):  # ignore arguments with invalid quoting
             shlex.split(extra_args)
             self.extra_args = self.extra_args or extra_args
 
     def start_with_args(self, extra_args: str, start: Callable[[], Any]) -> Any:
         """Call `start` with `extra_args` added to the command line.
 
-        They hold for this run and for Supervisor's automatic restarts of it.
+        The arguments apply to this run and to Supervisor's automatic restarts of it.
 
         Raises:
-            ValueError: `extra_args` cannot be split as a shell would.
+            ValueError: `extra_args` has invalid shell quoting.
         """
         shlex.split(extra_args)
         before = self.extra_args
@@ -199,7 +204,7 @@ class ProcessHooks:
             self._starting_with_args = False
 
     def note_spawn(self, mono_ns: int) -> None:
-        """A run begins."""
+        """Record the time of a spawn, on the clock of `monotonic_ns`."""
         self._spawned_mono_ns = mono_ns
         self._fatal_reason = ""
 
@@ -208,24 +213,24 @@ class ProcessHooks:
         self._fatal_reason = reason
 
     def defer_starting(self, wall_ns: int, mono_ns: int) -> None:
-        """Keep the dates of a STARTING until `spawn` returns or fails, when the pid is known."""
+        """Store the timestamps of a STARTING event until `spawn` returns and the PID is known."""
         self._starting = (wall_ns, mono_ns)
 
     def take_starting(self) -> tuple[int, int] | None:
-        """Hand out the dates of a deferred STARTING, once."""
-        dates = self._starting
+        """Return and clear the wall and monotonic timestamps of a deferred STARTING event."""
+        timestamps = self._starting
         self._starting = None
-        return dates
+        return timestamps
 
     def note_survival(self, spawned_mono_ns: int) -> None:
-        """Take over a run that an earlier supervisord began."""
+        """Record that the process was adopted from an earlier supervisord."""
         self.note_spawn(spawned_mono_ns)
         self.health.record(ProcessStates.RUNNING, spawned_mono_ns / 1e9)
-        self.causes.assume(BY_SURVIVAL)
+        self.causes.set_cause(BY_SURVIVAL)
         event_ns = int(self.process.laststart * 1e9)
         self.reported = replace(self.reported, cause=BY_SURVIVAL, event_ns=event_ns)
 
-    def tell(
+    def record_state(
         self,
         state: int,
         expected: bool,
@@ -233,12 +238,12 @@ class ProcessHooks:
         exit_facts: dict[str, Any] | None,
         again: bool,
     ) -> ReportedState:
-        """Note what is told of the process now, and return what was told before."""
+        """Update `reported` and `health` for a state change; return the previous `reported`."""
         before = self.reported
         causes = self.causes
-        leaving = why_leaving(self.process.config.options.mood)
-        if leaving and state == ProcessStates.FATAL:  # out of BACKOFF, without a stop
-            causes.assume(leaving)
+        leaving = shutdown_cause(self.process.config.options.mood)
+        if leaving and state == ProcessStates.FATAL:  # from BACKOFF, without a call of `stop`
+            causes.set_cause(leaving)
         self.reported = ReportedState(
             state,
             expected,
@@ -275,9 +280,10 @@ class ProcessHooks:
         return spawn_error_of(self.process)
 
     def exit_facts(self, mono_ns: int) -> dict[str, Any] | None:
-        """Return how the run that ends now ended, None when nothing ends now.
+        """Return the details of the exit or failed start in progress, or None if there is none.
 
-        `spawn_error` are Supervisor's words when a run never became one.
+        The keys are `code`, `signal`, `run_time_ms` and `spawn_error`, which is Supervisor's
+        message for a failed start. If no process has exited, only `spawn_error` is present.
         """
         if self._fatal_reason and self.process.state == ProcessStates.FATAL:
             return {"spawn_error": self._fatal_reason}
@@ -302,10 +308,10 @@ def spawn_error_of(process: Any) -> str:
 
 
 def hooks_of(process: Any) -> ProcessHooks | None:
-    """Return the plugin's part of a process, None before it has one."""
+    """Return the hooks of a `Subprocess`, or None if they are not installed yet."""
     return getattr(process, ATTRIBUTE, None)
 
 
 def monotonic_ns() -> int:
-    """Time that goes on while the machine is suspended, in ns."""
+    """Return a monotonic time in ns that keeps counting while the machine is suspended."""
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)

@@ -1,7 +1,7 @@
-"""The numbered records that the tap keeps and sends, and how they are written as bytes.
+"""The ring buffer of the tap's records, and their encoding as lines of JSON.
 
-Invariants: numbers rise by one; the ring holds a contiguous range of them. Process events have
-a second number, which counts them alone: it is the one that clients know.
+Records have consecutive sequence numbers, and the ring holds a contiguous range of them. Process
+events also have an event number, which counts only events and is the number that clients see.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ import json
 from collections import deque
 from collections.abc import Iterator, Mapping
 
-#: Version of the frames between plugin and agent. Both come from one installation, so that
-#: a mismatch means an upgrade in progress: the agent says so and is started again.
+#: The version of the protocol between plugin and agent. Both come from the same installation, so a
+#: mismatch means that an upgrade is in progress. The agent then reports it and is restarted.
 TAP_VERSION = 4
 
-#: Records kept for a reader that is slow, cut off or restarted: about 10 MiB at the most.
+#: The number of records kept for a slow, disconnected or restarted agent: about 10 MiB at most.
 RING_RECORDS = 20_000
 
 _encode = json.JSONEncoder(
@@ -23,23 +23,23 @@ _encode = json.JSONEncoder(
 
 
 def frame(content: Mapping[str, object]) -> bytes:
-    """Return `content` as one line of JSON. JSON escapes line ends, so a line is a frame.
+    """Encode `content` as one line of JSON, which is one frame of the protocol.
 
-    Lone surrogates, which a name in a configuration file of an odd encoding can hold, are
-    replaced: a frame is always valid UTF-8.
+    The result is always valid UTF-8. Lone surrogates, which can come from a configuration file in
+    another encoding, are replaced.
 
     Raises:
-        TypeError, ValueError: `content` holds a value that JSON does not have.
+        TypeError, ValueError: `content` has a value that JSON cannot represent.
     """
     return _encode(content).encode("utf-8", "replace") + b"\n"
 
 
 class RecordRing:
-    """The last records, encoded, each with its number.
+    """The most recent records, in encoded form.
 
     Attributes:
-        last: number of the newest record, 0 before the first.
-        events: how many of all records were process events.
+        last: the sequence number of the newest record, or 0 before the first.
+        events: the number of process events that have been appended so far.
     """
 
     def __init__(self, capacity: int = RING_RECORDS) -> None:
@@ -49,11 +49,11 @@ class RecordRing:
 
     @property
     def first(self) -> int:
-        """Number of the oldest record still held; `last + 1` when there is none."""
+        """The sequence number of the oldest record in the ring, or `last + 1` if it is empty."""
         return self.last - len(self._lines) + 1
 
     def append(self, kind: str, content: Mapping[str, object]) -> int:
-        """Number, encode and keep a record; return its number."""
+        """Encode and store a record; return its sequence number."""
         self.last += 1
         head: dict[str, object] = {"type": kind, "seq": self.last}
         if kind == "event":

@@ -112,7 +112,7 @@ class RunControl:
             for report in self.tracker.take_changes():
                 self._check_gone(report.namespec)
         options = supervisord.options
-        directory = options.supvisors.in_force.get("state_dir", "").strip()
+        directory = options.supvisors.effective.get("state_dir", "").strip()
         if self._guard.wrap(state_dir_conflict, "")(options):
             directory = ""  # the files in there belong to another supervisord
         self.files.open(options, directory, user_of(agent_of(supervisord)))
@@ -131,7 +131,7 @@ class RunControl:
             self.files.close(self.tracker.local_stops(), self.tracker.ended_runs())
 
     def instruct(self, instructions: Instructions) -> None:
-        """Take the agent's instructions, which outlive the agent and reloads."""
+        """Apply the agent's instructions, which outlive the agent and reloads."""
         self._is_instructed = True
         self.tracker.instruct(instructions)
 
@@ -158,12 +158,12 @@ class RunControl:
             return
         process = hooks.process
         if process.state == ProcessStates.EXITED:  # it is waiting for `autorestart`
-            hooks.causes.assume(BY_SELF_FENCE)
+            hooks.causes.set_cause(BY_SELF_FENCE)
             process.change_state(ProcessStates.STOPPED)
         elif process.state in RUNNING_STATES:
-            with hooks.causes.given(BY_SELF_FENCE):
+            with hooks.causes.attributed_to(BY_SELF_FENCE):
                 process.stop()
-        self._guard.say(
+        self._guard.log(
             "warn",
             f"stopping {namespec}, because it has self_fence and this host has no lease from the "
             "master. Hint: check the agent and the network of this host",
@@ -220,8 +220,8 @@ class RunControl:
         error = "Supervisor did not spawn the process"
         try:
             yield
-        except (RPCError, ValueError) as refusal:
-            text = refusal.text if isinstance(refusal, RPCError) else str(refusal)
+        except (RPCError, ValueError) as failure:
+            text = failure.text if isinstance(failure, RPCError) else str(failure)
             error = without_command_line(text, hooks.process.config.command)
             raise
         finally:
@@ -241,7 +241,7 @@ class RunControl:
         if rejection is Rejection.ALIVE and hooks.process.state in RUNNING_STATES:
             return RPCError(Faults.ALREADY_STARTED, hooks.namespec)
         text = _REJECTIONS[rejection].format(hooks.namespec)
-        self._guard.say("warn", f"rejected a start command: {text}")
+        self._guard.log("warn", f"rejected a start command: {text}")
         return fault(Faults.SPAWN_ERROR, text)  # supervisorctl crashes on most other faults
 
     def is_skipped_by_start_all(self, process: Any) -> bool:
@@ -256,7 +256,7 @@ class RunControl:
             reason = "whose rule does not allow this host"
         else:
             return False
-        self._guard.say("info", f"'start all' skips {hooks.namespec}, {reason}")
+        self._guard.log("info", f"'start all' skips {hooks.namespec}, {reason}")
         return True
 
     def admit_spawn(self, hooks: ProcessHooks) -> bool:
@@ -264,7 +264,7 @@ class RunControl:
         namespec = hooks.namespec
         if is_agent(hooks.process):
             return True
-        if not hooks.causes.by_itself:
+        if not hooks.causes.is_automatic:
             # Another plugin may call `spawn` without `startProcess`.
             return self.tracker.is_active(namespec) or self._begin_run(hooks, None) is None
         if hooks.process.state == ProcessStates.STOPPED:
@@ -280,15 +280,15 @@ class RunControl:
         rejection = self.tracker.autostart(hooks.namespec)
         if rejection in (Rejection.STOPPED, Rejection.DISABLED):
             done = "stopped" if rejection is Rejection.STOPPED else "disabled"
-            self._guard.say(
+            self._guard.log(
                 "info",
                 f"autostart of {hooks.namespec} is skipped because an operator has {done} it",
             )
         elif rejection is Rejection.SELF_FENCED:
-            self._guard.say("info", f"autostart of {hooks.namespec} is skipped: it has self_fence")
+            self._guard.log("info", f"autostart of {hooks.namespec} is skipped: it has self_fence")
         elif rejection is Rejection.UNCHECKED:
             why = "only the master knows whether a new managed program should run on a member"
-            self._guard.say("info", f"autostart of {hooks.namespec} is skipped: {why}")
+            self._guard.log("info", f"autostart of {hooks.namespec} is skipped: {why}")
         return rejection is None
 
     # --- changes of state ------------------------------------------------------------------

@@ -1,10 +1,11 @@
-"""The tap's unix socket, served from supervisord's own loop.
+"""The tap's unix socket server, which runs in supervisord's own loop.
 
-Invariants: never blocks; memory of a connection is bounded whatever the agent does; only
-the agent that supervisord started is served.
+It never blocks, bounds the memory of each connection, and accepts only the agent that this
+supervisord started.
 
-There are two connections because registering a descriptor for writing takes its reading out of
-Supervisor's poller. On one connection, commands would starve behind a blocked stream.
+The agent opens one connection for records and another for commands. Supervisor's poller stops
+reading a descriptor that is registered for writing, so on a shared connection a blocked record
+stream would delay the commands.
 """
 
 from __future__ import annotations
@@ -23,23 +24,23 @@ from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.ring import TAP_VERSION, RecordRing, frame
 from supvisors.shared import run_directory
 
-#: Bytes of records taken from the ring at a time; the ring holds the rest.
+#: The number of bytes that are read, written or taken from the ring at a time.
 CHUNK_BYTES = 256 * 1024
-#: Least time between two writes to a stream within one turn of supervisord's loop.
+#: The minimum interval between writes to a stream within one loop iteration.
 SEND_SPACING_S = 0.1
-#: A longer line from the agent ends its connection: nothing it says is that long but the
-#: answer to a call about all processes of a large site.
+#: A longer line from the agent closes the connection. The longest valid lines are responses that
+#: list all processes of a large cluster.
 LINE_BYTES_MAX = 64 * 1024 * 1024
-#: What waits for an agent that does not read its commands.
+#: The limit of the output buffer, for an agent that does not read its command connection.
 OUT_BYTES_MAX = 8 * 1024 * 1024
-#: The agent opens two; more are a mistake.
+#: The agent needs only two connections.
 CONNECTIONS_MAX = 4
 
 RETRY_ERRNOS = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
 
 
 class RecordSource(Protocol):
-    """Where a stream takes its records from."""
+    """Provides the records and snapshots for a stream."""
 
     ring: RecordRing
 
@@ -49,12 +50,12 @@ class RecordSource(Protocol):
 
 
 class StreamOrigin(NamedTuple):
-    """The life of supervisord that a stream reports on.
+    """The incarnation of supervisord that a stream reports on.
 
     Attributes:
-        boot: identity of this life.
+        boot: the ID of the incarnation.
         hello: returns the first frame of a stream.
-        source: has its records.
+        source: provides the records.
         resume_cursor: returns the previous agent's position, for an agent that has lost it.
     """
 
@@ -85,9 +86,9 @@ class TapConnection:
         raise NotImplementedError
 
     def fill(self) -> None:
-        """Move what waits into `_out`."""
+        """Refill the output buffer. Subclasses that stream data override this."""
 
-    # what supervisord's loop calls
+    # supervisord's loop calls the following methods.
 
     def readable(self) -> bool:
         return not self.closed
@@ -96,21 +97,21 @@ class TapConnection:
         return bool(self._out) and not self.closed
 
     def handle_read_event(self) -> None:
-        self._or_end(self._read)
+        self._close_on_error(self._read)
 
     def handle_write_event(self) -> None:
-        self._or_end(self._write)
+        self._close_on_error(self._write)
 
     def handle_error(self) -> None:
         connection = self._owner.current(self)
         self._owner.guard.report(type(connection).__name__)
         connection.close()
 
-    def _or_end(self, step: Callable[[], None]) -> None:
-        """Call `step`; an error in it ends the connection.
+    def _close_on_error(self, step: Callable[[], None]) -> None:
+        """Call `step`, and close the connection if it raises an exception.
 
-        The agent then waits for nothing that never comes, and what cannot be written does not
-        keep the loop turning.
+        Otherwise the agent could wait forever for a response, or unsent output could keep the loop
+        spinning.
         """
         try:
             step()
@@ -136,7 +137,7 @@ class TapConnection:
         *lines, rest = bytes(self._in).split(b"\n")
         self._in = bytearray(rest)
         for line in lines:
-            connection = self._owner.current(self)  # the first line gives it a role
+            connection = self._owner.current(self)  # the first line replaces this object
             if not connection.closed:
                 connection.line_received(_content(line))
 
@@ -162,12 +163,12 @@ def _content(line: bytes) -> dict[str, Any]:
 
 
 class RecordStream(TapConnection):
-    """Sends a snapshot, then every record.
+    """The connection that sends a snapshot, followed by every record.
 
-    The snapshot says where the reader stood (`after`) and which records after that the ring
-    no longer holds (`lost`); the records that it still holds follow, then the live ones. A
-    reader that falls behind the ring gets the same again: first contact, resumption and gap
-    are one path.
+    The snapshot includes the reader's position (`after`) and the range of later records that the
+    ring no longer holds (`lost`). The buffered records follow, and then new ones as they occur. A
+    reader that falls behind the ring gets a new snapshot, so a first connection, a resumption and a
+    gap are all handled in the same way.
     """
 
     def __init__(
@@ -180,27 +181,28 @@ class RecordStream(TapConnection):
         self._quiet_until_s = 0.0
 
     def line_received(self, line: dict[str, Any]) -> None:
-        """Ignore it: the reader of a stream has nothing to say once it is open."""
+        """Ignore the line. An open stream expects no input."""
 
     def writable(self) -> bool:
-        self._quiet_until_s = 0.0  # a turn of the loop begins
+        self._quiet_until_s = 0.0  # a new loop iteration begins
         behind = self._snapshot_due or self._next <= self._source.ring.last
         return (bool(self._out) or behind) and not self.closed
 
     def send_newest(self) -> None:
-        """Write the first record of a turn of the loop at once, and later ones now and then.
+        """Send the first record of a loop iteration at once, and later ones in batches.
 
-        The next turn comes after supervisord has forked whatever else is due. To wake the agent for
-        each record of a burst would cost it three times as much, and supervisord a tenth more.
+        The next iteration begins only after supervisord has forked all processes that are due,
+        which can take long. Waking the agent for each record of such a burst would triple its CPU
+        time, and add a tenth to supervisord's.
         """
         now_s = time.monotonic()
         if now_s < self._quiet_until_s or self._snapshot_due or self.closed:
             return
-        if self._next < self._source.ring.first:  # a list is made between two turns only
+        if self._next < self._source.ring.first:  # snapshots are made only between iterations
             return
         self._quiet_until_s = now_s + SEND_SPACING_S
         self.fill()
-        with contextlib.suppress(OSError):  # the loop's next turn writes it, or sees the end
+        with contextlib.suppress(OSError):  # the next iteration retries or closes the connection
             del self._out[: self._sock.send(self._out)]
 
     def send_first(self, line: bytes) -> None:
@@ -234,7 +236,7 @@ class RecordStream(TapConnection):
 
 
 class CommandConnection(TapConnection):
-    """Lines from the agent (beats, verbs, answers) and to it (calls, results)."""
+    """The connection for requests and responses in both directions, and for heartbeats."""
 
     def __init__(
         self,
@@ -255,31 +257,31 @@ class CommandConnection(TapConnection):
             self._warnings = warnings
 
     def send(self, line: dict[str, Any]) -> bool:
-        """Send a line, or return False when the agent does not read."""
+        """Send a message; return False if the connection is closed or its buffer is full."""
         if self.closed or len(self._out) > OUT_BYTES_MAX:
             return False
         self._out += frame(line)
-        self._or_end(self._write)
+        self._close_on_error(self._write)
         return not self.closed
 
 
 class NewConnection(TapConnection):
-    """A connection that has not yet said which of the two it is."""
+    """A connection whose first line, which selects its role, has not arrived yet."""
 
     def line_received(self, line: dict[str, Any]) -> None:
-        """Take `{"open": "stream" | "commands", "v": 2, "after": [boot, seq] | None}`."""
+        """Handle `{"open": "stream" | "commands", "v": version, "after": [boot, seq] | None}`."""
         self._owner.opened(self, self._sock, line)
 
 
 class TapListener:
-    """The listening socket. Appended to supervisord's HTTP servers, so that it closes it.
+    """The listening socket. It is added to supervisord's HTTP servers so that it gets closed.
 
     Args:
-        guard: stands between supervisord's loop and everything here.
-        directory: where the socket is made; it is the agent's alone.
-        is_agent: tells whether a process id is the agent that supervisord started.
-        received: takes the lines of a command connection.
-        on_close: called once when supervisord closes its servers, to end or to reload.
+        guard: keeps exceptions from reaching supervisord's loop.
+        directory: the directory for the socket, which only the agent's user can access.
+        is_agent: returns whether a PID is that of the agent that supervisord started.
+        received: handles each message on the command connection.
+        on_close: called once, when supervisord closes its servers to exit or reload.
 
     Attributes:
         directory: the directory in use, which is a substitute if another user took the name.
@@ -311,12 +313,12 @@ class TapListener:
         self._closed = False
 
     def open(self, socket_map: dict[int, Any], uid: int) -> None:
-        """Listen, readable and writable by user `uid` alone.
+        """Create the listening socket, accessible only to the user `uid`.
 
         A later call replaces the listening socket and leaves the connections open.
 
         Raises:
-            OSError: the directory or the socket cannot be made.
+            OSError: the directory or the socket cannot be created.
         """
         self.directory = run_directory.claim(self._preferred_directory, uid)
         sock = run_directory.listen(self.directory, uid, CONNECTIONS_MAX)
@@ -349,7 +351,7 @@ class TapListener:
             self._directory_fd = -1
 
     def close(self) -> None:
-        """Close everything. Supervisord calls this when it ends and when it reloads."""
+        """Close the socket and all connections. supervisord calls this when it exits or reloads."""
         if self._closed:
             return
         self._closed = True
@@ -361,12 +363,12 @@ class TapListener:
         self.guard.wrap(self._on_close, None)()
 
     def send_newest(self) -> None:
-        """Write the record that was just made to the streams that wait for it."""
+        """Send the newest record to the open streams."""
         for connection in self._connections:
             if isinstance(connection, RecordStream):
                 connection.send_newest()
 
-    # what supervisord's loop calls
+    # supervisord's loop calls the following methods.
 
     def readable(self) -> bool:
         return self._sock is not None
@@ -389,7 +391,7 @@ class TapListener:
         try:
             sock, _ = self._sock.accept()
         except OSError:
-            return  # gone again, or no descriptor left: supervisord's own log says that
+            return  # the client has left, or supervisord is out of descriptors and logs that itself
         sock.setblocking(False)
         credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
         pid, _uid, _gid = struct.unpack("3i", credentials)
@@ -402,20 +404,20 @@ class TapListener:
 
     def _refuse(self, sock: socket.socket, pid: int, why: str) -> None:
         self.refused_connections += 1
-        self.guard.say(
+        self.guard.log(
             "warn", f"refused a connection to the plugin's socket from process {pid}: {why}"
         )
         sock.close()
 
-    # what the connections call
+    # The connections call the following methods.
 
     def current(self, connection: TapConnection) -> TapConnection:
-        """Return what has become of a connection: its role, once it has one."""
+        """Return the object that now handles this connection, which `opened` may have replaced."""
         current: TapConnection = self._socket_map.get(connection._fd, connection)
         return current
 
     def opened(self, opening: TapConnection, sock: socket.socket, line: dict[str, Any]) -> None:
-        """Give a new connection the role that its first line asks for."""
+        """Turn a new connection into a stream or a command connection, given its first line."""
         if line.get("v") != TAP_VERSION:
             opening.close()
             return
@@ -440,16 +442,17 @@ class TapListener:
             self.commands = None
 
     def _resume_after(self, cursor: Any) -> int:
-        """Return the number after which the reader wants to go on.
+        """Return the sequence number after which a stream resumes.
 
-        A reader of another life of supervisord, or of none, wants all that happened in this.
+        Without a valid cursor for this incarnation, the result is 0 and the reader gets all
+        records.
         """
         boot, seq = cursor or ("", 0)
         known = boot == self._origin.boot and 0 <= seq <= self._origin.source.ring.last
         return int(seq) if known else 0
 
     def _replace(self, old: TapConnection, new: TapConnection) -> None:
-        new._in = old._in  # what came with the first line
+        new._in = old._in  # input that arrived after the first line
         old.closed = True
         self._connections.remove(old)
         self._add(new, new._fd)

@@ -32,7 +32,7 @@ def check_start_commands(guard: Guard, runs: RunControl) -> None:
     @functools.wraps(start_one)  # Supervisor shows the docstring to its users
     def startProcess(self: Any, name: Any, wait: bool = True) -> Any:  # noqa: N802
         hooks = find(self.supervisord, name)
-        if hooks is None or hooks.is_ordered:
+        if hooks is None or hooks.is_started_by_agent:
             return start_one(self, name, wait)
         with runs.starting(hooks):
             return start_one(self, name, wait)

@@ -1,8 +1,7 @@
-"""Changes of supervisord's processes, as numbered records.
+"""Turns the state changes of supervisord's processes into numbered records.
 
-Invariants: one record for each change, numbered in the order in which Supervisor made them;
-a snapshot is the effect of all records up to the ring's last; ring, numbers and boot
-identity survive a reload.
+Each change produces one record, in the order in which Supervisor made the changes. A snapshot
+reflects all records up to the newest in the ring. The ring and its numbers survive a reload.
 """
 
 from __future__ import annotations
@@ -32,14 +31,14 @@ Listener = Callable[[Any], None]
 
 
 class Tap:
-    """Records of one supervisord over all its reloads.
+    """Records the process events of one supervisord, across its reloads.
 
     Args:
-        guard: stands between Supervisor's events and every method here.
-        runs: admits the starts, and has the reports.
-        admit_spawn: asked before a process is spawned.
-        changed: is told of each new state of a process.
-        recorded: is called when the ring has a new record of a process.
+        guard: keeps exceptions from reaching Supervisor.
+        runs: admits starts, and provides the run reports.
+        admit_spawn: called before each spawn; returns False to prevent it.
+        changed: called with each new state of a process.
+        recorded: called after a process event or a report has been added to the ring.
     """
 
     def __init__(
@@ -63,7 +62,7 @@ class Tap:
         self._groups: dict[str, dict[str, ProcessHooks]] = {}
 
     def subscribe(self, supervisord: Any) -> None:
-        """Listen to the events of a supervisord that starts or reloads."""
+        """Subscribe to the events of a supervisord that is starting or reloading."""
         self._supervisord = supervisord
         handlers: list[tuple[type, Listener]] = [
             (events.ProcessStateEvent, self._on_state),
@@ -75,7 +74,7 @@ class Tap:
             events.subscribe(event_type, self._guard.wrap(handler, None))
 
     def begin(self, wakeups: Wakeups) -> None:
-        """Take hold of all processes: supervisord runs now, or runs again after a reload."""
+        """Install the hooks on all processes, after supervisord has started or reloaded."""
         self._wakeups = wakeups
         was = self.processes()
         self._groups = {}
@@ -116,17 +115,17 @@ class Tap:
         return {"reports": reports, "leaving": self._tracker.leaving}
 
     def end(self) -> None:
-        """Supervisord ends or is about to reload: no loop to wake any more."""
+        """Stop waking the loop, because supervisord is about to exit or reload."""
         self._wakeups = None
 
     def processes(self) -> list[dict[str, Any]]:
-        """Return every process as the records have told it."""
+        """Return the last recorded state of every process, in the form used by snapshots."""
         return [
             _process_frame(hooks) for group in self._groups.values() for hooks in group.values()
         ]
 
     def group(self, name: str) -> list[dict[str, Any]]:
-        """Return the processes of one group as the records have told them."""
+        """Return the last recorded state of each process in a group."""
         return [_process_frame(hooks) for hooks in self._groups[name].values()]
 
     # --- Supervisor's events ---------------------------------------------------------------
@@ -146,8 +145,8 @@ class Tap:
         self._wake_for(process)
 
     def _flush_starting(self, hooks: ProcessHooks) -> None:
-        if (dates := hooks.take_starting()) is not None:
-            wall_ns, mono_ns = dates
+        if (timestamps := hooks.take_starting()) is not None:
+            wall_ns, mono_ns = timestamps
             self._record_state(hooks, ProcessStates.STARTING, True, wall_ns, mono_ns)
 
     def _record_state(
@@ -155,7 +154,7 @@ class Tap:
     ) -> None:
         exit_facts = None if state == ProcessStates.STARTING else hooks.exit_facts(mono_ns)
         again = self._observe(hooks, state, expected)
-        was = hooks.tell(state, expected, wall_ns, exit_facts, again)
+        was = hooks.record_state(state, expected, wall_ns, exit_facts, again)
         reported = hooks.reported
         report = self._tracker.take_change(hooks.namespec)
         self._changed(hooks, state)
@@ -180,7 +179,7 @@ class Tap:
         self._recorded()
 
     def _on_group_added(self, event: Any) -> None:
-        if self._wakeups is None:  # before the start or in a reload: `begin` tells them all
+        if self._wakeups is None:  # during startup or a reload, `begin` handles all groups
             return
         self._hook_group(event.group, self._supervisord.process_groups[event.group])
         self.ring.append("added", {"group": event.group, "processes": self.group(event.group)})
@@ -199,7 +198,7 @@ class Tap:
     # --- processes -------------------------------------------------------------------------
 
     def _wake_for(self, process: Any) -> None:
-        """Let supervisord's loop turn when this state has something due."""
+        """Wake supervisord's loop when the next step for this process is due."""
         if self._wakeups is None:
             return
         if process.state == ProcessStates.STARTING:
@@ -249,6 +248,6 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
 
 
 def _was(reported: ReportedState) -> list[Any]:
-    """Return what was told before, in the order of the fields of `ReportedState`."""
+    """Return the previous state as a list, in the order of the fields of `ReportedState`."""
     before = [reported.state, reported.expected, reported.pid, reported.event_ns, reported.exit]
     return [*before, reported.cause, reported.restarts, reported.again]

@@ -1,8 +1,7 @@
-"""Key rotation: the next key is made, waits until all peers know it, and replaces our own.
+"""Key rotation: create a new key, and switch to it once all peers know it.
 
-Invariants: the own key stays whole until the new one is in its place, whenever this is killed.
-
-The file `next` beside `self` holds the secret half. The agent looks at `self` alone.
+The new secret key waits in the file `next`, beside `self`. The agent reads only `self`, which is
+replaced atomically, so the host has a valid key even if the rotation is interrupted.
 """
 
 from __future__ import annotations
@@ -17,26 +16,28 @@ from supvisors.system.atomic_file import sync_directory, write_file
 
 NEXT_NAME: Final = "next"
 
-_NONE: Final = "no key rotation is in progress. Run 'supvisors keys rotate' to create a new key"
-_BAD: Final = "Remove the file, and run 'supvisors keys rotate' again"
+_NO_ROTATION: Final = (
+    "no key rotation is in progress. Run 'supvisors keys rotate' to create a new key"
+)
+_INVALID_HINT: Final = "Remove the file, and run 'supvisors keys rotate' again"
 
 
 class KeyRotation:
-    """The rotation of the own key of a store."""
+    """The rotation of this host's own key."""
 
     def __init__(self, store: KeyStore) -> None:
         self._store = store
         self._path = os.path.join(store.directory, NEXT_NAME)
 
     def is_begun(self) -> bool:
-        """Tell whether there is a new key, or something in its place."""
+        """Return whether the file for the new key exists, even if it is invalid."""
         return os.path.lexists(self._path)
 
     def begin(self) -> bool:
-        """Make the new key; return whether there was none.
+        """Create the new key; return False if one already exists.
 
         Raises:
-            KeysError: there is no own key that it could follow, or it cannot be written.
+            KeysError: this host has no valid key yet, or the new key cannot be written.
         """
         self._store.public()
         _, secret = new_pair()
@@ -46,19 +47,19 @@ class KeyRotation:
         return False
 
     def pair(self) -> tuple[str, str]:
-        """Return the public and the secret half of the new key.
+        """Return the new public key and secret key.
 
         Raises:
-            KeysError: there is none, it is no key, or others may read it.
+            KeysError: the new key is missing, invalid or accessible to other users.
         """
-        secret = read_secret(self._path, _NONE, _BAD)
-        return public_of(secret, self._path, _BAD), secret
+        secret = read_secret(self._path, _NO_ROTATION, _INVALID_HINT)
+        return public_of(secret, self._path, _INVALID_HINT), secret
 
     def finish(self) -> None:
-        """Put the new key in the place of the own one, which is gone then.
+        """Replace this host's key with the new key. The old key is lost.
 
         Raises:
-            KeysError: there is no new key, or it cannot be written.
+            KeysError: there is no valid new key, or the file cannot be replaced.
         """
         self.pair()
         with as_keys_error(self._store.own_path, "cannot be replaced", WRITE):
