@@ -1,7 +1,7 @@
-"""Every decision of Supvisors, as one machine that is told things and answers with outputs.
+"""The core: a state machine without I/O that makes every decision of Supvisors.
 
-Invariants: the same inputs at the same times give the same outputs; what was published folds
-to what `Core.view` shows.
+The same inputs at the same times always give the same outputs. A client that applies all published
+updates in order arrives at the state that `Core.view` returns.
 """
 
 from supvisors.core.cluster.membership import PeerLimits

@@ -1,6 +1,6 @@
-"""The time of the turn under way.
+"""The core's notion of the current time.
 
-Invariants: only `Core` sets it, before any decision of a turn.
+Only `Core` sets the clock, and it does so before it makes any decision about an input.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ NS_PER_MS: Final = 1_000_000
 
 
 class Clock:
-    """One instant, as monotonic time and as a date.
+    """The time of the input that is being handled, as monotonic time and as wall-clock time.
 
     Attributes:
-        now: monotonic time in s.
+        now: the monotonic time in seconds.
     """
 
     def __init__(self) -> None:
@@ -24,13 +24,13 @@ class Clock:
 
     @property
     def wall_ns(self) -> int:
-        """The date of `now`, in POSIX ns."""
+        """The wall-clock time that corresponds to `now`, in POSIX ns."""
         return self._wall_ns_at_zero + round(self.now * NS_PER_S)
 
     def advance(self, now: float) -> None:
-        """Begin a turn at this monotonic time, in s."""
+        """Set the monotonic time, in seconds."""
         self.now = now
 
-    def set_date(self, wall_ms: int) -> None:
-        """Take the date of `now`, in POSIX ms; every tick brings it."""
+    def set_wall_time(self, wall_ms: int) -> None:
+        """Set the wall-clock time of `now`, in POSIX ms. Called at every tick."""
         self._wall_ns_at_zero = wall_ms * NS_PER_MS - round(self.now * NS_PER_S)

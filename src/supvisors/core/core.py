@@ -1,7 +1,7 @@
-"""The entry point of the core: it hands each input to the parts that it concerns.
+"""The entry point of the core, which dispatches each input to the components that handle it.
 
-Invariants: every decision gives a note that says why; inputs come in the order that the
-adapters promise, else an assertion fails.
+Every decision produces a log entry with its reason. The adapters must deliver inputs in the order
+described in `Core.handle`; otherwise an assertion fails.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from supvisors.core.ingest.peer_streams import PeerStreams
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
 from supvisors.core.inputs import (
     AgentLeaving,
-    BusFact,
+    BusInput,
     CallReceived,
     CallResultReceived,
     DirectCommand,
@@ -34,6 +34,7 @@ from supvisors.core.inputs import (
     GroupAdded,
     GroupsReset,
     HeartbeatReceived,
+    HistoryReceived,
     HolderResponded,
     Input,
     LeaseResult,
@@ -43,7 +44,6 @@ from supvisors.core.inputs import (
     MasterRequest,
     NameMessageReceived,
     NatsLink,
-    PastReceived,
     PeerSnapshot,
     ProbeReport,
     ProcessChanged,
@@ -64,7 +64,7 @@ from supvisors.core.inputs import (
     TapRecord,
     Wake,
 )
-from supvisors.core.iteration import Turn
+from supvisors.core.iteration import Iteration
 from supvisors.core.messages import (
     Call,
     CallResult,
@@ -79,7 +79,7 @@ from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import (
-    FetchPast,
+    FetchHistory,
     FetchStream,
     Output,
     Publish,
@@ -95,55 +95,58 @@ from supvisors.core.replication.table import Table
 from supvisors.core.report import SelfReport
 from supvisors.core.rulebook import NO_RULES, RuleBook, RulesParser
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
+from supvisors.core.state.address import ISOLATED_STATES, Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import ProcessTable
 from supvisors.core.view import (
     ClusterView,
     LeaseState,
+    ProcessExplanation,
     ReachableDirector,
     Statuses,
-    Why,
 )
 from supvisors.model import AddressStatus, Topology
 
 #: Time between two publications of the unchanged status of an address.
 ADDRESS_REFRESH_S: Final = 5.0
-#: How long nobody shall judge an agent that was told to end under a living supervisord.
+#: How long peers wait for an agent that exits while its supervisord keeps running.
 AGENT_GRACE_S: Final = 15
-#: Without an input for this many ticks, this agent did not run: the ticks are its own timer's.
+#: If no input arrives for this many tick periods, the agent itself was paused, because the ticks
+#: come from its own timer.
 PAUSE_TICKS: Final = 2
 
-_Flood = ProcessChanged | StreamRecordReceived | CallResultReceived
-_FromOutside = (
+_BulkInput = ProcessChanged | StreamRecordReceived | CallResultReceived
+_ServiceInput = (
     ProbeReport | HolderResponded | NatsLink | LeaseResult | TableSaved | TableStreamResult
 )
-#: What a machine must not send while its name belongs to another one.
+#: The outputs that are suppressed while another machine holds this host's name.
 _AS_THIS_HOST: Final = (
     SendHeartbeat,
     SendCall,
     SendCallResult,
     SendTableMessage,
     FetchStream,
-    FetchPast,
+    FetchHistory,
 )
 
 
 @dataclass(frozen=True, slots=True)
 class CoreOptions:
-    """The options of `[supvisors]` that decisions depend on.
+    """The options of `[supvisors]` that the core's decisions depend on.
 
     Attributes:
-        quorum: how many voters an election or a commit needs, None for the default.
-        directors: the addresses that may lead and give orders to others, none for every one.
-        is_batched: beats and lists are only taken. One decision about all of them follows at the
-            next other input, and `deadline` asks for a `Wake` at once.
-        topology: in a star and on a hub, an address that is no director is a member. The core of a
-            member is made with the names of the directors and its own alone.
-        endpoint: host and `internal_port` of this address, which a member on a hub tells.
+        quorum: how many voters an election or a commit needs, or None for the default.
+        directors: the addresses that may become master and send commands to other hosts. If it is
+            empty, every address may.
+        is_batched: heartbeats and snapshots are applied without an iteration for each of them. One
+            iteration runs at the next input of another kind, and `deadline` requests an immediate
+            `Wake` to ensure that there is one.
+        topology: in a star and in NATS mode, an address that is not a director is a member. A
+            member's core is created with only its own name and those of the directors.
+        endpoint: the host and `internal_port` of this address, which a member reports in NATS mode.
         changed_digests, digests_without_directors: see `Roster`.
-        consoles: the members whose operators give orders.
+        consoles: the members from which operators may control the cluster.
     """
 
     limits: PeerLimits = field(default_factory=PeerLimits)
@@ -159,40 +162,43 @@ class CoreOptions:
 
 
 NO_DIGESTS: Final = Digests()
-USUAL_OPTIONS: Final = CoreOptions()
+DEFAULT_CORE_OPTIONS: Final = CoreOptions()
 
 
 class Core:
-    """Every decision: it takes an input and returns outputs.
+    """Makes all decisions of an agent: `handle` receives an input and returns outputs.
 
     Args:
-        names: of the address list.
-        local: the one of them whose agent this is.
-        rules: those of the local rules file, which apply unless the cluster has stored rules.
-        incarnation: identity of this life of the agent.
-        digests: of the options and rules that must be the same everywhere.
-        witness: the secret by which our supervisord proves that it lives, '' when it has none.
+        names: the address list.
+        local: the name of this agent's address, which is one of `names`.
+        rules: the local rules file, which applies unless the cluster has stored rules.
+        incarnation: the ID of this run of the agent.
+        digests: hashes of the options and rules that must be identical on all hosts.
+        probe_secret: the secret with which the local supervisord answers liveness probes, or '' if
+            it answers none.
     """
 
     def __init__(
         self,
         names: Sequence[str],
         local: str,
-        options: CoreOptions = USUAL_OPTIONS,
+        options: CoreOptions = DEFAULT_CORE_OPTIONS,
         *,
         rules: RuleBook = NO_RULES,
         parse_rules: RulesParser = lambda _record: None,
         incarnation: str = "",
         digests: Digests = NO_DIGESTS,
-        witness: str = "",
+        probe_secret: str = "",
     ) -> None:
         self._addresses = AddressTable(names, local)
         self._outbox = Outbox()
         self._clock = Clock()
-        processes = ProcessTable(self._addresses, rules)
-        self._publisher = StatusPublisher(processes, self._outbox)
-        shared = Shared(self._addresses, processes, self._publisher, self._outbox, self._clock)
-        self._coordinator = coordinator = Coordinator(
+        self._processes = ProcessTable(self._addresses, rules)
+        self._publisher = StatusPublisher(self._processes, self._outbox)
+        shared = Shared(
+            self._addresses, self._processes, self._publisher, self._outbox, self._clock
+        )
+        coordinator = Coordinator(
             shared,
             incarnation,
             options.limits,
@@ -200,13 +206,14 @@ class Core:
             Roster(local, digests, options.changed_digests, options.digests_without_directors),
             self._host_lost,
         )
-        self._processes = processes
+        self._coordinator = coordinator
         self._rules = ActiveRules(shared, coordinator.table, digests.rules, parse_rules)
-        self._orchestrator = orchestrator = Orchestrator(
-            shared, coordinator, options.policy, self._rules, witness
-        )
+        orchestrator = Orchestrator(shared, coordinator, options.policy, self._rules, probe_secret)
+        self._orchestrator = orchestrator
         self._sequencer = EventSequencer(
-            shared, lambda: coordinator.membership.judges, has_stream=coordinator.lease is not None
+            shared,
+            lambda: coordinator.membership.observers,
+            has_stream=coordinator.lease is not None,
         )
         changes = ProcessChangeHandler(shared, self._sequencer, orchestrator)
         self._streams = PeerStreams(
@@ -218,7 +225,7 @@ class Core:
         )
         self._tap = LocalTap(shared, coordinator.membership, changes)
         self._report = SelfReport(
-            shared, coordinator, self._tap, orchestrator, witness, options.endpoint
+            shared, coordinator, self._tap, orchestrator, probe_secret, options.endpoint
         )
         is_member = coordinator.directors.is_member
         self._member = (
@@ -226,7 +233,7 @@ class Core:
             if is_member
             else None
         )
-        self._turn = Turn(
+        self._iteration = Iteration(
             shared, coordinator, self._sequencer, orchestrator, self._tap, self._report
         )
         self._membership = coordinator.membership
@@ -235,7 +242,7 @@ class Core:
         self._lease = coordinator.lease
         self._limits = options.limits
         self._is_batched = options.is_batched
-        #: the peers whose facts wait for a decision, and since when
+        #: The peers whose inputs were applied since the last iteration, and when the first arrived.
         self._batch: set[str] = set()
         self._batch_s = 0.0
         self._refresh_due_s: float | None = None
@@ -245,14 +252,16 @@ class Core:
     # --- entry points ----------------------------------------------------------------------
 
     def handle(self, now: float, input_: Input) -> list[Output]:
-        """Take note of what happened; return what shall be done, in this order.
+        """Apply an input, and return the outputs that the adapters must execute in order.
 
         Args:
-            now: monotonic time in s, which goes on while the machine is suspended.
+            now: monotonic time in seconds, from a clock that also runs while the machine is
+                suspended.
 
         Raises:
-            AssertionError: an adapter broke a promise: `Started` is the first input and
-                `AgentLeaving` the last; a list, then records without a hole.
+            AssertionError: the inputs are out of order. `Started` must come first and
+                `AgentLeaving` last. A process snapshot must precede its records, which must have no
+                gaps.
         """
         outputs = self._handle(now, input_)
         if self._coordinator.own_name.is_suspended:
@@ -265,90 +274,92 @@ class Core:
         before_s = self._clock.now
         self._clock.advance(now)
         if started:
-            self._notice_pause(now - before_s)
+            self._detect_pause(now - before_s)
         self._membership.advance()
-        if self._lease is not None and self._lease.has_run_out:  # this agent was frozen
+        if self._lease is not None and self._lease.has_expired:  # this agent was frozen
             self._due_s = None
-            self._settle()
+            self._finish_iteration()
         input_ = self._coordinator.directors.filter(input_)
-        if isinstance(input_, HeartbeatReceived) and self._take_if_unchanged(input_):
-            # it puts a deadline off at most, and an early `Wake` does no harm
-            return self._outbox.take()
+        if isinstance(input_, HeartbeatReceived) and self._handle_if_unchanged(input_):
+            # This can only postpone the deadline, and an early `Wake` is harmless.
+            return self._outbox.drain()
         self._due_s = None
         if self._is_batched and isinstance(input_, HeartbeatReceived | SnapshotReceived):
             self._add_to_batch(input_)
-            return self._outbox.take()
+            return self._outbox.drain()
         if self._batch and not isinstance(input_, Wake):
-            self._settle()
-        if self._is_of_a_flood(input_):
-            self._take_change(input_)
-            return self._outbox.take()
-        self._take(now, input_)
+            self._finish_iteration()
+        if self._is_bulk_input(input_):
+            self._handle_bulk_input(input_)
+            return self._outbox.drain()
+        self._dispatch(now, input_)
         if not self._left:
-            self._settle(is_tick=isinstance(input_, LocalTick))
-        return self._outbox.take()
+            self._finish_iteration(is_tick=isinstance(input_, LocalTick))
+        return self._outbox.drain()
 
-    def _settle(self, *, is_tick: bool = False) -> None:
+    def _finish_iteration(self, *, is_tick: bool = False) -> None:
         self._batch.clear()
-        self._turn.finish(is_tick=is_tick)
+        self._iteration.finish(is_tick=is_tick)
 
-    def _add_to_batch(self, fact: HeartbeatReceived | SnapshotReceived) -> None:
-        if fact.address in self._batch:  # else its word before would be passed over
-            self._settle()
+    def _add_to_batch(self, input_: HeartbeatReceived | SnapshotReceived) -> None:
+        # Otherwise the peer's previous input would be overwritten before it was evaluated.
+        if input_.address in self._batch:
+            self._finish_iteration()
         if not self._batch:
             self._batch_s = self._clock.now
-        self._batch.add(fact.address)
-        self._hear_peer(fact)
+        self._batch.add(input_.address)
+        self._handle_bus_input(input_)
 
-    def _is_of_a_flood(self, input_: Input) -> TypeGuard[_Flood]:
-        """Tell whether an input is one of many, from each of which hardly anything follows."""
+    def _is_bulk_input(self, input_: Input) -> TypeGuard[_BulkInput]:
+        """Return whether an input is of a kind that arrives in bursts and needs no iteration."""
         if isinstance(input_, StreamRecordReceived):
             return isinstance(input_.record, ProcessChanged)
         if isinstance(input_, CallResultReceived) and not input_.answer.fault:
-            # The response to a run command decides nothing. Of other calls, one of the last does.
+            # The result of a run command triggers no decision. For other calls it is enough to
+            # decide when few of them are still pending.
             calls = self._coordinator.calls
             return calls.is_run_command(input_.answer.call_id) or calls.load > MANY_CALLS
         return isinstance(input_, ProcessChanged)
 
-    def _take_change(self, change: _Flood) -> None:
+    def _handle_bulk_input(self, change: _BulkInput) -> None:
         if isinstance(change, ProcessChanged):
-            self._tap.hear(change)
+            self._tap.handle(change)
         else:
-            self._hear_peer(change)
+            self._handle_bus_input(change)
         # The events go out first; `deadline` then schedules the reconciliation.
         self._orchestrator.respond()
         if not self._is_batched and self._orchestrator.has_work:
-            self._settle()
+            self._finish_iteration()
 
-    def _take_if_unchanged(self, received: HeartbeatReceived) -> bool:
+    def _handle_if_unchanged(self, received: HeartbeatReceived) -> bool:
         peer = self._addresses.peer(received.address)
         if peer is None:
             return False
-        return self._membership.take_if_unchanged(peer, received)
+        return self._membership.handle_if_unchanged(peer, received)
 
-    def _take(self, now: float, input_: Input) -> None:
+    def _dispatch(self, now: float, input_: Input) -> None:
         match input_:
             case Started():
                 self._start(now, input_)
             case Wake():
                 self._refresh(now)
-            case AgentLeaving(with_supervisord=ends):
-                self._agent_leaves(now, ends or self._tap.leaving == "shutdown")
+            case AgentLeaving(with_supervisord=with_supervisord):
+                self._leave(now, with_supervisord or self._tap.leaving == "shutdown")
             case SetFence() | SetAbsence() | ExtraArgsChanged() | RecoverQuorum():
-                self._order(input_)
+                self._handle_operator_input(input_)
             case DirectCommand() | MasterRequest() | RemoteQuery():
-                self._orchestrator.take(input_)
+                self._orchestrator.handle_request(input_)
             case LocalTick():
                 self._tick(input_)
-            case _ if isinstance(input_, _FromOutside):
-                self._hear_outside(input_)
-            case _ if isinstance(input_, BusFact):
-                self._hear_peer(input_)
+            case _ if isinstance(input_, _ServiceInput):
+                self._handle_service_input(input_)
+            case _ if isinstance(input_, BusInput):
+                self._handle_bus_input(input_)
             case _:
-                self._hear(input_)
+                self._handle_local_input(input_)
 
     def deadline(self) -> float | None:
-        """Return when `Wake` is next wanted, on the clock of `now`; None for never."""
+        """Return the monotonic time at which the next `Wake` is due, or None if none is needed."""
         if self._left:
             return None
         if self._batch:
@@ -385,7 +396,7 @@ class Core:
 
     @property
     def own_name(self) -> OwnName:
-        """For the bus, which asks whose messages it may deliver."""
+        """The state of this host's name, from which the bus decides whose messages to deliver."""
         return self._coordinator.own_name
 
     @property
@@ -400,21 +411,21 @@ class Core:
 
     @property
     def may_exit(self) -> bool:
-        """Whether the voters need this host no longer, if it is shutting down."""
+        """Whether a host that is shutting down is no longer needed for the quorum."""
         return self._coordinator.store.may_exit
 
     def peer_list(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
-        """Return what a peer that fetches is answered, None when that is nothing yet.
+        """Return the process snapshot for a peer's fetch, or None if it is not available yet.
 
         Args:
-            address: ours, or a peer's that we hear.
-            had: the lost and silent hosts that the asker has; it gets one page of the others. None
-                gives all at once.
+            address: the local address, or that of a reachable peer.
+            had: the lost and silent hosts that the requester already has. The snapshot contains one
+                page of the remaining ones, or all of them if this is None.
         """
         return self._report.peer_list(address, had)
 
     def view(self) -> ClusterView:
-        """Return all that is known now. The cost grows with the number of processes."""
+        """Return the whole cluster state. The cost grows with the number of processes."""
         return self._report.view()
 
     def statuses(self) -> Statuses:
@@ -430,7 +441,7 @@ class Core:
         return self._report.addresses()
 
     def directors(self) -> tuple[ReachableDirector, ...]:
-        """Return the directors whose beats come here in time."""
+        """Return the directors whose heartbeats arrive on time."""
         return self._report.directors()
 
     @property
@@ -450,8 +461,8 @@ class Core:
         """Return what removing each of these hosts of the cluster would mean."""
         return self._orchestrator.removals.preview(names)
 
-    def why(self, named: str) -> Why | None:
-        """Return all that is known of a process, by its namespec; None when nobody knows it."""
+    def why(self, named: str) -> ProcessExplanation | None:
+        """Return the explanation of a process's state, or None if no host has that namespec."""
         return self._orchestrator.views.why(named)
 
     def snapshot(self, request: Request | None = None) -> tuple[Cluster, list[Application]]:
@@ -463,7 +474,7 @@ class Core:
         records = self._orchestrator.translate(request) if request is not None else []
         return self._orchestrator.snapshot(records)
 
-    # --- the agent and its time ------------------------------------------------------------
+    # --- startup, shutdown and timers ------------------------------------------------------
 
     def _start(self, now: float, started: Started) -> None:
         assert not self._left, "the agent started again after it left"
@@ -472,31 +483,37 @@ class Core:
         self._coordinator.director_changes.load(started.directors)
         self._coordinator.load_table(started.table if self._member is None else None)
         self._coordinator.last_reports.load(started.reports)
-        self._tell_addresses(now)
-        if self._coordinator.topology is Topology.HUB:
+        self._publish_addresses(now)
+        if self._coordinator.topology is Topology.NATS:
             self._membership.link(NatsLink(is_up=False))
         self._membership.start(started.fences)
         self._rules.load(started.rules)
         self._orchestrator.desired.load(started.desired)
-        told = started.told
+        incarnations = started.journal_incarnations
         if self._member is not None:
             self._member.load_table(started.table)
-            told = {self._local.name: told.get(self._local.name, ())}  # a director has the others
-        self._sequencer.load(told)
+            # A member receives the events of other hosts from a director.
+            incarnations = {self._local.name: incarnations.get(self._local.name, ())}
+        self._sequencer.load(incarnations)
         self._coordinator.absences.load(started.absences)
 
-    def _order(self, order: SetFence | SetAbsence | ExtraArgsChanged | RecoverQuorum) -> None:
-        if isinstance(order, ExtraArgsChanged):
-            self._orchestrator.desired.limit_arguments(order.extra_args)
-        elif isinstance(order, RecoverQuorum):
+    def _handle_operator_input(
+        self, command: SetFence | SetAbsence | ExtraArgsChanged | RecoverQuorum
+    ) -> None:
+        if isinstance(command, ExtraArgsChanged):
+            self._orchestrator.desired.limit_arguments(command.extra_args)
+        elif isinstance(command, RecoverQuorum):
             self._coordinator.recover()
-        elif isinstance(order, SetAbsence):
-            self._coordinator.absences.write(order.address, True, self._clock.wall_ns)
+        elif isinstance(command, SetAbsence):
+            self._coordinator.absences.write(command.address, True, self._clock.wall_ns)
         else:
-            self._membership.order(self._addresses[order.address], order.fenced)
+            self._membership.set_fenced(self._addresses[command.address], command.fenced)
 
-    def _notice_pause(self, passed_s: float) -> None:
-        """A freeze of ours is nobody's death (semantics, section 3)."""
+    def _detect_pause(self, passed_s: float) -> None:
+        """Postpone the peers' timeouts after this agent was paused, so that none is declared lost.
+
+        See docs/internals/semantics.md, section 3.
+        """
         if passed_s <= PAUSE_TICKS * self._limits.tick_period_s or self._addresses.is_alone:
             return
         pause_s = passed_s - self._limits.tick_period_s
@@ -507,16 +524,16 @@ class Core:
         )
         self._membership.postpone(pause_s)
 
-    def _tell_addresses(self, now: float) -> None:
+    def _publish_addresses(self, now: float) -> None:
         self._refresh_due_s = now + ADDRESS_REFRESH_S
         for address in self._addresses:
             self._publisher.address(address)
 
     def _refresh(self, now: float) -> None:
         if self._refresh_due_s is not None and now >= self._refresh_due_s:
-            self._tell_addresses(now)
+            self._publish_addresses(now)
 
-    def _agent_leaves(self, now: float, ends: bool) -> None:
+    def _leave(self, now: float, with_supervisord: bool) -> None:
         self._left = True
         self._refresh_due_s = None
         if self._tap.leaving == "shutdown" and not self._addresses.is_alone:
@@ -526,7 +543,10 @@ class Core:
             self._lease.resign()
             heartbeat = replace(heartbeat, leads=False)
         self._coordinator.heartbeats.leave_notice(
-            now, heartbeat, "supervisord" if ends else "agent", 0 if ends else AGENT_GRACE_S
+            now,
+            heartbeat,
+            "supervisord" if with_supervisord else "agent",
+            0 if with_supervisord else AGENT_GRACE_S,
         )
         self._coordinator.last_reports.save_all()
         if not self._system_state.move(StateTrigger.AGENT_LEFT) and self._tap.leaving is None:
@@ -536,28 +556,34 @@ class Core:
             )
             self._outbox.note(reason, ("state", self._system_state.state.name))
 
-    # --- what the local supervisord says ---------------------------------------------------
+    # --- inputs from the local supervisord -------------------------------------------------
 
     def _tick(self, tick: LocalTick) -> None:
-        self._clock.set_date(tick.local_ms)
-        self._coordinator.absences.be_there(self._clock.wall_ns)
+        self._clock.set_wall_time(tick.local_ms)
+        self._coordinator.absences.mark_self_present(self._clock.wall_ns)
         self._coordinator.own_name.tick(tick.machine)
         self._tap.heartbeat(tick)
         (self._member or self._streams).tick()
 
-    def _hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult) -> None:
-        if isinstance(said, LocalResult):
-            answer = CallResult(
-                said.call_id, said.fault, said.text, said.result, unheard=said.unheard
+    def _handle_local_input(
+        self, input_: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult
+    ) -> None:
+        if isinstance(input_, LocalResult):
+            result = CallResult(
+                input_.call_id,
+                input_.fault,
+                input_.text,
+                input_.result,
+                is_outcome_unknown=input_.is_outcome_unknown,
             )
-            self._coordinator.calls.done(answer)
+            self._coordinator.calls.done(result)
             return
-        self._tap.hear(said)
+        self._tap.handle(input_)
         if self._member is not None and isinstance(
-            said, GroupAdded | GroupsReset | ProcessListLoaded
+            input_, GroupAdded | GroupsReset | ProcessListLoaded
         ):
             self._member.invalidate()
-        match said:
+        match input_:
             case GroupsReset():
                 self._system_state.move(StateTrigger.RELOADED)
             case SupervisordDied() if self._tap.leaving is not None:
@@ -565,98 +591,99 @@ class Core:
             case SupervisordLeaving(mode=mode) if self._addresses.is_alone:
                 self._system_state.move(LEAVING[mode])
 
-    # --- what peers say --------------------------------------------------------------------
+    # --- inputs from peers and services ----------------------------------------------------
 
-    def _hear_outside(self, told: _FromOutside) -> None:
+    def _handle_service_input(self, input_: _ServiceInput) -> None:
         store = self._coordinator.store
-        if isinstance(told, ProbeReport):
-            self._coordinator.witnesses.hear(told)
-        elif isinstance(told, HolderResponded):
-            self._coordinator.holders.take_probe_response(told.address)
-        elif isinstance(told, NatsLink):
-            self._membership.link(told)
-        elif isinstance(told, TableSaved):
-            (self._member or store).finish_write(is_saved=told.is_saved)
-        elif not isinstance(told, LeaseResult):
+        if isinstance(input_, ProbeReport):
+            self._coordinator.probes.handle_report(input_)
+        elif isinstance(input_, HolderResponded):
+            self._coordinator.holders.handle_probe_response(input_.address)
+        elif isinstance(input_, NatsLink):
+            self._membership.link(input_)
+        elif isinstance(input_, TableSaved):
+            (self._member or store).finish_write(is_saved=input_.is_saved)
+        elif not isinstance(input_, LeaseResult):
             assert isinstance(store, StreamStore), "only NATS mode has a stream"
-            store.take(told)
+            store.handle_result(input_)
         elif self._lease is not None:
-            self._lease.hear(told)
+            self._lease.handle_result(input_)
 
-    def _hear_stranger(self, fact: BusFact) -> None:
-        if isinstance(fact, PastReceived) and fact.address == self._local.name:  # from the stream
-            self._sequencer.answered(self._local, fact.past)
+    def _handle_unknown_sender(self, input_: BusInput) -> None:
+        # a response from the NATS event stream
+        if isinstance(input_, HistoryReceived) and input_.address == self._local.name:
+            self._sequencer.handle_history(self._local, input_.past)
             return
         if self._member is not None:
-            self._hear_stranger_as_member(fact)
+            self._handle_unknown_sender_as_member(input_)
             return
-        self._coordinator.enrolment.notify_if_removed(fact.address)
+        self._coordinator.enrolment.notify_if_removed(input_.address)
         is_applicant = (
-            isinstance(fact, HeartbeatReceived)
+            isinstance(input_, HeartbeatReceived)
             and self._lease is not None
-            and self._coordinator.enrolment.note_applicant(fact.address, fact.heartbeat)
+            and self._coordinator.enrolment.note_applicant(input_.address, input_.heartbeat)
         )
         if not is_applicant:
-            self._membership.drop(fact.address, "the sender is not in address_list")
+            self._membership.drop(input_.address, "the sender is not in address_list")
 
-    def _hear_stranger_as_member(self, fact: BusFact) -> None:
-        if isinstance(fact, HeartbeatReceived) and self._coordinator.topology is Topology.HUB:
-            self._coordinator.director_changes.hear_unknown(fact.heartbeat.directors)
+    def _handle_unknown_sender_as_member(self, input_: BusInput) -> None:
+        if isinstance(input_, HeartbeatReceived) and self._coordinator.topology is Topology.NATS:
+            self._coordinator.director_changes.adopt_from_unknown_host(input_.heartbeat.directors)
         # A host sends as a director until it learns of its demotion.
-        if all(address.name != fact.address for address in self._addresses.slots):
-            self._membership.drop(fact.address, "the sender is not in address_list")
+        if all(address.name != input_.address for address in self._addresses.slots):
+            self._membership.drop(input_.address, "the sender is not in address_list")
 
-    def _take_message(
+    def _handle_message(
         self, peer: Address, received: TableMessageReceived | NameMessageReceived
     ) -> None:
         if isinstance(received, NameMessageReceived):
             self._coordinator.own_name.receive(peer, received.message)
             return
-        if not self._coordinator.directors.may_send(received) or peer.state in SHUT_OUT:
+        if not self._coordinator.directors.may_send(received) or peer.state in ISOLATED_STATES:
             return
         if self._coordinator.holders.is_in_doubt(peer):
             return  # it may come from a clone, whose disk has the ID of the real voter
         if isinstance(received.message, LargeCall):
-            self._take_call(peer, received.message.call)
+            self._handle_call(peer, received.message.call)
         else:
             self._coordinator.store.receive(peer, received.message)
 
-    def _take_call(self, peer: Address, call: Call) -> None:
-        if self._coordinator.calls.accept(peer, call, self._coordinator.leadership.obeys):
+    def _handle_call(self, peer: Address, call: Call) -> None:
+        if self._coordinator.calls.accept(peer, call, self._coordinator.leadership.followed_vote):
             self._orchestrator.serve(call)
 
-    def _hear_peer(self, fact: BusFact) -> None:
-        peer = self._addresses.peer(fact.address)
+    def _handle_bus_input(self, input_: BusInput) -> None:
+        peer = self._addresses.peer(input_.address)
         if peer is None:
-            self._hear_stranger(fact)
+            self._handle_unknown_sender(input_)
             return
-        self._coordinator.changed |= peer.bit
-        if self._coordinator.take_removal_notice(peer, fact) and self._member is not None:
+        self._coordinator.changed |= peer.as_set
+        if self._coordinator.handle_removal_notice(peer, input_) and self._member is not None:
             self._member.invalidate()  # a response will show that it has been added again
-        self._take_fact(peer, fact)
+        self._dispatch_peer_input(peer, input_)
 
-    def _take_fact(self, peer: Address, fact: BusFact) -> None:
-        match fact:
+    def _dispatch_peer_input(self, peer: Address, input_: BusInput) -> None:
+        match input_:
             case RemovalReported():
                 pass
             case HeartbeatReceived() if self._member is not None:
-                self._membership.heartbeat(peer, fact)
-                self._member.greet(peer)
+                self._membership.heartbeat(peer, input_)
+                self._member.mark_checked(peer)
             case HeartbeatReceived():
-                self._membership.heartbeat(peer, fact)
+                self._membership.heartbeat(peer, input_)
                 self._streams.fetch(peer)
             case SnapshotReceived() if self._member is not None:
-                self._member.take(fact)
+                self._member.handle_response(input_)
             case TableMessageReceived() | NameMessageReceived():
-                self._take_message(peer, fact)
+                self._handle_message(peer, input_)
             case LinkCut():
-                self._membership.step(peer, AddressTrigger.LINK_CUT)
+                self._membership.step(peer, AddressTrigger.LINK_CLOSED)
             case CallReceived():
-                self._take_call(peer, fact.call)
+                self._handle_call(peer, input_.call)
             case CallResultReceived():
-                self._coordinator.calls.answered(peer, fact.answer)
+                self._coordinator.calls.handle_result(peer, input_.answer)
             case _:
-                self._streams.hear(peer, fact, self._coordinator.leadership.leads)
+                self._streams.handle(peer, input_, self._coordinator.leadership.leads)
 
     def _host_lost(self, address: Address, _lost: HostLost, _processes: list[Process]) -> None:
-        self._coordinator.changed |= address.bit
+        self._coordinator.changed |= address.as_set

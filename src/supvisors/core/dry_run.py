@@ -33,7 +33,7 @@ from supvisors.model import AddressState, ConciliationStrategy, namespec
 from supvisors.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
 
 #: Returns the input of `reconcile()` after a request, if one is given; see `Core.snapshot`.
-TakeSnapshot = Callable[[Request | None], tuple[Cluster, Sequence[Application]]]
+SnapshotSource = Callable[[Request | None], tuple[Cluster, Sequence[Application]]]
 
 _REQUEST_ID: Final = "dry-run"
 #: The limits on pending runs only pace the starts, so a dry run never reaches them.
@@ -47,7 +47,7 @@ class PlannedCommand:
     """A command that the master would send. Those of one `step` are sent together."""
 
     step: int
-    verb: str
+    action: str
     namespec: str
     address: str
 
@@ -57,74 +57,82 @@ class DryRunOutcome:
     """The result of a dry run.
 
     Attributes:
+        commands: the starts and stops that the master would send, in order.
         down: the namespecs of the processes that run now, and would run nowhere.
-        problems: what could not be done, and why.
+        problems: messages about the actions that would fail.
         notes: why the rules would leave a process down, or delay its failover.
     """
 
-    orders: tuple[PlannedCommand, ...] = ()
+    commands: tuple[PlannedCommand, ...] = ()
     down: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
 
 
-def try_request(view: ClusterView, snapshot: TakeSnapshot, request: Request) -> DryRunOutcome:
-    """Return what would follow from an operator's request.
+def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -> DryRunOutcome:
+    """Return the predicted result of an operator's request.
 
     Raises:
-        RequestRejectedError: the master would reject it.
+        RequestRejectedError: the master would reject the request.
     """
-    if request.verb == "conciliate":
+    if request.action == "conciliate":
         cluster, applications = snapshot(None)
         cluster = replace(cluster, conciliation_strategy=ConciliationStrategy(request.strategy))
         simulation = _Simulation(cluster, applications)
         return simulation.run(lambda status: status.cause.kind is CauseKind.CONFLICT)
     simulation = _Simulation(*snapshot(replace(request, by=_REQUEST_ID)))
-    if request.verb == "stop_process":
+    if request.action == "stop_process":
         return _stop_at_once(view, request)
-    if request.verb == "restart_process" and request.address and request.names[0] in view.conflicts:
-        orders = (
-            PlannedCommand(step, verb, name, request.address)
-            for step, verb in ((1, "stop"), (2, "start"))
+    if (
+        request.action == "restart_process"
+        and request.address
+        and request.names[0] in view.conflicts
+    ):
+        commands = (
+            PlannedCommand(step, action, name, request.address)
+            for step, action in ((1, "stop"), (2, "start"))
             for name in request.names
         )
-        return DryRunOutcome(tuple(orders))
+        return DryRunOutcome(tuple(commands))
     outcome = simulation.run(lambda status: status.cause.request == _REQUEST_ID)
-    left = (_left_out(request, slot) for slot in simulation.managed_slots())
+    left = (_why_skipped(request, slot) for slot in simulation.managed_slots())
     return replace(outcome, problems=(*outcome.problems, *dict.fromkeys(filter(None, left))))
 
 
-def _left_out(request: Request, slot: Slot) -> str:
+def _why_skipped(request: Request, slot: Slot) -> str:
     """Return why a request does not apply to a slot that it concerns, or ''."""
-    if request.verb == "drain":
+    if request.action == "drain":
         is_there = any(run.address in request.names for run in slot.live_runs)
         return explain.left_running(slot, is_drain=True) if is_there else ""
     if slot.namespec not in request.names and slot.namespec.partition(":")[0] not in request.names:
         return ""
-    is_restart = request.verb in ("restart_application", "restart_process", "rolling_restart")
+    is_restart = request.action in ("restart_application", "restart_process", "rolling_restart")
     if slot.live_runs:
         return explain.left_running(slot, is_drain=False) if is_restart else ""
-    is_needed = slot.rule.required and request.verb in ("start_application", "restart_application")
+    is_needed = slot.rule.required and request.action in (
+        "start_application",
+        "restart_application",
+    )
     return rejections.disabled(slot.namespec) if is_needed and slot.desired.is_disabled else ""
 
 
 def _stop_at_once(view: ClusterView, request: Request) -> DryRunOutcome:
     """Return the stops of named processes, which their hosts execute without the master."""
     named = frozenset(request.names)
-    orders: list[PlannedCommand] = []
+    commands: list[PlannedCommand] = []
     down = []
     for status in view.processes:
         name = namespec(status.application_name, status.process_name)
         hosts = [host for host in status.addresses if request.address in ("", host)]
         if name in named and hosts:
-            orders += (PlannedCommand(1, "stop", name, host) for host in hosts)
+            commands += (PlannedCommand(1, "stop", name, host) for host in hosts)
             if len(hosts) == len(status.addresses):
                 down.append(name)
-    return DryRunOutcome(tuple(orders), tuple(sorted(down)))
+    return DryRunOutcome(tuple(commands), tuple(sorted(down)))
 
 
-def try_loss(view: ClusterView, snapshot: TakeSnapshot, host: str) -> DryRunOutcome:
-    """Return what would follow if a RUNNING host lost its power."""
+def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOutcome:
+    """Return the predicted result of a power failure on a RUNNING host."""
     cluster, applications = snapshot(None)
     only_there = {
         namespec(status.application_name, status.process_name)
@@ -167,7 +175,7 @@ def _why_no_master(view: ClusterView, lost: str) -> str:
 
 
 class _Simulation:
-    """A master and its hosts, of which only the records exist."""
+    """An in-memory model of a master and its hosts."""
 
     def __init__(self, cluster: Cluster, applications: Sequence[Application]) -> None:
         self.hosts = {
@@ -199,7 +207,7 @@ class _Simulation:
         Args:
             is_affected: returns whether the simulated event has caused a status.
         """
-        orders = tuple(self._orders())
+        commands = tuple(self._commands())
         problems = []
         notes = []
         for outcome in (each for outcomes in self._outcomes.values() for each in outcomes):
@@ -212,16 +220,16 @@ class _Simulation:
                 else:
                     problems.append(text if has_failed else f"cannot be predicted further: {text}")
         down = sorted(self._was_running - self.running())
-        return DryRunOutcome(orders, tuple(down), tuple(dict.fromkeys(problems)), tuple(notes))
+        return DryRunOutcome(commands, tuple(down), tuple(dict.fromkeys(problems)), tuple(notes))
 
-    def _orders(self) -> Iterator[PlannedCommand]:
+    def _commands(self) -> Iterator[PlannedCommand]:
         step = 1
         names = list(self._applications)
         while names:
             before = dict(self._applications), dict(self._busy)
-            orders = [order for name in names for order in self._reconcile(name, step)]
-            yield from orders
-            step += bool(orders)
+            commands = [command for name in names for command in self._reconcile(name, step)]
+            yield from commands
+            step += bool(commands)
             names = [name for name, outcomes in self._outcomes.items() if _may_change(outcomes)]
             names += (n for n, each in self._applications.items() if each != before[0][n])
             names = sorted(set(names))
@@ -256,10 +264,10 @@ class _Simulation:
             self._applications[name], record=result.record, slots=slots
         )
         return [
-            PlannedCommand(step, command.verb, outcome.slot.namespec, command.run.address)
+            PlannedCommand(step, command.action, outcome.slot.namespec, command.run.address)
             for outcome in result.outcomes
             for command in outcome.commands
-            if command.verb != "cancel"
+            if command.action != "cancel"
         ]
 
     def _execute(self, before: Slot, outcome: Outcome) -> Slot:
@@ -270,7 +278,7 @@ class _Simulation:
             record = command.run
             report = reports.get(record.address, ProgramReport(slot.namespec))
             run = report.run
-            if command.verb == "start":
+            if command.action == "start":
                 run = Run(
                     record.incarnation,
                     record.run_id,
@@ -278,12 +286,15 @@ class _Simulation:
                     record.generation,
                     record.round,
                 )
-            elif command.verb == "stop" and run is not None and run.run_id == record.run_id:
+            elif command.action == "stop" and run is not None and run.run_id == record.run_id:
                 run = replace(run, phase=Phase.STOPPED_BY_COMMAND)
             highest_run_id = max(report.highest_run_id, record.run_id)
             reports[record.address] = ProgramReport(slot.namespec, highest_run_id, run)
         for host, report in reports.items():
-            if report.run is not None and (run := _concluded(slot, report.run)) is not report.run:
+            if (
+                report.run is not None
+                and (run := _after_success(slot, report.run)) is not report.run
+            ):
                 reports[host] = replace(report, run=run)
         if reports == slot.reports:
             return slot
@@ -320,7 +331,7 @@ def _may_change(outcomes: Sequence[Outcome]) -> bool:
     )
 
 
-def _concluded(slot: Slot, run: Run) -> Run:
+def _after_success(slot: Slot, run: Run) -> Run:
     """Return a run after its start or stop has succeeded."""
     if run.phase not in ACTIVE_PHASES:
         return replace(run, is_alive=False) if run.is_alive else run

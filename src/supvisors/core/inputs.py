@@ -1,7 +1,7 @@
-"""Everything that can happen to the core. Reading this file and outputs.py is reading the system.
+"""The inputs of the core. Together with outputs.py, this is its complete interface.
 
-Times: `now` is given to `Core.handle` apart from the input and is monotonic. A wall time that
-a message needs comes inside the input, with its unit in its name.
+The current monotonic time is a separate argument of `Core.handle`. An input that needs a wall-clock
+time carries it in a field whose name includes the unit.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from supvisors.core.messages import (
     Batch,
     Call,
     CallResult,
+    EventHistory,
     Fence,
     Heartbeat,
     HostLost,
@@ -24,7 +25,6 @@ from supvisors.core.messages import (
     Location,
     MaintenanceAction,
     NameMessage,
-    Past,
     Request,
     RosterEntry,
     SavedTable,
@@ -43,25 +43,26 @@ from supvisors.runs import ProgramReport
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """The agent is ready to publish. The first input, once.
+    """The agent is ready to publish. This is always the first input, and carries the saved state.
 
     Attributes:
-        fences: the fence registers that were saved.
+        fences: the saved fence records.
         desired: the desired state that was saved outside the table.
-        told: the process events that the journal has: of each address its lives, the latest
-            first, with the number of the last event; empty without a journal.
-        absences: the registers of absence that were saved.
-        roster: an entry for each name that the core was made with; none where the roster cannot
+        journal_incarnations: which process events the journal contains. It maps each address to its
+            supervisord's incarnations, newest first, as pairs of boot ID and last event number. It
+            is empty without a journal.
+        absences: the saved absence records.
+        roster: an entry for each name that the core was created with; empty if the roster cannot
             change.
         table: the assignment table on the local disk, or None if nothing can be saved.
-        reports: the last process lists of other hosts that were saved.
-        directors: the record that was saved, whose names the core was made with; otherwise None.
-        rules: the stored rules that were saved.
+        reports: the last saved process lists of other hosts.
+        directors: the saved record whose names the core was created with, or None.
+        rules: the saved copy of the stored rules.
     """
 
     fences: tuple[Fence, ...] = ()
     desired: tuple[DesiredState, ...] = ()
-    told: Mapping[str, Sequence[tuple[str, int]]] = field(default_factory=dict)
+    journal_incarnations: Mapping[str, Sequence[tuple[str, int]]] = field(default_factory=dict)
     absences: tuple[Absence, ...] = ()
     roster: tuple[RosterEntry, ...] = ()
     table: SavedTable | None = None
@@ -72,37 +73,38 @@ class Started:
 
 @dataclass(frozen=True, slots=True)
 class Wake:
-    """The time that `Core.deadline` named has come."""
+    """The time returned by `Core.deadline` has been reached."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalTick:
-    """Our own timer beats, once in every tick period.
+    """The agent's own timer has fired, which happens once per tick period.
 
     Attributes:
-        address: the local one.
-        remote_ms, local_ms: the two dates of its status, in POSIX ms; one clock gives both.
-        troubles: of the disk, the journal and the keys of this host, in sentences.
+        address: the local address.
+        remote_ms, local_ms: the two timestamps of the address status, in POSIX ms. Both come from
+            the local clock.
+        warnings: messages about problems with this host's disk, journal and keys.
         machine: the local supervisord, and where it runs now.
     """
 
     address: str
     remote_ms: int
     local_ms: int
-    troubles: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
     machine: Machine | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class ProcessListLoaded:
-    """The whole process list of an address, true at record `seq` of its tap.
+    """A snapshot of all processes of an address, as of record `seq` of its tap.
 
     Attributes:
-        boot: identity of the supervisord that numbers the records.
-        seq: number of the last record that the list includes.
-        lost: first and last number of the records that nobody holds any more, or None.
-        number: number of the last process event that the list includes.
-        reports: all current ones. Unlike the processes, they are not rewound to `seq`.
+        boot: the boot ID of the supervisord that numbers the records.
+        seq: the number of the last record that the snapshot includes.
+        lost: the first and last number of the records that are no longer available, or None.
+        number: the number of the last process event that the snapshot includes.
+        reports: all current program reports. Unlike the processes, they are not rewound to `seq`.
         leaving: why supervisord is currently stopping all programs, or None if it is not.
         reports_seq: the last record that `reports` and `leaving` include, if that is after `seq`.
     """
@@ -123,11 +125,11 @@ class ProcessChanged:
     """A process changed state on an address.
 
     Attributes:
-        wall_ns: date of the event on the clock of the address, in POSIX ns.
-        exit: how the run ended, when this change is an end.
+        wall_ns: the time of the event by the clock of the address, in POSIX ns.
+        exit: how the process exited, if this event is an exit.
         cause, restarts, again: as in `ProcessInfo`, after the change.
-        number: counts the process events of this boot alone, from 1 and without holes: what
-            clients know the event by.
+        number: the number by which clients identify the event. It counts only the process events of
+            this boot, from 1 and without gaps.
         report: the program's report, if it has changed.
     """
 
@@ -160,7 +162,7 @@ class ReportsChanged:
 
 @dataclass(frozen=True, slots=True)
 class GroupAdded:
-    """A group with its processes came into an address's Supervisor configuration."""
+    """A process group was added to an address's Supervisor configuration."""
 
     address: str
     boot: str
@@ -171,10 +173,10 @@ class GroupAdded:
 
 @dataclass(frozen=True, slots=True)
 class GroupRemoved:
-    """A group left an address's Supervisor configuration.
+    """A process group was removed from an address's Supervisor configuration.
 
     Attributes:
-        reports: those that the removal has changed.
+        reports: the program reports that the removal has changed.
     """
 
     address: str
@@ -186,9 +188,9 @@ class GroupRemoved:
 
 @dataclass(frozen=True, slots=True)
 class GroupsReset:
-    """A supervisord reloaded: these are its processes now, whatever they were before.
+    """A supervisord has reloaded, and these processes replace all its previous ones.
 
-    An agent also sends this when it has loaded a new list from its supervisord.
+    An agent also sends this when it has loaded a new snapshot from its supervisord.
 
     Attributes:
         reports, leaving, reports_seq: as in `ProcessListLoaded`.
@@ -205,7 +207,7 @@ class GroupsReset:
 
 @dataclass(frozen=True, slots=True)
 class SupervisordLeaving:
-    """A supervisord began to stop all its programs, to end or to reload."""
+    """A supervisord has begun to stop all its programs in order to shut down or reload."""
 
     address: str
     boot: str
@@ -215,31 +217,31 @@ class SupervisordLeaving:
 
 @dataclass(frozen=True, slots=True)
 class SupervisordDied:
-    """The local supervisord died alone. What the list shows as present runs on without it."""
+    """The local supervisord has died. Its processes that were alive keep running as orphans."""
 
 
 @dataclass(frozen=True, slots=True)
 class AgentLeaving:
-    """This agent ends: it was told to (SIGTERM). The last input, once.
+    """The agent is exiting, normally after SIGTERM. This is always the last input.
 
     Attributes:
-        with_supervisord: its supervisord is dead, and nothing of it runs any more.
+        with_supervisord: its supervisord is dead, and none of its processes is still running.
     """
 
     with_supervisord: bool = False
 
 
-# --- from the bus: what other agents tell and how they are reached ------------------------
+# --- from the bus: messages of other agents, and the state of the links ---------------
 
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatReceived:
-    """A heartbeat of a peer arrived.
+    """A heartbeat has arrived from a peer.
 
     Attributes:
-        remote_ms: date of the beat on the peer's clock, in POSIX ms.
-        local_ms: date of its arrival here, in POSIX ms.
-        incarnation: identity of the peer's agent.
+        remote_ms: when it was sent, by the peer's clock, in POSIX ms.
+        local_ms: when it arrived, by the local clock, in POSIX ms.
+        incarnation: the incarnation of the peer's agent.
     """
 
     address: str
@@ -251,21 +253,21 @@ class HeartbeatReceived:
 
 @dataclass(frozen=True, slots=True)
 class PeerSnapshot:
-    """The state of one address, for an agent that fetches it.
+    """The state of one address, sent to an agent that fetches it.
 
     Attributes:
-        tap_boot, tap_seq: record of that address's tap up to which the list is true.
+        tap_boot, tap_seq: the last record of that address's tap that the snapshot includes.
         processes: every process of that address.
-        lost: what the answering agent knows of hosts that are lost; only the master's counts.
-        recent: the last changes up to `tap_seq`, for who knew the list before them.
+        lost: the responding agent's records of lost hosts. Only the master's are authoritative.
+        recent: the last process events up to `tap_seq`, for a requester that has missed them.
         desired: the records that the responding agent knows and its table lacks. For a member, all
             records that concern its programs.
-        tap_number: number of the last process event that the list includes.
-        silent: the same as `lost` of hosts whose supervisord may live without its agent.
-        left_out: the hosts that `lost` and `silent` lack, None when the asker wanted all at once.
-        roster: every entry, if the asker wanted them.
+        tap_number: the number of the last process event that the snapshot includes.
+        silent: like `lost`, for hosts whose supervisord may still be alive without its agent.
+        left_out: the hosts omitted from `lost` and `silent`, or None if all were requested at once.
+        roster: the whole roster, if it was requested.
         locations: for a member, those of its programs that are assigned to other hosts.
-        timestamp: for a member, the highest one that the responding agent knows.
+        timestamp: for a member, the highest timestamp that the responding agent knows.
         reports, leaving, reports_seq: as in `ProcessListLoaded`.
         rules: for a member, the master's stored rules if the member has others.
     """
@@ -290,11 +292,11 @@ class PeerSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class StreamRecordReceived:
-    """The next record of a peer's stream. The bus promises order, and each record once.
+    """The next record of a peer's stream. The bus delivers each record once, and in order.
 
     Attributes:
-        address: the owner of the stream; a `TapRecord` in it carries the same address.
-        incarnation: identity of the peer's agent.
+        address: the owner of the stream. If the record is a `TapRecord`, it has the same address.
+        incarnation: the incarnation of the peer's agent.
     """
 
     address: str
@@ -304,7 +306,7 @@ class StreamRecordReceived:
 
 @dataclass(frozen=True, slots=True)
 class StreamGap:
-    """Records of a peer's stream did not arrive. None of it comes before `FetchStream` is asked."""
+    """Records of a peer's stream were missed. The stream pauses until the next `FetchStream`."""
 
     address: str
     incarnation: str
@@ -312,10 +314,10 @@ class StreamGap:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotReceived:
-    """The whole list of a peer, in the place of the records before it.
+    """A peer's process snapshot, which replaces all earlier records of its stream.
 
     Attributes:
-        incarnation: identity of the peer's agent; the records of that agent follow.
+        incarnation: the incarnation of the peer's agent, whose later records follow.
     """
 
     address: str
@@ -324,16 +326,16 @@ class SnapshotReceived:
 
 
 @dataclass(frozen=True, slots=True)
-class PastReceived:
-    """A peer answers what we asked of the past."""
+class HistoryReceived:
+    """A peer's response to `FetchHistory`."""
 
     address: str
-    past: Past
+    past: EventHistory
 
 
 @dataclass(frozen=True, slots=True)
 class LinkCut:
-    """The link to a peer was cut, as `CutLink` asked."""
+    """The link to a peer has been closed, as requested by `CutLink`."""
 
     address: str
 
@@ -347,7 +349,7 @@ class RemovalReported:
 
 @dataclass(frozen=True, slots=True)
 class CallReceived:
-    """A peer asks for something to be done here."""
+    """A peer requests an action on this host."""
 
     address: str
     call: Call
@@ -355,7 +357,7 @@ class CallReceived:
 
 @dataclass(frozen=True, slots=True)
 class CallResultReceived:
-    """A peer says what became of a call of ours."""
+    """A peer has returned the result of a call from this agent."""
 
     address: str
     answer: CallResult
@@ -363,16 +365,17 @@ class CallResultReceived:
 
 @dataclass(frozen=True, slots=True)
 class ProbeReport:
-    """The answer of the witness of a peer's supervisord, or the news that it is gone.
+    """The result of a liveness probe of a peer's supervisord.
 
     Attributes:
-        answer: `lives`: it has just proved that it does. `gone`: its port refuses connections, so
-            that it is dead. `silent`: neither; told once a tick at most.
-        boot: identity of the supervisord that answered.
-        agent: what became of its agent: `runs`, `stopped` by an operator, `refused` its options,
-            or `dies` again and again. `orphaned`: supervisord is dead, and its agent answers for
-            the programs that it left.
-        why: the refusal, in one line.
+        answer: `lives` if supervisord has just sent an authenticated response. `gone` if its port
+            refuses connections, which means that it is dead. Otherwise `silent`, which is reported
+            at most once per tick.
+        boot: the boot ID of the supervisord that responded.
+        agent: the state of its agent: it `runs`, was `stopped` by an operator, has `refused` its
+            options, or `dies` repeatedly. `orphaned` means that supervisord is dead, and that the
+            agent responds on behalf of the programs that still run.
+        why: for `refused`, the configuration error in one line.
     """
 
     address: str
@@ -391,7 +394,10 @@ class HolderResponded:
 
 @dataclass(frozen=True, slots=True)
 class NameMessageReceived:
-    """A claim or a verdict of a peer. A heartbeat that is not admitted arrives as a claim."""
+    """A peer's claim to a name, or its decision about one.
+
+    A heartbeat from a machine that does not hold its name is also delivered as a claim.
+    """
 
     address: str
     message: NameMessage
@@ -399,13 +405,13 @@ class NameMessageReceived:
 
 @dataclass(frozen=True, slots=True)
 class NatsLink:
-    """The connection to a server of the hub was made, or has ended.
+    """The connection to a NATS server has been established or lost.
 
-    An engine with a hub tells its end before the silence of all peers could be judged. It repeats
+    The NATS engine reports a lost connection before the peers' heartbeats can time out. It repeats
     that the connection is up after it has discarded messages, and while it receives them late.
 
     Attributes:
-        why: the server that answers; or why none does.
+        why: the connected server, or the reason why there is no connection.
     """
 
     is_up: bool
@@ -417,11 +423,11 @@ class LeaseResult:
     """The outcome of `ReadLease` or `WriteLease`.
 
     Attributes:
-        number: of that operation.
-        outcome: `done`; `refused`, since the key has another revision; `failed`, so that a write
-            may have been applied or not.
-        revision: of the key after an operation that was done, 0 while it does not exist.
-        value: what was read, None while the key does not exist.
+        number: the number of that operation.
+        outcome: `done` on success, `refused` if the key has another revision, or `failed`. A failed
+            write may or may not have been applied.
+        revision: the key's revision after a successful operation, or 0 if the key does not exist.
+        value: the value that was read, or None if the key does not exist.
     """
 
     number: int
@@ -500,14 +506,14 @@ class SetFence:
 
 @dataclass(frozen=True, slots=True)
 class ExtraArgsChanged:
-    """Another roster has changed which hosts may add arguments to programs."""
+    """A change of the roster has changed which hosts may add arguments to programs."""
 
     extra_args: ExtraArgs
 
 
 @dataclass(frozen=True, slots=True)
 class SetAbsence:
-    """An operator says that an address is switched off. The caller has checked that it is."""
+    """An operator declares that an address is switched off. The caller has validated this."""
 
     address: str
 
@@ -520,20 +526,20 @@ class RecoverQuorum:
 TapRecord = (
     ProcessChanged | ReportsChanged | GroupAdded | GroupRemoved | GroupsReset | SupervisordLeaving
 )
-#: Supervisord numbers its calls; a call through the door gets a word.
+#: A request through supervisord has a number, and one through the control socket has a string.
 RequestId = int | str
 
 
 @dataclass(frozen=True, slots=True)
 class DirectCommand:
-    """An operator starts processes on this host, without the master; `CompleteRequest` answers.
+    """An operator starts processes on this host, without the master. `CompleteRequest` follows.
 
     Attributes:
-        request: identity of the request.
-        namespecs: of the processes; the caller has checked that they are known.
-        argument: extra arguments of a start.
-        wait: answer when it has come to its end, not when supervisord has taken it.
-        by: the operator, '' where the caller has no name.
+        request: the ID of the request.
+        namespecs: the processes. The caller has checked that they exist.
+        argument: extra command-line arguments for the processes.
+        wait: respond when the start has finished, not when supervisord has accepted it.
+        by: the operator's name, or '' if it is unknown.
     """
 
     request: RequestId
@@ -545,12 +551,12 @@ class DirectCommand:
 
 @dataclass(frozen=True, slots=True)
 class MasterRequest:
-    """An operator wants something of the master; `CompleteRequest` answers.
+    """An operator's request for the master. `CompleteRequest` follows.
 
     Attributes:
-        request: identity of the request.
-        wanted: what; the caller has checked its names and its strategy.
-        wait: answer when it is done, not when the master has taken it.
+        request: the ID of the request.
+        wanted: the request itself. The caller has validated its names and its strategy.
+        wait: respond when it has been carried out, not when the master has accepted it.
         by: as in `DirectCommand`.
     """
 
@@ -562,18 +568,19 @@ class MasterRequest:
 
 @dataclass(frozen=True, slots=True)
 class RemoteQuery:
-    """An operator wants something of a supervisord somewhere; `CompleteRequest` answers.
+    """An operator's query or maintenance action for one host. `CompleteRequest` follows.
 
     Attributes:
-        request: identity of the request.
-        address: where; the caller has checked that it is listed.
-        namespec: of the process.
-        argument: of `tail`, a channel and a number of bytes, then perhaps an offset and a file id.
-            Of `statistics`, `host` or `processes`. Of `update`, the digest of a reading.
+        request: the ID of the request.
+        address: the target host. The caller has checked that it is in the address list.
+        namespec: the process, if the action concerns one.
+        argument: for `tail`, a channel and a number of bytes, optionally followed by an offset and
+            a file ID. For `statistics`, `host` or `processes`. For `update`, the digest that
+            `reread` returned.
     """
 
     request: RequestId
-    verb: Literal["tail", "statistics"] | MaintenanceAction
+    action: Literal["tail", "statistics"] | MaintenanceAction
     address: str
     namespec: str
     argument: str
@@ -581,29 +588,29 @@ class RemoteQuery:
 
 @dataclass(frozen=True, slots=True)
 class LocalResult:
-    """The local supervisord has taken, or refused, what `RunLocal` asked for.
+    """The local supervisord has accepted or rejected a `RunLocal`.
 
     Attributes:
-        fault: name of the fault among Supervisor's `Faults`, '' when it was taken.
-        result: what was asked for.
-        unheard: it did not say, so that whether it was done is unknown.
+        fault: the name of one of Supervisor's `Faults`, or '' if the action was accepted.
+        result: the requested data, if any.
+        is_outcome_unknown: supervisord did not respond, so the action may or may not have run.
     """
 
     call_id: str
     fault: str = ""
     text: str = ""
     result: str = ""
-    unheard: bool = False
+    is_outcome_unknown: bool = False
 
 
-#: What an agent's stream consists of.
+#: The records that an agent's stream can contain.
 StreamRecord = TapRecord | HostLost | HostRecovered | DesiredState
-BusFact = (
+BusInput = (
     HeartbeatReceived
     | StreamRecordReceived
     | StreamGap
     | SnapshotReceived
-    | PastReceived
+    | HistoryReceived
     | LinkCut
     | RemovalReported
     | CallReceived
@@ -620,14 +627,14 @@ OperatorInput = (
     | MasterRequest
     | RemoteQuery
 )
-Endings = SupervisordDied | AgentLeaving
+ExitInput = SupervisordDied | AgentLeaving
 Input = (
     Started
     | Wake
     | LocalTick
     | ProcessListLoaded
     | TapRecord
-    | BusFact
+    | BusInput
     | ProbeReport
     | HolderResponded
     | NatsLink
@@ -636,5 +643,5 @@ Input = (
     | TableStreamResult
     | OperatorInput
     | LocalResult
-    | Endings
+    | ExitInput
 )

@@ -1,7 +1,8 @@
-"""The steps that follow every input: judgement, votes, losses, acts, and a heartbeat.
+"""The steps that run after an input has been applied.
 
-Invariants: votes follow from who is usable, losses from who leads, acts from what is lost, and the
-beat tells of all that.
+The order matters. Failure detection determines which hosts can vote. The election determines who
+records lost hosts. The orchestration reacts to those losses, and the heartbeat reports the result
+of all the steps.
 """
 
 from __future__ import annotations
@@ -15,8 +16,8 @@ from supvisors.core.report import SelfReport
 from supvisors.core.shared import Shared
 
 
-class Turn:
-    """The end of a turn."""
+class Iteration:
+    """Runs failure detection, the election, the orchestration and the heartbeat, in this order."""
 
     def __init__(
         self,
@@ -38,26 +39,26 @@ class Turn:
         self._report = report
 
     def finish(self, *, is_tick: bool) -> None:
-        """Draw the conclusions of an input; each step needs those of the steps before it.
+        """Run all steps once.
 
         Args:
-            is_tick: our own timer beats.
+            is_tick: the input was the periodic `LocalTick`.
         """
         if is_tick:
             self._coordinator.enrolment.admit(self._coordinator.leadership.leads)
             self._coordinator.enrolment.update_endpoints(self._coordinator.leadership.leads)
-        self._coordinator.membership.judge()
+        self._coordinator.membership.check_timeouts()
         lease = self._coordinator.lease
         self._coordinator.calls.expire(lease.is_over if lease is not None else None)
         self._sequencer.retry(is_tick=is_tick)
-        self._coordinator.agree(is_tick=is_tick, is_shutting_down=self._tap.leaving == "shutdown")
+        self._coordinator.advance(is_tick=is_tick, is_shutting_down=self._tap.leaving == "shutdown")
         self._orchestrate(is_tick)
         self._orchestrator.respond()
         self._coordinator.flush_table()
         if not self._addresses.is_alone:
-            self._beat(is_tick)
+            self._send_heartbeat(is_tick)
 
-    def _beat(self, is_tick: bool) -> None:
+    def _send_heartbeat(self, is_tick: bool) -> None:
         if not is_tick and self._heartbeats.is_waiting(self._clock.now):
             return
         heartbeat = self._report.heartbeat(self._heartbeats.next_number)
@@ -66,11 +67,11 @@ class Turn:
             self._coordinator.calls.heartbeat(heartbeat.number)
 
     def _orchestrate(self, is_tick: bool) -> None:
-        """Let the master act, and its acts move the Supvisors state."""
-        parts = self._coordinator
+        """Run the orchestrator, and apply the change of the Supvisors state that it asks for."""
+        coordinator = self._coordinator
         trigger = self._orchestrator.advance(
             self._system_state.state,
-            may_act=not (parts.leadership.has_rival or parts.membership.is_cut_off),
+            may_act=not (coordinator.leadership.has_rival or coordinator.membership.is_nats_down),
             stays=self._tap.leaving is None,
             is_tick=is_tick,
         )
@@ -78,7 +79,7 @@ class Turn:
             self._system_state.move(trigger)
 
     def _is_too_soon(self, trigger: StateTrigger) -> bool:
-        """Tell whether no follower could have heard of the state that this would end."""
+        """Return whether a trigger would end CONCILIATION before any heartbeat has announced it."""
         is_over = trigger is StateTrigger.CONFLICTS_OVER
         return (
             is_over

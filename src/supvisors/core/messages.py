@@ -30,12 +30,12 @@ from supvisors.runs import RunCommand
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """The candidate that an agent wants as master.
+    """An agent's candidate for master. Once elected, it identifies that master's term.
 
     Attributes:
-        epoch: rises with every election; a master's commands carry it.
+        epoch: increases with every election. A master's commands carry it.
         address: the candidate.
-        boot: identity of the candidate's agent: mastership ends with it.
+        boot: the incarnation of the candidate's agent. The term ends when that agent exits.
     """
 
     epoch: int
@@ -45,12 +45,14 @@ class Vote:
 
 @dataclass(frozen=True, slots=True)
 class Fence:
-    """The register of one address: is it fenced? The highest generation wins, then `fenced`.
+    """A replicated record of whether an address is fenced.
+
+    The highest generation wins. Within one generation, a record with `fenced` set wins.
 
     Attributes:
-        generation: raised by each `unfence`, which voids the fences of lower ones.
-        by: address whose agent wrote it.
-        auto: it was written because the address was silent, not because an operator said so.
+        generation: incremented by each `unfence`, which cancels the fences of lower generations.
+        by: the address whose agent wrote the record.
+        auto: the address was fenced because it was silent, not by an operator.
     """
 
     address: str
@@ -62,11 +64,13 @@ class Fence:
 
 @dataclass(frozen=True, slots=True)
 class Absence:
-    """The register of one address: is it away on purpose? The highest stamp wins, then `by`.
+    """A replicated record of whether an address is switched off on purpose.
+
+    The highest `stamp` wins, and `by` breaks ties.
 
     Attributes:
-        stamp: POSIX ns, and above every stamp of this address that its writer had seen.
-        by: address whose agent wrote it.
+        stamp: a timestamp in POSIX ns, above all that the writer had seen for this address.
+        by: the address whose agent wrote the record.
     """
 
     address: str
@@ -75,21 +79,23 @@ class Absence:
     by: str
 
 
-#: The stamp of an entry of `address_list` once the roster has changed.
+#: The timestamp that an entry from `address_list` gets once the roster has changed.
 FIRST_STAMP: Final = 1
 
 
 @dataclass(frozen=True, slots=True)
 class RosterEntry:
-    """The register of one address: does it belong to the site? The highest stamp wins, then `by`.
+    """A replicated record of whether an address belongs to the cluster.
+
+    The highest `stamp` wins, and `by` breaks ties.
 
     Attributes:
-        slot: its place in the order of the site, for good.
-        host, port: where its agent and its witness listen.
-        key: its public CURVE key as it was added; '' where keys are handed on in another way.
-        stamp: POSIX ns, and above every stamp that its writer had seen; 0 for an entry that only
-            `address_list` has.
-        by: address whose agent wrote it.
+        slot: its permanent position in the address list.
+        host, port: where its agent listens. The port for liveness probes is derived from `port`.
+        key: its public CURVE key when it was added, or '' if keys are distributed in another way.
+        stamp: a timestamp in POSIX ns, above all that the writer had seen; 0 for an entry that
+            exists only in `address_list`.
+        by: the address whose agent wrote the record.
     """
 
     name: str
@@ -104,13 +110,13 @@ class RosterEntry:
 
 @dataclass(frozen=True, slots=True)
 class LeaseValue:
-    """The content of the key that directors write by compare-and-set.
+    """The value of the master lease in NATS, which directors write by compare-and-set.
 
     Attributes:
-        holder, boot: the address and the identity of its agent; both '' after it has resigned.
-        token: the fencing token, which is the epoch of the holder's orders.
-        directors, directors_stamp: the hosts that may take the lease next, and the stamp of their
-            `DirectorRecord` or 0. A change of them does not make it another lease.
+        holder, boot: the master's address and incarnation; both '' after it has resigned.
+        token: the fencing token, which is the epoch of the holder's commands.
+        directors, directors_stamp: the hosts that may take the lease next, and the timestamp of
+            their `DirectorRecord` or 0. They are ignored when two leases are compared.
     """
 
     holder: str
@@ -121,14 +127,13 @@ class LeaseValue:
 
 
 @dataclass(frozen=True, slots=True)
-class Away:
-    """An agent's report on an address that it does not hear, or that is fenced.
+class AbsentPeer:
+    """An agent's report on an address that is unreachable or fenced.
 
     Attributes:
-        agent: what became of its agent, by the word of its supervisord, which lives: `stopped` by
-            an operator, `refused` its options, `dies` again and again, `runs`. `orphaned`: it
-            answers itself, since its supervisord is dead. '' when nothing says that the host lives.
-        why: the refusal, in one line.
+        agent: the state of its agent according to a liveness probe; see `ProbeReport.agent`. It is
+            '' if there is no evidence that the host is alive.
+        why: see `ProbeReport.why`.
     """
 
     address: str
@@ -138,12 +143,14 @@ class Away:
 
 @dataclass(frozen=True, slots=True)
 class Digests:
-    """Short hashes of what must be the same everywhere; '' for what an agent does not have.
+    """Short hashes of the configuration that must be identical on all hosts.
+
+    A hash is '' if the agent does not have that part of the configuration.
 
     Attributes:
-        options: what `settings` is the hash of, as `option = value`, so that a difference has a
-            name; empty of an agent that does not tell.
-        version: of Supvisors.
+        options: the values behind the `settings` hash, as `option = value`, so that a difference
+            can be named. Empty in a short heartbeat.
+        version: the Supvisors version.
     """
 
     addresses: str = ""
@@ -154,86 +161,88 @@ class Digests:
 
 
 @dataclass(frozen=True, slots=True)
-class Ending:
-    """An operator has everything restarted or shut down.
+class ClusterStop:
+    """An operator's request to restart or shut down the whole cluster.
 
     Attributes:
         cause: the request, whose timestamp distinguishes it from earlier ones.
     """
 
-    verb: Literal["restart", "shutdown"]
+    action: Literal["restart", "shutdown"]
     cause: Cause
 
 
 @dataclass(frozen=True, slots=True)
 class PeerSets:
-    """The peers of an agent that are not as they should be; every set of a sound site is empty.
+    """The peers with which an agent has a problem. In a healthy cluster all sets are empty.
 
-    Each is a set of indexes in the address list of the sender, as `core/state/mask.py` writes it.
+    Each field is a set of indexes into the sender's address list, as written by
+    `AddressSet.format`.
 
     Attributes:
-        unheard: it does not vouch for them: their beats do not come, and they did not say that
-            they will be back.
-        late: it vouches for them, and their last beats did not come.
-        unlisted: it vouches for them, and they are not RUNNING there.
-        silent: as the master, the SILENT and isolated hosts.
-        unknown: as the master, the hosts that are gone and whose list it never had.
+        unreachable: peers whose heartbeats have timed out, and that have not announced a return.
+        late: peers that are still considered reachable, but whose last heartbeats are missing.
+        not_running: peers that are reachable, but not RUNNING in the sender's view.
+        silent: from the master, the SILENT and isolated hosts.
+        unknown: from the master, the lost hosts whose processes it never knew.
     """
 
-    unheard: str = ""
+    unreachable: str = ""
     late: str = ""
-    unlisted: str = ""
+    not_running: str = ""
     silent: str = ""
     unknown: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Heartbeat:
-    """The report of an agent on itself, sent at every tick.
+    """An agent's report on its own state, sent at every tick.
 
-    The *long form* also has `heard`, `running`, `late`, `unknown`, every entry of `away`, and
-    `digests.options`. An agent writes it while it knows a peer with another address list or other
-    options.
+    The *long form* also has `reachable`, `running`, `late`, `unknown`, every entry of `away`, and
+    `digests.options`. An agent sends it while it knows a peer with a different address list or
+    different options.
 
     Attributes:
-        number: rises by one with every beat of this agent's life.
-        state: the Supvisors state that it publishes.
-        leads: it is the master, by its own vote.
-        vote: its candidate, None before its first vote.
-        obeyed: the highest epoch of a master that it has obeyed.
-        unknown: as the master, the hosts that are gone and whose list it never had.
-        ready: its own process list is loaded, so that it can be fetched.
-        heard: addresses that it vouches for, without its own, in its list order. It hears their
-            beats itself, or they have said that they will be back.
-        running: addresses that it sees RUNNING, in its list order.
-        fences: every fence register it knows, by address.
-        leaving: this is its good-bye: the agent ends and will be back within `grace_s`, or
-            its supervisord ends.
-        grace_s: how long nobody shall judge it after its good-bye, in s.
-        orphaned: its supervisord is dead; what its list shows as present runs on without it.
-        follows: it obeys another agent as master, the one that it votes for.
-        late: of `heard`, those whose last beats did not come.
-        away: as the master, the SILENT and isolated hosts; else those whose witnesses answer it.
-        absences: as the master, every register of absence; else those that this agent wrote. None
-            while all peers have its `absences_sum`.
-        witness: the secret by which its supervisord proves that it lives, '' when it has none.
-        troubles: what is wrong with disk, journal and keys of its host, in sentences.
-        ending: as the master, the request by which everything ends; the next master goes on with
-            it.
-        peers: what it knows of other addresses; None between a member and a director.
-        absences_sum: a checksum of all its registers of absence, 0 without any.
-        roster: the highest stamp of its roster and a checksum; both 0 before the first change. None
-            in the short heartbeat that members receive.
-        desired_version: as the master of members, a number that rises when they must fetch the
-            desired state and the locations of their programs again.
-        endpoint: as a member on a hub, its host and its `internal_port`, for its witness.
-        table_batch: as the master, the number of its latest batch of the table; otherwise 0.
+        number: increases by one with every heartbeat of this incarnation.
+        state: the Supvisors state that the sender publishes.
+        leads: the sender considers itself the master.
+        vote: its candidate, or None before its first vote.
+        followed_epoch: the highest epoch of any master that it has followed.
+        unknown: from the master, the lost hosts whose processes it never knew.
+        ready: its own process snapshot is loaded, so peers can fetch it.
+        reachable: the other addresses whose heartbeats it receives or that have announced their
+            return, in address list order.
+        running: the addresses that are RUNNING in its view, in address list order.
+        fences: all fence records that it knows, sorted by address.
+        leaving: set in a leave notice. `agent` means that only the agent exits and will return
+            within `grace_s`; `supervisord` means that supervisord exits too.
+        grace_s: how many seconds peers should wait after the leave notice.
+        orphaned: its supervisord is dead, and the processes that it reports as alive are orphans.
+        follows: it follows the agent that it votes for as its master.
+        late: the addresses in `reachable` whose last heartbeats are missing.
+        away: from the master, the SILENT and isolated hosts. From other agents, the hosts that
+            respond to their liveness probes.
+        absences: from the master, all absence records. From other agents, those that they wrote.
+            Empty while all peers have the same `absences_sum`.
+        probe_secret: the secret with which its supervisord answers liveness probes, or ''.
+        warnings: messages about problems with its host's disk, journal and keys.
+        ending: from the master, the request to restart or shut down the cluster, which the next
+            master continues.
+        peers: its view of the other addresses; None between a member and a director.
+        absences_sum: a checksum of all its absence records, or 0 if it has none.
+        roster: the highest timestamp and a checksum of its roster; both 0 before the first change.
+            None in the short heartbeat that members receive.
+        desired_version: from a master that has members, a number that increases when they must
+            fetch the desired state and the locations of their programs again.
+        endpoint: from a member in NATS mode, its host and `internal_port`, for liveness probes.
+        table_batch: from the master, the number of its latest batch of the table; otherwise 0.
         lacks_quorum: it is a director, and reaches too few voters to be a candidate.
         is_member: it runs as a member, which a promoted host does until its agent has restarted.
-        directors_stamp: of its `DirectorRecord`, or 0 if it follows the option `directors`.
-        directors: that record, while it hears a peer that has an older one.
+        directors_stamp: the timestamp of its `DirectorRecord`, or 0 if it follows the option
+            `directors`.
+        directors: that record, while a reachable peer has an older one.
         is_departing: its supervisord is shutting down, and the rest of the cluster is not.
-        removed: as the master, some removed hosts: the latest ones, and those that still send.
+        removed: from the master, some removed hosts: the latest ones, and those that still send.
         is_starting: it is a director of members, and is still loading the hosts' processes.
         lease_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no lease.
         machine: the supervisord that it serves, and where that runs.
@@ -243,10 +252,10 @@ class Heartbeat:
     state: SupvisorsState
     leads: bool = False
     vote: Vote | None = None
-    obeyed: int = 0
+    followed_epoch: int = 0
     unknown: tuple[str, ...] = ()
     ready: bool = False
-    heard: tuple[str, ...] = ()
+    reachable: tuple[str, ...] = ()
     running: tuple[str, ...] = ()
     fences: tuple[Fence, ...] = ()
     digests: Digests = Digests()
@@ -255,11 +264,11 @@ class Heartbeat:
     orphaned: bool = False
     follows: bool = False
     late: tuple[str, ...] = ()
-    away: tuple[Away, ...] = ()
+    away: tuple[AbsentPeer, ...] = ()
     absences: tuple[Absence, ...] = ()
-    witness: str = ""
-    troubles: tuple[str, ...] = ()
-    ending: Ending | None = None
+    probe_secret: str = ""
+    warnings: tuple[str, ...] = ()
+    ending: ClusterStop | None = None
     peers: PeerSets | None = None
     absences_sum: int = 0
     roster: tuple[int, int] | None = None
@@ -288,22 +297,24 @@ _CONTENT: Final = attrgetter(
 
 @dataclass(frozen=True, slots=True)
 class HostLost:
-    """A record of the master: a host is lost, and this is what was known of it.
+    """The master's record that a host is lost, with the last known state of that host.
+
+    These records are saved in `state_dir`, with the field names as keys.
 
     Attributes:
-        address: the host.
-        boot: identity of its agent.
-        heartbeat: number of the last beat that was heard of that agent; an agent that heard a later one
-            knows better.
-        at_ns: date of the decision in POSIX ns.
-        processes: what it said of its processes last, not what is concluded from its loss.
-        left: its supervisord said good-bye, so that what ran there was stopped.
-        witness: the secret by which its supervisord proves that it lives, '' when it has none.
+        address: the lost host.
+        boot: the incarnation of its agent.
+        beat: the number of the last heartbeat received from that agent. An agent that has
+            received a later one has newer information.
+        at_ns: the time of the decision, in POSIX ns.
+        processes: its processes as it last reported them, not as they are shown after the loss.
+        left: its supervisord sent a leave notice, so its processes were stopped.
+        witness: the secret with which its supervisord answers liveness probes, or ''.
     """
 
     address: str
     boot: str
-    heartbeat: int
+    beat: int
     at_ns: int
     processes: tuple[ProcessInfo, ...]
     left: bool = False
@@ -312,16 +323,18 @@ class HostLost:
 
 @dataclass(frozen=True, slots=True)
 class HostSets:
-    """Hosts that a list leaves out, so that it does not grow with their number.
+    """The lost and silent hosts that a snapshot omits, so that its size stays bounded.
 
-    Each is a set as in `PeerSets`. A request names those that the asker has. The answer names all
-    that the asked agent knows and has not sent; the asker then asks for the next page.
+    The sets have the format of `PeerSets`. In a request, they are the hosts that the requester
+    already has. In a response, they are all hosts that the responder knows and has not sent, from
+    which the requester can see whether it needs another page.
 
     Attributes:
-        lost, silent: of `PeerSnapshot.lost`, and of `PeerSnapshot.silent`.
-        roster: the asker wants the roster too.
+        lost, silent: the hosts omitted from `PeerSnapshot.lost` and `PeerSnapshot.silent`.
+        roster: the requester also needs the roster.
         member: the requester is this member, and needs only the records of its programs.
-        rules_timestamp: of the member's stored rules, which are sent only if they differ.
+        rules_timestamp: the timestamp of the member's stored rules. Rules are sent only if it
+            differs.
     """
 
     lost: str = ""
@@ -333,7 +346,7 @@ class HostSets:
 
 @dataclass(frozen=True, slots=True)
 class HostRecovered:
-    """A record of the master: a host that was lost tells of itself again."""
+    """The master's record that a lost host is reporting again."""
 
     address: str
 
@@ -359,7 +372,7 @@ NameDecision = Literal["granted", "checking", "in_use", "reserved"]
 
 
 @dataclass(frozen=True, slots=True)
-class NameVerdict:
+class NameResponse:
     """The response to a `NameClaim`, or to the heartbeat of a machine that does not hold its name.
 
     Attributes:
@@ -374,10 +387,10 @@ class NameVerdict:
     is_final: bool = False
 
 
-NameMessage = NameClaim | NameVerdict
+NameMessage = NameClaim | NameResponse
 
 
-# --- what operators want, and what the master does about it ---------------------------------
+# --- operator requests, and the data that they carry ------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
@@ -395,10 +408,10 @@ class Location:
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """How far the journal of a director went at some time; a member keeps these.
+    """The position that a director's journal had reached at some time. Members save these.
 
     Attributes:
-        at_ms: by the member's clock, in POSIX ms.
+        at_ms: that time by the member's clock, in POSIX ms.
     """
 
     journal: str
@@ -410,8 +423,11 @@ class Checkpoint:
 class LastKnown:
     """The statuses that a member had when it lost contact with all directors.
 
+    They are saved in `state_dir`, with the field names as keys.
+
     Attributes:
-        lives: how far the events of the other hosts had been published; see `Past`.
+        lives: for each other host, how far its events had been published, in the form of
+            `EventHistory.incarnations`.
     """
 
     addresses: tuple[AddressStatus, ...]
@@ -455,7 +471,7 @@ class Backup:
     Attributes:
         cluster_id: see `ClusterRecord.created_ns`.
         taken_ns: when it was made, in POSIX ns.
-        desired: only the starts, stops, disables and drains that are in force.
+        desired: only the starts, stops, disables and drains that currently apply.
         completed: the runs that have completed and are not to be repeated.
     """
 
@@ -476,19 +492,19 @@ class Request:
     """A request of an operator to the master.
 
     Attributes:
-        names: of one application, of processes, of one address, or of nothing, as `verb` says.
+        names: one application, some processes, one address or nothing, depending on `action`.
         strategy: name of a starting or conciliation strategy, '' for the one of the rules.
         argument: extra arguments of a start; the public key of a host that is promoted.
         at_a_time: how many processes a rolling restart has down at a time.
         by: the ID of the request: the host at which it was issued, and its number there.
-        entry: of `add_address`, its host, its port and its key.
+        entry: for `add_address`, the new host's endpoint and key.
         address: the host to which a start, stop, restart, move or keep applies, or '' for any.
         operator: the name that the operator gave, if any.
         rules: for `apply_rules`, the new rules without their timestamp.
         backup: for `restore`.
     """
 
-    verb: RequestAction
+    action: RequestAction
     names: tuple[str, ...] = ()
     strategy: str = ""
     argument: str = ""
@@ -571,7 +587,10 @@ class TableProbe:
 
 @dataclass(frozen=True, slots=True)
 class TableState:
-    """What a director has synced to its disk; see `SavedTable`. `disk` is '' without a disk."""
+    """The state that a director has synced to disk; see `SavedTable`.
+
+    `disk` is '' if the director cannot save anything.
+    """
 
     promise: Vote | None = None
     version: Version = NO_VERSION
@@ -605,16 +624,17 @@ class LargeCall:
 TableMessage = TableProbe | TableState | TableFetch | TableUpdate | LargeCall
 
 
-# --- what happened before --------------------------------------------------------------------
+# --- event history, and calls between agents ---------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
-class PastWanted:
-    """The events of one life of a supervisord after this number are wanted.
+class HistoryQuery:
+    """A request for the process events of one incarnation of a supervisord.
 
     Attributes:
-        number: of the question; comes back in the answer.
-        boot: identity of that life.
+        number: identifies the request, and is repeated in the response.
+        boot: the boot ID of that incarnation.
+        after: only events with a higher number are requested.
     """
 
     number: int
@@ -624,11 +644,11 @@ class PastWanted:
 
 
 @dataclass(frozen=True, slots=True)
-class PastEvent:
-    """A process event as it was told to clients.
+class PublishedEvent:
+    """A process event as it was published to clients.
 
     Attributes:
-        number: of the event in its life of its supervisord.
+        number: the number of the event within the incarnation of its supervisord.
         exit, restarts, reason: as in `ProcessFacts`.
     """
 
@@ -639,39 +659,39 @@ class PastEvent:
     reason: str = ""
 
     @classmethod
-    def of(cls, number: int, body: ProcessEvent, facts: ProcessFacts | None) -> PastEvent:
-        """Return an event that was told with these facts, or with none."""
+    def of(cls, number: int, body: ProcessEvent, facts: ProcessFacts | None) -> PublishedEvent:
+        """Build an instance from an event and the facts that were published with it, if any."""
         if facts is None:
             return cls(number, body)
         return cls(number, body, facts.exit, facts.restarts, facts.reason)
 
     @property
     def facts(self) -> ProcessFacts:
-        """The facts with which it is told."""
+        """The facts to publish with the event."""
         return ProcessFacts.of(self.exit, self.restarts, self.reason)
 
 
 @dataclass(frozen=True, slots=True)
-class Past:
-    """The wanted events that an agent has: some of them, in their order.
+class EventHistory:
+    """The response to a `HistoryQuery`: some or all of the requested events, in order.
 
     Attributes:
-        number: of the question.
-        lives: of that supervisord, the latest first: boot identity and number of the last event.
+        number: the number of the query.
+        incarnations: the incarnations of that supervisord, newest first, as pairs of boot ID and
+            last event number.
     """
 
     number: int
     address: str
-    lives: tuple[tuple[str, int], ...] = ()
-    events: tuple[PastEvent, ...] = ()
+    incarnations: tuple[tuple[str, int], ...] = ()
+    events: tuple[PublishedEvent, ...] = ()
 
 
-#: The verbs by which an operator looks after one host.
+#: The actions with which an operator maintains one host.
 MaintenanceAction = Literal["reread", "update", "progress", "versions", "check"]
-#: What a supervisord can be made to do by an agent: the processes, the whole, and the end of
-#: an output of a process. What an agent can be made to do: take a request as the master,
-#: merge desired state, measure its host.
-#: For `confirm` and `renew`, see `core/orchestration/host_leases.py`.
+#: The actions of a `Call`. Supervisord starts and stops processes, restarts, shuts down and reads
+#: logs. The agent accepts requests as the master, merges desired state and measures its host. For
+#: `confirm` and `renew`, see `core/orchestration/host_leases.py`.
 RpcAction = Literal[
     "start",
     "stop",
@@ -691,26 +711,26 @@ RpcAction = Literal[
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """An order of one agent to another one, or to its supervisord.
+    """A remote procedure call from one agent to another agent or to its supervisord.
 
     Attributes:
-        call_id: unique over all agents and their lives.
-        namespec: of the process.
-        argument: of the verb: extra arguments of a start.
-        leader: the mastership by which it is ordered, None for an operator's order.
-        agent_boot: identity of the agent that is asked; its successor does not do it.
-        heartbeat: number of the last beat that was heard of that agent, which dates the call on
-            its own clock.
-        timeout_s: how long after that beat it may still be done.
-        cause: why a process is started or stopped, in words; see `ProcessInfo.cause`.
-        request: what is wanted of the master, with the verb `request`.
-        desired: the records to merge, if `verb` is `desired`.
+        call_id: unique across all agents and their incarnations.
+        namespec: the process, if the action concerns one.
+        argument: depends on the action; for a start, the extra command-line arguments.
+        leader: the term of the master that sends the call, or None for an operator's command.
+        agent_boot: the incarnation of the called agent. A later incarnation rejects the call.
+        heartbeat: the number of the last heartbeat received from the called agent, which lets that
+            agent measure the age of the call on its own clock.
+        timeout_s: how long after that heartbeat the call may still be executed.
+        cause: a message that explains why a process is started or stopped; see `ProcessInfo.cause`.
+        request: the request for the master, if `action` is `request`.
+        desired: the records to merge, if `action` is `desired`.
         run: the run that a `start`, `stop` or `cancel` refers to. Without it, a start is a manual
             one, and a stop applies to whichever run is active.
     """
 
     call_id: str
-    verb: RpcAction
+    action: RpcAction
     namespec: str
     argument: str
     leader: Vote | None
@@ -728,12 +748,13 @@ class CallResult:
     """The outcome of a call.
 
     Attributes:
-        fault: name of the fault among Supervisor's `Faults`, '' when it was done.
-        text: why not.
-        result: what was asked for, with the verb `tail`.
-        not_yet: nothing was done, since the agents do not know each other well enough yet.
-        unheard: no answer came in time, so that whether it was done is unknown.
-        before, after: a long result travels in parts; so many characters stand around this one.
+        fault: the name of one of Supervisor's `Faults`, or '' on success.
+        text: the error message.
+        result: the requested data, such as the log text for `tail`.
+        not_yet: nothing was executed because the two agents are not synchronised yet.
+        is_outcome_unknown: the call timed out, so it may or may not have been executed.
+        before, after: a long result is sent in parts. These are the numbers of characters before
+            and after this part.
     """
 
     call_id: str
@@ -741,6 +762,6 @@ class CallResult:
     text: str = ""
     result: str = ""
     not_yet: bool = False
-    unheard: bool = False
+    is_outcome_unknown: bool = False
     before: int = 0
     after: int = 0

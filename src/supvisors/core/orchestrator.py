@@ -17,7 +17,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
 from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery
-from supvisors.core.messages import Call, Ending, Request, Vote
+from supvisors.core.messages import Call, ClusterStop, Request, Vote
 from supvisors.core.operators.backups import HOSTS_ONLY, Backups
 from supvisors.core.operators.forwarding import RequestForwarder
 from supvisors.core.operators.removal import HostRemovals
@@ -42,6 +42,7 @@ from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.records import ClusterRecord, DesiredState, Key, RulesRecord, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.address_set import NO_ADDRESSES
 from supvisors.core.state.history import remember
 from supvisors.core.state.process import Process
 from supvisors.model import (
@@ -53,7 +54,7 @@ from supvisors.model import (
     SupvisorsState,
 )
 
-_ORDERED: Final = {
+_STOP_TRIGGERS: Final = {
     "restart": StateTrigger.RESTART_ORDERED,
     "shutdown": StateTrigger.SHUTDOWN_ORDERED,
 }
@@ -73,14 +74,15 @@ class Policy:
 
 
 class Orchestrator:
-    """The parts of the core that act on processes.
+    """Owns and drives the components of the core that start and stop processes.
 
     Args:
-        probe_secret: of the local supervisord, or '' if it answers no liveness probes.
+        probe_secret: the secret with which the local supervisord answers liveness probes, or '' if
+            it answers none.
 
     Attributes:
-        ending: the request by which the cluster restarts or shuts down, or None. A follower takes
-            it from the master's heartbeat.
+        ending: the request to restart or shut down the cluster, or None. A follower copies it from
+            the master's heartbeat.
     """
 
     def __init__(
@@ -129,10 +131,10 @@ class Orchestrator:
             execute=self._execute,
         )
         self._system_stop = SystemStop(shared, coordinator.calls, self._own_epoch)
-        self.ending: Ending | None = None
+        self.ending: ClusterStop | None = None
         self._epoch: Vote | None = None
-        self._led: Vote | None = None
-        #: In the epoch that this agent leads, it knows the hosts well enough to act.
+        self._led_epoch: Vote | None = None
+        #: Whether this agent, as the current master, knows enough about the hosts to act.
         self._has_taken_over = False
 
     @property
@@ -155,20 +157,20 @@ class Orchestrator:
 
     # --- operators and peers ---------------------------------------------------------------
 
-    def take(self, asked: DirectCommand | MasterRequest | RemoteQuery) -> None:
-        """Take an operator's request."""
-        match asked:
+    def handle_request(self, request: DirectCommand | MasterRequest | RemoteQuery) -> None:
+        """Handle an operator's request that was issued on this host."""
+        match request:
             case DirectCommand():
-                self._forwarder.start_here(asked)
+                self._forwarder.start_here(request)
             case MasterRequest():
                 self._reconcile()
-                self._forwarder.forward(asked)
+                self._forwarder.forward(request)
             case RemoteQuery():
-                self._forwarder.query(asked)
+                self._forwarder.query(request)
 
     def serve(self, call: Call) -> None:
         """Serve an accepted call of a peer."""
-        if not self._exchange.take_call(call) and not self._leases.take_call(call):
+        if not self._exchange.handle_call(call) and not self._leases.handle_call(call):
             self._forwarder.serve(call)
 
     def respond(self) -> None:
@@ -208,24 +210,26 @@ class Orchestrator:
         if request.is_large:
             return self._store_document(request)
         records = []
-        if request.verb == "restart" or request.verb == "shutdown":
-            self.ending = Ending(request.verb, cause_of(request, self.desired.new_timestamp()))
-        elif request.verb == "remove_address":
+        if request.action == "restart" or request.action == "shutdown":
+            self.ending = ClusterStop(
+                request.action, cause_of(request, self.desired.new_timestamp())
+            )
+        elif request.action == "remove_address":
             self.removals.execute(request)
-        elif request.verb == "add_address":
+        elif request.action == "add_address":
             why_not = self._coordinator.director_changes.why_busy(request.names[0])
-            if why_not := why_not or self._coordinator.enrolment.take(request):
+            if why_not := why_not or self._coordinator.enrolment.handle_request(request):
                 raise RequestRejectedError("FAILED", why_not)
-        elif request.verb in ("promote", "demote", "replace_address"):
+        elif request.action in ("promote", "demote", "replace_address"):
             self._change_host(request)
-        elif request.verb == "conciliate":
+        elif request.action == "conciliate":
             self._conciliate(ConciliationStrategy(request.strategy))
         else:
-            if request.verb == "stop_application" and self._table.problem:
+            if request.action == "stop_application" and self._table.problem:
                 # An ordered stop needs commits, but each host can stop its programs by itself.
                 members = self._shared.processes.members(request.names[0])
                 names = tuple(process.namespec for process in members)
-                request = replace(request, verb="stop_process", names=names)
+                request = replace(request, action="stop_process", names=names)
             records = self.translate(request)
             self.desired.write(records)
         return records
@@ -250,15 +254,15 @@ class Orchestrator:
         return [record]
 
     def _check_can_execute(self, request: Request) -> None:
-        if request.verb in MASTERLESS:
+        if request.action in MASTERLESS:
             return
         state = self._coordinator.system_state.state
         if state in ENDING or self.ending is not None:
             text = "the cluster is shutting down or restarting and accepts no more commands"
             raise RequestRejectedError("SHUTDOWN_STATE", text)
-        if self._coordinator.membership.is_cut_off:
+        if self._coordinator.membership.is_nats_down:
             raise RequestRejectedError("FAILED", "no NATS server responds. Hint: try again")
-        if request.verb == "stop_application":
+        if request.action == "stop_application":
             return
         if self._table.problem:
             raise RequestRejectedError("FAILED", f"nothing can be stored: {self._table.problem}")
@@ -274,12 +278,12 @@ class Orchestrator:
         coordinator = self._coordinator
         if not self._table.is_writable:
             why_not = "the master is taking over. Hint: try again"
-        elif request.verb == "replace_address":
+        elif request.action == "replace_address":
             peer = self._shared.addresses.peer(request.names[0])
             is_lost = peer is not None and coordinator.detector.is_certain(peer)
             why_not = coordinator.holders.replace(request.names[0], is_lost=is_lost)
         else:
-            why_not = coordinator.director_changes.take(request)
+            why_not = coordinator.director_changes.handle_request(request)
         if why_not:
             raise RequestRejectedError("FAILED", why_not)
 
@@ -296,12 +300,12 @@ class Orchestrator:
         self._reconcile(strategy)
 
     def stop_orphans(self) -> None:
-        """Stop what runs here, because supervisord died while it was stopping everything."""
+        """Stop the local processes, because supervisord died while it was stopping them."""
         local = self._shared.addresses.local
         for process in self._shared.processes.known_to(local):
             if local in process.awake:
                 name = process.namespec
-                self._coordinator.calls.ask(
+                self._coordinator.calls.call(
                     local, "stop", name, "", ignore_result, cause=BY_SHUTDOWN
                 )
 
@@ -310,7 +314,7 @@ class Orchestrator:
     def changed(
         self, address: Address, process: Process, before: ProcessInfo | None, info: ProcessInfo
     ) -> None:
-        """Take note of a process event."""
+        """Add a process event to the history of the process, and update the host's loading."""
         remember(process, address, before, info)
         if process.rule.expected_loading and not self._is_member:
             self.reconciler.update_load(address.name)
@@ -322,7 +326,7 @@ class Orchestrator:
         self.desired.version += 1  # members fetch the rules together with the desired state
         reports = self._shared.reports
         for host in self._shared.addresses.names:  # more programs may be managed now
-            self._exchange.take_reports((name, host) for name in reports.of_host(host))
+            self._exchange.handle_reports((name, host) for name in reports.of_host(host))
         if not self._is_member:
             self.reconciler.mark_all()
 
@@ -335,19 +339,19 @@ class Orchestrator:
                 self.reconciler.update_load(address.name)
         if self._table.has_changes:
             keys = self._table.take_changes()
-            self._exchange.take_table_changes(keys)
+            self._exchange.handle_table_changes(keys)
             for key in keys:
-                self._take_table_change(key)
+                self._handle_table_change(key)
         if self._shared.reports.has_changes:
             changes = self._shared.reports.take_changes()
-            self._exchange.take_reports(changes)
+            self._exchange.handle_reports(changes)
             for namespec, host in () if self._is_member else changes:
                 self.reconciler.mark(self.slots.key_at(namespec, host))
         for record in self.desired.take_changes() if self.desired.has_changes else ():
             if not self._is_member:
-                self._take_desired_change(record)
+                self._handle_desired_change(record)
 
-    def _take_table_change(self, key: Key) -> None:
+    def _handle_table_change(self, key: Key) -> None:
         kind, name, _ = key
         if kind == "slot":
             outcome = self.reconciler.get(key)
@@ -359,9 +363,9 @@ class Orchestrator:
         elif kind == "application" and not self.reconciler.may_act:
             self.reconciler.mark_application(name)
 
-    def _take_desired_change(self, record: DesiredState) -> None:
+    def _handle_desired_change(self, record: DesiredState) -> None:
         if not record.name:
-            self._coordinator.changed |= self._shared.addresses.mask([record.address])
+            self._coordinator.changed |= self._shared.addresses.set_of([record.address])
         elif record.address:
             self.reconciler.mark(slot_key(record.name, record.address))
         elif ":" in record.name:
@@ -376,12 +380,14 @@ class Orchestrator:
 
     def _refresh_hosts(self, *, is_tick: bool) -> None:
         addresses = self._shared.addresses
-        changed = self._coordinator.changed | addresses.local.bit
-        self._coordinator.changed = 0
-        if is_tick and (self._led is not None or self.reconciler.has_slots):
+        changed = self._coordinator.changed | addresses.local.as_set
+        self._coordinator.changed = NO_ADDRESSES
+        if is_tick and (self._led_epoch is not None or self.reconciler.has_slots):
             changed |= self._hosts.in_transition
-        if self._leadership.obeys != self._epoch or len(self._hosts.by_name) != len(addresses):
-            self._epoch = self._leadership.obeys
+        if self._leadership.followed_vote != self._epoch or len(self._hosts.by_name) != len(
+            addresses
+        ):
+            self._epoch = self._leadership.followed_vote
             changed = addresses.all
         for name in self._hosts.forget_removed():
             self._leases.forget(name)
@@ -389,7 +395,7 @@ class Orchestrator:
             self.reconciler.mark_host(name)
         examined = addresses.of(changed & addresses.all)
         for address in examined:
-            self._leases.take_request(address, self._lease_s_of(address))
+            self._leases.handle_lease_request(address, self._lease_s_of(address))
             if self._hosts.refresh(address):
                 self.reconciler.mark_host(address.name)
         self._hosts.introduce_from_table(changed)
@@ -401,11 +407,11 @@ class Orchestrator:
     def advance(
         self, state: SupvisorsState, *, may_act: bool, stays: bool, is_tick: bool
     ) -> StateTrigger | None:
-        """Reconcile, send what follows, and return what this means for the Supvisors state.
+        """Reconcile, send the resulting commands, and return a trigger for the Supvisors state.
 
         Args:
-            may_act: no other master has been met that may stay in our place.
-            stays: our supervisord is neither shutting down nor reloading.
+            may_act: this host knows no rival master and is not cut off from the cluster.
+            stays: the local supervisord is neither shutting down nor reloading.
         """
         self._follow_leadership(state)
         self._collect_changes()
@@ -415,7 +421,7 @@ class Orchestrator:
         self._refresh_hosts(is_tick=is_tick)
         self._leases.advance(is_tick=is_tick)
         self.slots.elected_s = self._leases.elected_s
-        leads = self._led is not None and stays and state is not SupvisorsState.INITIALIZATION
+        leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
         acts = leads and may_act and self._table.is_writable and self._take_over()
         ending = self.ending.cause if self.ending is not None else None
         if acts != self.reconciler.may_act or ending != self.slots.ending:
@@ -443,12 +449,12 @@ class Orchestrator:
         master = self._leadership.master
         if master is not None and not self._leadership.leads and master.heartbeat is not None:
             self.ending = master.heartbeat.ending
-        led = self._own_epoch()
-        if led == self._led:
+        led_epoch = self._own_epoch()
+        if led_epoch == self._led_epoch:
             return
-        if self._led is None and state not in ENDING:
-            self.ending = None  # an agent that started meanwhile does not end everything again
-        self._led = led
+        if self._led_epoch is None and state not in ENDING:
+            self.ending = None  # A newly started agent must not repeat the restart or shutdown.
+        self._led_epoch = led_epoch
         self._has_taken_over = False
         if self.ending is not None:
             self._system_stop.step_down(self.ending)
@@ -483,7 +489,7 @@ class Orchestrator:
             self._system_stop.advance(self.ending, has_stopped=has_stopped)
             return None
         if self.ending is not None:
-            return _ORDERED[self.ending.verb]
+            return _STOP_TRIGGERS[self.ending.action]
         if state is SupvisorsState.DEPLOYMENT:
             return StateTrigger.STARTS_DONE if is_known and not reconciler.is_starting else None
         has_conflicts = bool(self._shared.processes.conflicts)

@@ -1,36 +1,33 @@
-"""The outputs of the turn under way.
-
-Invariants: outputs leave in the order in which they were given, each once.
-"""
+"""A queue for the outputs that the core produces while it handles one input."""
 
 from __future__ import annotations
 
 from typing import Literal
 
-from supvisors.core.outputs import Fact, LogEntry, Output
+from supvisors.core.outputs import LogEntry, LogValue, Output
 
 
 class Outbox:
-    """Collects the outputs that `Core.handle` returns."""
+    """Collects the outputs that `Core.handle` returns, in the order in which they were added."""
 
     def __init__(self) -> None:
         self._outputs: list[Output] = []
 
     def emit(self, output: Output) -> None:
-        """Ask the adapters for something."""
+        """Add an output for the adapters to execute."""
         self._outputs.append(output)
 
     def note(
         self,
         reason: str,
-        *facts: tuple[str, Fact],
+        *facts: tuple[str, LogValue],
         level: Literal["debug", "info", "warn"] = "info",
     ) -> None:
-        """Give the log the reason of a decision; see `LogEntry`."""
+        """Add a `LogEntry` that explains a decision."""
         self._outputs.append(LogEntry(reason, facts, level))
 
-    def take(self) -> list[Output]:
-        """Return the outputs of the turn that ends, and begin another."""
+    def drain(self) -> list[Output]:
+        """Return the collected outputs and empty the queue."""
         outputs = self._outputs
         self._outputs = []
         return outputs

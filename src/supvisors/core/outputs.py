@@ -1,4 +1,4 @@
-"""Everything that the core asks of the world. Adapters perform outputs in list order."""
+"""The outputs of the core: actions that the adapters execute, in the order they are returned."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from supvisors.core.messages import (
     CallResult,
     Fence,
     Heartbeat,
+    HistoryQuery,
     HostLost,
     HostSets,
     LeaseValue,
     NameMessage,
-    PastWanted,
     RosterEntry,
     RpcAction,
     SavedTable,
@@ -28,19 +28,19 @@ from supvisors.core.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.model import Body, ProcessFacts
 from supvisors.runs import Instructions, RunCommand
 
-Fact = str | int | float | bool | None
+LogValue = str | int | float | bool | None
 
 
 @dataclass(frozen=True, slots=True)
 class Publish:
-    """Tell the clients of the event interface.
+    """Publish an event or a status to the clients of the event interface.
 
     Attributes:
-        source: of a process event: address, boot identity of its supervisord, and its number
-            there: 1, 2, 3 … without holes. It is the same at every agent, and over restarts of
-            agents.
-        facts: of an event or the status of a process.
-        gone: the process or the application exists no longer; this is its last status.
+        source: for a process event, its address, the boot ID of its supervisord, and its event
+            number, which counts from 1 without gaps. It is the same on every agent and survives
+            agent restarts.
+        facts: additional details of a process event or process status.
+        gone: the process or application no longer exists, and this is its last status.
     """
 
     body: Body
@@ -51,14 +51,14 @@ class Publish:
 
 @dataclass(frozen=True, slots=True)
 class PublishRemoval:
-    """A process, an application or an address exists no longer; its last status was published."""
+    """Publish the removal of a process, application or address whose status is unchanged."""
 
     body: Body
 
 
 @dataclass(frozen=True, slots=True)
 class EventsBegin:
-    """Process events of an address that was never met are told from after this number on."""
+    """The process events of a newly seen address will be published starting after `number`."""
 
     address: str
     boot: str
@@ -67,11 +67,11 @@ class EventsBegin:
 
 @dataclass(frozen=True, slots=True)
 class EventGap:
-    """Process events of an address that nobody has: clients will never be told of them.
+    """A range of process events that no host has, and that clients will never receive.
 
     Attributes:
-        boot: identity of its supervisord.
-        first, last: their numbers there.
+        boot: the boot ID of the address's supervisord.
+        first, last: the numbers of the first and the last missing event.
     """
 
     address: str
@@ -82,30 +82,30 @@ class EventGap:
 
 @dataclass(frozen=True, slots=True)
 class LogEntry:
-    """Why something was decided: a line for the log, the transcript and the history.
+    """The reason for a decision, which goes to the log, the transcript and the history.
 
     Attributes:
-        reason: a short sentence without its variable parts, so that it can be searched for.
-        facts: names and values, in the order in which they read best.
-        level: `info` for what an operator wants to know, `warn` for what needs attention,
-            `debug` for what only a developer needs.
+        reason: a short message without variable parts, so that it can be searched for.
+        facts: the variable parts as names and values, in display order.
+        level: `warn` if it needs attention, `info` if it interests operators, and `debug` if it
+            interests only developers.
     """
 
     reason: str
-    facts: tuple[tuple[str, Fact], ...] = ()
+    facts: tuple[tuple[str, LogValue], ...] = ()
     level: Literal["debug", "info", "warn"] = "info"
 
 
 @dataclass(frozen=True, slots=True)
 class PersistFences:
-    """Keep these fence registers over restarts, before anything that follows is performed."""
+    """Save these fence records to disk before any later output is executed."""
 
     fences: tuple[Fence, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class PersistDesiredState:
-    """Save the desired state that the table lacks, before anything that follows is performed."""
+    """Save the desired state that the table lacks before any later output is executed."""
 
     records: tuple[DesiredState, ...]
 
@@ -119,7 +119,7 @@ class PersistRules:
 
 @dataclass(frozen=True, slots=True)
 class PersistAbsences:
-    """Keep these registers of absence over restarts."""
+    """Save these absence records to disk."""
 
     absences: tuple[Absence, ...]
 
@@ -140,11 +140,11 @@ class PersistRoster:
 
 @dataclass(frozen=True, slots=True)
 class RosterChanged:
-    """Keep the roster over restarts; link to the addresses that are new, and let go of the removed.
+    """Save the roster, connect to the added addresses, and disconnect from the removed ones.
 
     Attributes:
-        entries: all of them, by slot.
-        changed: those that are other than before.
+        entries: the whole roster, sorted by slot.
+        changed: the entries that are new or have changed.
     """
 
     entries: tuple[RosterEntry, ...]
@@ -168,7 +168,7 @@ class DirectorsChanged:
 
 @dataclass(frozen=True, slots=True)
 class SendHeartbeat:
-    """Beat: tell every peer."""
+    """Send a heartbeat to every peer."""
 
     heartbeat: Heartbeat
 
@@ -182,14 +182,14 @@ class AppendRecord:
 
 @dataclass(frozen=True, slots=True)
 class FetchStream:
-    """Ask for what was missed of a peer's stream, or for its whole list.
+    """Request the missed records of a peer's stream, or its process snapshot.
 
     Attributes:
         address: the owner of the stream.
-        incarnation: identity of its agent, as its last beat said it.
-        whole: the list is wanted even where the records alone would do.
-        via: another peer who hears it, when we do not; None to ask it itself.
-        had: the hosts that a list may leave out, None where the asked agent cannot do that.
+        incarnation: the incarnation of its agent, from its latest heartbeat.
+        whole: request a snapshot even if the missed records would be enough.
+        via: another peer to query because the owner is unreachable, or None to query the owner.
+        had: the hosts that the snapshot may omit, or None to request all of them at once.
     """
 
     address: str
@@ -200,34 +200,34 @@ class FetchStream:
 
 
 @dataclass(frozen=True, slots=True)
-class FetchPast:
-    """Ask a peer for process events that were not heard here; answered by `PastReceived`.
+class FetchHistory:
+    """Request missed process events from a peer. The response is `HistoryReceived`.
 
     Attributes:
-        address: the peer; our own address stands for the durable stream of a hub.
+        address: the peer. In NATS mode, the local address stands for the JetStream event stream.
     """
 
     address: str
-    wanted: PastWanted
+    wanted: HistoryQuery
 
 
 @dataclass(frozen=True, slots=True)
 class CutLink:
-    """Take nothing from this peer any more and give it nothing; answered by `LinkCut`."""
+    """Stop exchanging messages with a peer. `LinkCut` confirms this."""
 
     address: str
 
 
 @dataclass(frozen=True, slots=True)
 class RestoreLink:
-    """Make the link to a peer that was cut anew."""
+    """Reconnect to a peer after `CutLink`."""
 
     address: str
 
 
 @dataclass(frozen=True, slots=True)
 class SendCall:
-    """Ask a peer to do something; it answers once, or never."""
+    """Send a call to a peer, which responds at most once."""
 
     address: str
     call: Call
@@ -235,7 +235,7 @@ class SendCall:
 
 @dataclass(frozen=True, slots=True)
 class SendCallResult:
-    """Tell a peer what became of its call."""
+    """Send a peer the result of its call."""
 
     address: str
     answer: CallResult
@@ -243,14 +243,14 @@ class SendCallResult:
 
 @dataclass(frozen=True, slots=True)
 class ReadLease:
-    """Read the key of the lease; answered by `LeaseResult` once, or never."""
+    """Read the master lease from NATS. At most one `LeaseResult` follows."""
 
     number: int
 
 
 @dataclass(frozen=True, slots=True)
 class WriteLease:
-    """Write the key of the lease if it still has this revision; answered like `ReadLease`."""
+    """Write the master lease if its key still has `revision`. At most one `LeaseResult` follows."""
 
     number: int
     revision: int
@@ -297,11 +297,12 @@ class WriteTableStream:
 
 @dataclass(frozen=True, slots=True)
 class ProbeTarget:
-    """A supervisord whose witness is attended.
+    """A supervisord that is monitored with liveness probes.
 
     Attributes:
-        secret: what its answers are proved by.
-        ask: it is asked at every tick; else a connection is held, so that its end shows at once.
+        secret: the secret that authenticates its responses.
+        ask: probe it at every tick. Otherwise a connection is only held open, so that the death of
+            supervisord is noticed immediately.
         ip, port: the IP address and `internal_port` that the host has reported, if any.
     """
 
@@ -314,9 +315,9 @@ class ProbeTarget:
 
 @dataclass(frozen=True, slots=True)
 class MonitorProbes:
-    """Attend these witnesses, and no others; answered by `ProbeReport`, again and again."""
+    """Monitor exactly these supervisords from now on. The results arrive as `ProbeReport`."""
 
-    held: tuple[ProbeTarget, ...]
+    targets: tuple[ProbeTarget, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -328,7 +329,7 @@ class ProbeHolders:
 
 @dataclass(frozen=True, slots=True)
 class SendNameMessage:
-    """Send a claim to a director, or a verdict to the machines that use the name of a peer."""
+    """Send a name claim to a director, or a decision to the machines that use a peer's name."""
 
     address: str
     message: NameMessage
@@ -339,14 +340,13 @@ class SendNameMessage:
 
 @dataclass(frozen=True, slots=True)
 class RunLocal:
-    """Have the local supervisord, or this agent, do something; answered by `LocalResult`.
+    """Execute an action in the local supervisord or in this agent. `LocalResult` follows.
 
-    Attributes:
-        run: as in `Call`.
+    The fields have the same meaning as in `Call`.
     """
 
     call_id: str
-    verb: RpcAction
+    action: RpcAction
     namespec: str
     argument: str
     cause: str = ""
@@ -365,12 +365,12 @@ class InstructPlugin:
 
 @dataclass(frozen=True, slots=True)
 class CompleteRequest:
-    """Tell an operator what became of an order.
+    """Return the result of a request to the operator.
 
     Attributes:
-        fault: name of the fault among Supervisor's `Faults`, '' when it was done.
-        text: why not, and what to do.
-        result: what was asked for, '' when that is only that it be done.
+        fault: the name of one of Supervisor's `Faults`, or '' on success.
+        text: the error message, with a hint.
+        result: the requested data, or '' if the request returns none.
     """
 
     request: RequestId
@@ -392,7 +392,7 @@ BusOutput = (
     SendHeartbeat
     | AppendRecord
     | FetchStream
-    | FetchPast
+    | FetchHistory
     | CutLink
     | RestoreLink
     | SendCall

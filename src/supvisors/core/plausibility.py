@@ -1,11 +1,13 @@
-"""Bounds for numbers from outside: a number that only rises must leave room above it.
+"""Upper bounds for the counters and timestamps that peers send.
 
-Invariants: whatever is plausible here, the next higher one is plausible a second later: nobody can
-write a number after which nothing counts any more.
+The highest epoch, generation or timestamp wins. A peer that sent the largest possible number could
+therefore block all later updates. To prevent this, the bounds rise with the clock: if a number is
+accepted now, the next higher number is accepted one second later.
 
-Epochs and generations rise by one when somebody is elected, or a fence is lifted. That happens less
-than once in a second, so that they stay below the seconds since 1970. Stamps are dates: clocks of
-machines without a battery are wrong by decades, and are no reason to refuse a wish.
+Epochs and generations rise by one for each election or lifted fence. That happens less than once
+per second, so they stay below the number of seconds since 1970. The bound for timestamps is
+generous, because the clock of a machine without a battery can be wrong by decades, and that is no
+reason to reject its commands.
 """
 
 from __future__ import annotations
@@ -25,34 +27,26 @@ from supvisors.core.records import (
 )
 from supvisors.runs import ProgramReport, Run, RunCommand
 
-#: How far the clocks of two hosts may be apart for a count, and for a date.
+#: The tolerated clock difference between hosts: a day for counters, a century for timestamps.
 DAY_NS: Final = 86_400 * NS_PER_S
 CENTURY_NS: Final = 36_525 * DAY_NS
-#: How long a peer may have us wait: for its return after a good-bye, or with what it asks for.
-#: Agents ask for seconds.
+#: The longest grace period or call timeout that a peer may request. Agents normally request a few
+#: seconds.
 WAIT_MAX_S: Final = 600
 
 
-def is_count(number: int, wall_ns: int) -> bool:
-    """Tell whether so many elections, or lifted fences, can have been.
-
-    Args:
-        wall_ns: now, in POSIX ns.
-    """
+def is_plausible_counter(number: int, wall_ns: int) -> bool:
+    """Return whether an epoch or a fence generation is possible at `wall_ns` (POSIX ns)."""
     return number * NS_PER_S <= max(0, wall_ns) + DAY_NS
 
 
-def is_stamp(stamp: int, wall_ns: int) -> bool:
-    """Tell whether the stamp of a register can be the date of a clock, in POSIX ns.
-
-    Args:
-        wall_ns: now, in POSIX ns.
-    """
+def is_plausible_timestamp(stamp: int, wall_ns: int) -> bool:
+    """Return whether a timestamp is at most a century after `wall_ns`. Both are in POSIX ns."""
     return stamp <= max(0, wall_ns) + CENTURY_NS
 
 
-def is_wait(seconds: int) -> bool:
-    """Tell whether a peer may have us wait so long."""
+def is_plausible_wait(seconds: int) -> bool:
+    """Return whether a grace period or timeout that a peer requests is within the limit."""
     return seconds <= WAIT_MAX_S
 
 
@@ -61,14 +55,16 @@ def is_plausible_run(run: Run | RunCommand, wall_ns: int) -> bool:
 
     IDs and rounds have the same bound as timestamps, because that bound rises faster than they do.
     """
-    return is_stamp(max(run.run_id, run.generation, run.round), wall_ns)
+    return is_plausible_timestamp(max(run.run_id, run.generation, run.round), wall_ns)
 
 
 def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> bool:
     """Return whether the IDs and timestamps in reports leave room for higher ones."""
     for report in reports:
         run = report.run
-        if not is_stamp(max(report.highest_run_id, run.stopped_at if run else 0), wall_ns):
+        if not is_plausible_timestamp(
+            max(report.highest_run_id, run.stopped_at if run else 0), wall_ns
+        ):
             return False
         if run is not None and not is_plausible_run(run, wall_ns):
             return False
@@ -82,11 +78,11 @@ def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
     clock, so a member could otherwise make a director with a slower clock reject a whole batch.
     """
     if isinstance(record, DirectorRecord):
-        return is_stamp(record.stamp, wall_ns)
+        return is_plausible_timestamp(record.stamp, wall_ns)
     if isinstance(record, ApplicationRecord):
-        return is_stamp(record.round, wall_ns)
+        return is_plausible_timestamp(record.round, wall_ns)
     if isinstance(record, DesiredState | Assignment | RulesRecord):
-        return is_stamp(record.timestamp, wall_ns)
+        return is_plausible_timestamp(record.timestamp, wall_ns)
     return True
 
 
@@ -100,19 +96,15 @@ def is_plausible_backup(backup: Backup, wall_ns: int) -> bool:
 
 
 def are_plausible(
-    registers: Iterable[Fence | Absence | DesiredState | RosterEntry], wall_ns: int
+    records: Iterable[Fence | Absence | DesiredState | RosterEntry], wall_ns: int
 ) -> bool:
-    """Tell whether registers leave room for newer ones.
-
-    Args:
-        wall_ns: now, in POSIX ns.
-    """
-    return all(_is_plausible(register, wall_ns) for register in registers)
+    """Return whether newer records could still supersede these ones at `wall_ns` (POSIX ns)."""
+    return all(_is_plausible(record, wall_ns) for record in records)
 
 
-def _is_plausible(register: Fence | Absence | DesiredState | RosterEntry, wall_ns: int) -> bool:
-    if isinstance(register, Fence):
-        return is_count(register.generation, wall_ns)
-    if isinstance(register, DesiredState):
-        return is_stamp(register.timestamp, wall_ns)
-    return is_stamp(register.stamp, wall_ns)
+def _is_plausible(record: Fence | Absence | DesiredState | RosterEntry, wall_ns: int) -> bool:
+    if isinstance(record, Fence):
+        return is_plausible_counter(record.generation, wall_ns)
+    if isinstance(record, DesiredState):
+        return is_plausible_timestamp(record.timestamp, wall_ns)
+    return is_plausible_timestamp(record.stamp, wall_ns)

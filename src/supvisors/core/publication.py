@@ -1,8 +1,9 @@
-"""The statuses that clients are told, and their order (semantics, section 2).
+"""Publishes status changes to clients, in the order of docs/internals/semantics.md, section 2.
 
-Invariants: every change of a published object is published, and nothing is repeated but
-`address`, whose dates are refreshed; `process` before its `application`, and that before the
-`address` whose loading changed with it; after a bulk no application flaps.
+Every change of a status is published. An unchanged status is not repeated, except for `address`,
+whose timestamps are refreshed. A `process` status precedes that of its `application`, which
+precedes that of the `address` whose loading has changed. When many processes change together, each
+application is published once, so its state does not flap.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import ProcessTable
 from supvisors.model import ApplicationState, ApplicationStatus, ProcessFacts
 
-#: Most processes of a site have the same facts, and whoever keeps their statuses shares them.
+#: Most processes have identical facts. Sharing one instance saves memory wherever statuses are
+#: stored.
 _shared_facts: Final = lru_cache(maxsize=64)(ProcessFacts.of)
 
 
@@ -39,7 +41,7 @@ class StatusPublisher:
         self._progress: dict[str, Progress] = {}
 
     def applications(self) -> list[ApplicationStatus]:
-        """Return what clients were told of each application, by name."""
+        """Return the last published status of each application, sorted by name."""
         return self._applications.statuses()
 
     def process(self, process: Process) -> None:
@@ -66,20 +68,20 @@ class StatusPublisher:
         for group in dict.fromkeys(process.group for process in touched):
             self._application(group)
 
-    def reread(self, rules: RuleBook) -> None:
-        """Let other rules be in force, and publish what changes with them."""
-        told = [process for process in self._processes if process.status is not None]
+    def set_rules(self, rules: RuleBook) -> None:
+        """Activate new rules, and publish the application statuses that change as a result."""
+        published = [process for process in self._processes if process.status is not None]
         self._processes.reread(rules)
-        for process in told:
+        for process in published:
             self._count(process)
             self._note_conflict(process)
-        for group in dict.fromkeys(process.group for process in told):
+        for group in dict.fromkeys(process.group for process in published):
             self._application(group)
 
     def loading(self, address: Address) -> None:
         """Publish the status of an address if its loading changed."""
-        told = address.status
-        if told is not None and told.loading != self._processes.loading(address):
+        published = address.status
+        if published is not None and published.loading != self._processes.loading(address):
             self.address(address)
 
     def address(self, address: Address) -> None:
@@ -88,12 +90,12 @@ class StatusPublisher:
         self._outbox.emit(Publish(address.status))
 
     def removed(self, address: Address) -> None:
-        """Publish that an address belongs to the site no longer."""
+        """Publish that an address has been removed from the cluster."""
         if address.status is not None:
             self._outbox.emit(PublishRemoval(address.status))
 
     def _process(self, process: Process) -> bool:
-        """Publish the status of a process if it changed; return whether its application may."""
+        """Publish a changed or removed process; return whether its application needs a refresh."""
         before = process.status
         after = self._processes.refresh(process)
         self._note_conflict(process)
@@ -107,7 +109,7 @@ class StatusPublisher:
         return True
 
     def _count(self, process: Process) -> None:
-        """Let its application count a process as it is now."""
+        """Update the contribution of a process to the status of its application."""
         share = None
         if process.status is not None and process.infos:
             progress = self._progress.get(process.namespec, NO_PROGRESS)
@@ -131,7 +133,7 @@ class StatusPublisher:
 
 
 def _facts_of(process: Process) -> ProcessFacts:
-    """Return the facts of the newest info of a process, and why it is in its state."""
+    """Return the exit details, restart count and cause from the newest info of a process."""
     info = process.newest_info
     return (
         _shared_facts(info.exit, info.restarts, process.cause)

@@ -144,7 +144,7 @@ class DesiredState:
 
     @property
     def is_stopped(self) -> bool:
-        """Whether a stop, or for a host a drain, is in force."""
+        """Whether a stop, or for a host a drain, is the latest command."""
         return self.stop.timestamp > self.start.timestamp
 
     @property
@@ -290,7 +290,7 @@ class Machine:
 
 @dataclass(frozen=True, slots=True)
 class HostRecord:
-    """What a new master needs to know about a host from which it has received no heartbeat.
+    """The identity of a host, for a new master that has received no heartbeat from it.
 
     Attributes:
         incarnation: of its supervisord.

@@ -1,4 +1,4 @@
-"""The texts of refusals that both the command table and the master give."""
+"""Error messages that both the command handlers and the master use to reject a request."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ USER_STRATEGY: Final = (
 
 
 def disabled(named: str) -> str:
-    """Return why a disabled process or group is not started, and the cure."""
+    """Return the message for an attempt to start a disabled process or group."""
     return f"{named} is disabled. Hint: run 'supvisors enable {named}' first"
 
 
 def not_in_conflict(named: str) -> str:
-    """Return why no copy of a process or group can be chosen."""
+    """Return the message for a `keep` request about a process or group without a conflict."""
     return (
         f"{named} is not in conflict, so there is no copy to choose. Hint: 'supvisors conflicts' "
         "lists the conflicts, and 'supvisors move' moves a program"
@@ -28,10 +28,10 @@ def not_in_conflict(named: str) -> str:
 
 
 def extra_arguments(namespec: str, allowed: ExtraArgs, *, is_here: bool = False) -> str:
-    """Return why nobody may add arguments to a program, and what to do; '' when one may.
+    """Return why a program does not accept extra arguments, or '' if it accepts them.
 
     Args:
-        is_here: it is started on the very host where the operator is.
+        is_here: the program is started on the host that received the operator's command.
     """
     if allowed is ExtraArgs.NONE:
         return (

@@ -1,4 +1,4 @@
-"""The reports of this agent: its heartbeat, its snapshot for peers, its view for operators."""
+"""Builds this agent's heartbeats, its snapshots for peers, and its view for operators."""
 
 from __future__ import annotations
 
@@ -14,30 +14,31 @@ from supvisors.core.messages import Digests, Heartbeat, HostLost, HostSets, Peer
 from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import EVERY, Mask, format_mask, lowest, parse_mask
+from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.state.process_table import reports_on
 from supvisors.core.view import ClusterView, LeaseState, ReachableDirector, Statuses
 from supvisors.model import AddressState, AddressStatus
 
-#: Lost hosts in one list, and as many silent ones; an asker that lacks more asks again.
+#: The most lost hosts in one snapshot, and the most silent ones. A requester that lacks more
+#: fetches another page.
 PAGE_HOSTS: Final = 16
 
 
 class _Masks(NamedTuple):
     """The sets of `PeerSets`, in their order."""
 
-    unheard: Mask = 0
-    late: Mask = 0
-    unlisted: Mask = 0
-    silent: Mask = 0
-    unknown: Mask = 0
+    unreachable: AddressSet = NO_ADDRESSES
+    late: AddressSet = NO_ADDRESSES
+    not_running: AddressSet = NO_ADDRESSES
+    silent: AddressSet = NO_ADDRESSES
+    unknown: AddressSet = NO_ADDRESSES
 
 
 class _Names(NamedTuple):
-    """The addresses that the long form of a beat names."""
+    """The address names in the long form of a heartbeat."""
 
-    heard: tuple[str, ...] = ()
+    reachable: tuple[str, ...] = ()
     running: tuple[str, ...] = ()
     late: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
@@ -47,10 +48,10 @@ _NO_NAMES: Final = _Names()
 
 
 class SelfReport:
-    """Makes the reports for peers and operators.
+    """Reads the state of the core and builds heartbeats, snapshots and views from it.
 
     Args:
-        witness: the secret by which our supervisord proves that it lives, '' when it has none.
+        probe_secret: see `Core`.
         endpoint: see `CoreOptions`.
     """
 
@@ -60,7 +61,7 @@ class SelfReport:
         coordinator: Coordinator,
         tap: LocalTap,
         orchestrator: Orchestrator,
-        witness: str,
+        probe_secret: str,
         endpoint: tuple[str, int] | None,
     ) -> None:
         self._addresses = shared.addresses
@@ -81,39 +82,44 @@ class SelfReport:
         self._detector = coordinator.detector
         self._tap = tap
         self._orchestrator = orchestrator
-        self._witness = witness
-        #: the roster's digests; the same with the rules in force; those without their options
-        self._compared = self._digests = self._roster.digests
+        self._probe_secret = probe_secret
+        #: The roster's digests, a copy with the digest of the active rules, and a copy of that
+        #: without the option values.
+        self._roster_digests = self._roster.digests
+        self._digests = self._roster.digests
         self._short_digests = replace(self._digests, options=())
         self._masks = _Masks()
         self._sets = PeerSets()
-        self._named = (0, 0, 0, 0)
+        self._named = (NO_ADDRESSES,) * 4
         self._names = _NO_NAMES
 
     @property
     def digests(self) -> Digests:
-        """Those of the addresses, the options and the rules that are in force here."""
-        compared = self._roster.digests
+        """The digests of the address list, the options and the active rules."""
+        roster_digests = self._roster.digests
         rules = self._orchestrator.rules.digest
-        if compared is not self._compared or rules != self._digests.rules:
-            self._compared = compared
-            self._digests = replace(compared, rules=rules)
+        if roster_digests is not self._roster_digests or rules != self._digests.rules:
+            self._roster_digests = roster_digests
+            self._digests = replace(roster_digests, rules=rules)
             self._short_digests = replace(self._digests, options=())
         return self._digests
 
     def heartbeat(self, number: int) -> Heartbeat:
-        """Return the heartbeat of this number."""
+        """Build the heartbeat with the given sequence number."""
         leadership = self._leadership
         detector = self._detector
         membership = self._membership
         leads = leadership.leads
         digests = self.digests
         is_member = self._directors.is_member
-        vouched = membership.vouched & membership.judges  # none: others may hear us all the same
-        # a host that is gone keeps the roster that it had, and must not keep all beats long
-        is_long = membership.unlike & (vouched if self._roster.has_changed else EVERY) != 0
-        self._write_sets(leads)
-        tells_absences = is_long or is_member or not vouched or vouched & ~self._absences.agreeing
+        # If this set is empty, other hosts may still receive our heartbeats.
+        alive = membership.presumed_alive & membership.observers
+        # A lost host keeps its outdated roster, which must not force the long form for ever.
+        is_long = membership.needs_long_form.intersects(
+            alive if self._roster.has_changed else EVERY_ADDRESS
+        )
+        self._update_peer_sets(leads)
+        sends_absences = is_long or is_member or not alive or alive - self._absences.agreeing
         names = self._long_form() if is_long or is_member else _NO_NAMES
         has_version = leads and self._directors.has_members
         store = self._coordinator.store
@@ -122,20 +128,20 @@ class SelfReport:
             self._system_state.state,
             leads,
             leadership.vote,
-            leadership.highest_epoch_obeyed,
+            leadership.highest_epoch_followed,
             names.unknown,
             self._local.stream.boot is not None,
-            names.heard,
+            names.reachable,
             names.running,
             self._membership.fences.all(),
             digests if is_long else self._short_digests,
             orphaned=self._tap.is_orphaned,
             follows=leadership.master is not None and not leads,
             late=names.late,
-            away=tuple(detector.away(names_all=is_long) if leads else detector.answers()),
-            absences=self._absences.said(leads) if tells_absences else (),
-            witness=self._witness,
-            troubles=(*self._tap.troubles, *store.warnings),
+            away=tuple(detector.away(names_all=is_long) if leads else detector.probe_results()),
+            absences=self._absences.for_heartbeat(leads) if sends_absences else (),
+            probe_secret=self._probe_secret,
+            warnings=(*self._tap.warnings, *store.warnings),
             table_batch=store.committed_batch,
             lacks_quorum=self._coordinator.lacks_quorum,
             is_member=is_member,
@@ -154,50 +160,54 @@ class SelfReport:
             endpoint=self._endpoint,
         )
 
-    def _write_sets(self, leads: bool) -> None:
-        """Write what a beat says of other addresses, if that has changed."""
-        vouched = self._membership.vouched
+    def _update_peer_sets(self, leads: bool) -> None:
+        """Rebuild the `PeerSets` for the heartbeat if any of the sets has changed."""
+        alive = self._membership.presumed_alive
         masks = _Masks(
-            self._addresses.others & ~vouched,
-            vouched & self._membership.late,
-            vouched & ~self._addresses.in_state(AddressState.RUNNING),
-            self._detector.silent if leads else 0,
-            self._losses.unknown if leads else 0,
+            self._addresses.others - alive,
+            alive & self._membership.late,
+            alive - self._addresses.in_state(AddressState.RUNNING),
+            self._detector.silent if leads else NO_ADDRESSES,
+            self._losses.unknown if leads else NO_ADDRESSES,
         )
         if masks != self._masks:
             self._masks = masks
-            self._sets = PeerSets(*map(format_mask, masks))
+            self._sets = PeerSets(*map(AddressSet.format, masks))
 
     def _long_form(self) -> _Names:
-        heard = self._addresses.others & ~self._masks.unheard
+        reachable = self._addresses.others - self._masks.unreachable
         running = self._addresses.in_state(AddressState.RUNNING)
-        masks = heard, running, self._masks.late, self._masks.unknown
+        masks = reachable, running, self._masks.late, self._masks.unknown
         if masks != self._named:
             names = (tuple(a.name for a in self._addresses.of(mask)) for mask in masks)
             self._named = masks
             self._names = _Names(*names)
         return self._names
 
-    def _unheard(self) -> Mask:
-        """Return the peers whose agents seem to be down, so that a joiner cannot ask them."""
+    def _agents_down(self) -> AddressSet:
+        """Return the peers whose agents seem to be down, which a joining host cannot query."""
         down = self._membership.late | self._membership.leaving
         silent, running = map(self._addresses.in_state, (AddressState.SILENT, AddressState.RUNNING))
         return (silent | (running & down)) & self._addresses.others
 
     def peer_list(self, address: str, had: HostSets | None) -> PeerSnapshot | None:
-        """Return what a peer that fetches is answered; see `Core.peer_list`."""
+        """Return the process snapshot for a peer's fetch; see `Core.peer_list`."""
         known = self._addresses.get(address)
         if known is None or known.stream.boot is None:
             return None
         is_ours = known is self._local
-        is_heard = self._membership.hears(known) and known.stream.loaded_incarnation is not None
-        if not is_ours and not is_heard:
+        is_reachable = (
+            self._membership.is_reachable(known) and known.stream.loaded_incarnation is not None
+        )
+        if not is_ours and not is_reachable:
             return None
         if had is not None and had.member:
             return self._for_member(had) if is_ours else None
         has_roster = had is not None and had.roster
-        # the desired state counts only in the snapshot of a director
-        has_desired = self._directors.may(address) and self._directors.may(self._local.name)
+        # The desired state is valid only in the snapshot of a director.
+        has_desired = self._directors.includes(address) and self._directors.includes(
+            self._local.name
+        )
         lost, silent, left_out = self._page(known, None if has_roster else had)
         return PeerSnapshot(
             known.stream.boot,
@@ -216,10 +226,10 @@ class SelfReport:
         )
 
     def _for_member(self, had: HostSets) -> PeerSnapshot | None:
-        """Return what a member is answered, None until its processes are known here.
+        """Return the snapshot for a member, or None until its processes are known here.
 
-        The numbers say how new the answer is: the member's last record that was heard here, and the
-        version of the desired state.
+        Two fields show how recent the response is: `tap_seq` is the last record received from the
+        member, and `tap_number` is the version of the desired state.
         """
         member = self._addresses.peer(had.member)
         if member is None or member.state is not AddressState.RUNNING or member.stream.boot is None:
@@ -235,7 +245,9 @@ class SelfReport:
             (),
             desired=records,
             tap_number=desired.version,
-            roster=self._roster.all() if had.roster and self._directors.may(had.member) else (),
+            roster=self._roster.all()
+            if had.roster and self._directors.includes(had.member)
+            else (),
             locations=locations,
             timestamp=desired.timestamp,
             rules=rules if rules.timestamp != had.rules_timestamp else None,
@@ -244,22 +256,23 @@ class SelfReport:
     def _page(
         self, owner: Address, had: HostSets | None
     ) -> tuple[tuple[HostLost, ...], tuple[HostLost, ...], HostSets | None]:
-        """Return `lost`, `silent` and `left_out` of the list of an address."""
+        """Return the fields `lost`, `silent` and `left_out` for the snapshot of an address."""
         is_ours = owner is self._local
-        verdicts = self._losses.known if is_ours else owner.claims.lost
-        silent = self._losses.silent(self._unheard()) if is_ours else 0
+        losses = self._losses.known if is_ours else owner.claims.lost
+        silent = self._losses.silent(self._agents_down()) if is_ours else NO_ADDRESSES
         if had is None:
-            lost = tuple(verdicts[name] for name in sorted(verdicts))
-            return lost, self._losses.last_words(silent), None
-        # only the master's verdicts count; a list stands for the testimony that it may have missed
+            lost = tuple(losses[name] for name in sorted(losses))
+            return lost, self._losses.last_known_states(silent), None
+        # Only the master's loss records are valid. A follower sends just those that it has reported
+        # to the master, in case the master missed them.
         is_follower = is_ours and not self._leadership.leads
-        known = self._losses.testified if is_follower else self._addresses.mask(verdicts)
-        told = _page_of(known & ~parse_mask(had.lost))
-        told_silent = _page_of(silent & ~parse_mask(had.silent))
+        known = self._losses.reported_to_master if is_follower else self._addresses.set_of(losses)
+        page_lost = (known - AddressSet.parse(had.lost)).first(PAGE_HOSTS)
+        page_silent = (silent - AddressSet.parse(had.silent)).first(PAGE_HOSTS)
         return (
-            tuple(verdicts[host.name] for host in self._addresses.of(told)),
-            self._losses.last_words(told_silent),
-            HostSets(format_mask(known & ~told), format_mask(silent & ~told_silent)),
+            tuple(losses[host.name] for host in self._addresses.of(page_lost)),
+            self._losses.last_known_states(page_silent),
+            HostSets((known - page_lost).format(), (silent - page_silent).format()),
         )
 
     def statuses(self) -> Statuses:
@@ -274,7 +287,7 @@ class SelfReport:
         )
 
     def view(self) -> ClusterView:
-        """Return all that is known. The cost grows with the number of processes."""
+        """Return the whole cluster state. The cost grows with the number of processes."""
         now = self._clock.now
         master = self._leadership.master
         vote = self._leadership.vote
@@ -320,11 +333,13 @@ class SelfReport:
         return tuple(a.status for a in self._addresses if a.status is not None)
 
     def directors(self) -> tuple[ReachableDirector, ...]:
-        """Return the directors whose beats come here in time; see `Core.directors`."""
+        """Return the directors whose heartbeats arrive on time."""
         if self._coordinator.own_name.is_suspended or self._roster.has_left:
             return ()
         membership = self._membership
-        heard = membership.usable & membership.directors & ~(membership.late | membership.leaving)
+        reachable = (membership.usable & membership.directors) - (
+            membership.late | membership.leaving
+        )
         return tuple(
             ReachableDirector(
                 each.name,
@@ -333,12 +348,12 @@ class SelfReport:
                 each.heartbeat.state,
                 each.heartbeat.is_starting,
             )
-            for each in self._addresses.of(heard)
+            for each in self._addresses.of(reachable)
             if each.heartbeat is not None
         )
 
     def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
-        """Return what each address says of one process."""
+        """Return each address's report on one process."""
         process = self._processes.find(named)
         return reports_on([process]) if process is not None else ()
 
@@ -346,13 +361,5 @@ class SelfReport:
         """Yield each address that is RUNNING with the digest of its rules."""
         for address in self._addresses:
             if address.state is AddressState.RUNNING:
-                said = self.digests if address.heartbeat is None else address.heartbeat.digests
-                yield address.name, said.rules
-
-
-def _page_of(hosts: Mask) -> Mask:
-    """Return the first `PAGE_HOSTS` of these hosts."""
-    rest = hosts
-    for _ in range(min(PAGE_HOSTS, hosts.bit_count())):
-        rest ^= lowest(rest)
-    return hosts ^ rest
+                digests = self.digests if address.heartbeat is None else address.heartbeat.digests
+                yield address.name, digests.rules

@@ -1,6 +1,7 @@
-"""The contract between the core and the rules, wherever they come from.
+"""The interface through which the core reads rules, whatever their source.
 
-Invariants: what is not managed has the default rules (semantics, section 9).
+Unmanaged applications and their processes have the default rules (docs/internals/semantics.md,
+section 9).
 """
 
 from __future__ import annotations
@@ -16,14 +17,14 @@ _NO_PROCESS_RULE: Final = ProcessRule()
 
 
 class RuleBook(Protocol):
-    """The rules of an operator. A process need not exist to be asked for."""
+    """Looks up rules by name. The application or process does not have to exist."""
 
     @property
     def applications(self) -> Iterable[str]:
         """The names of the managed applications."""
 
     def is_managed(self, application: str) -> bool:
-        """Tell whether the rules name an application."""
+        """Return whether the rules mention an application."""
 
     def application(self, name: str) -> ApplicationRule:
         """Return the rule of an application, the default when it is not managed."""

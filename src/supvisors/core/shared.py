@@ -1,4 +1,4 @@
-"""The one value that all parts of the core share."""
+"""The objects that all components of the core share."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from supvisors.core.state.reports import Reports
 
 @dataclass(frozen=True, slots=True)
 class Shared:
-    """The known state, the outputs and the time; `Core` makes it once."""
+    """The cluster state, the output queue and the clock. `Core` creates one instance."""
 
     addresses: AddressTable
     processes: ProcessTable

@@ -1,4 +1,4 @@
-"""The values in which the core shows its state to commands."""
+"""Read-only views of the core's state, for the command handlers."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from supvisors.model import (
     Transition,
 )
 
-Wanted = Literal["auto", "started", "stopped", "disabled", "drained"]
+IntentState = Literal["auto", "started", "stopped", "disabled", "drained"]
 #: The intents that keep a process from starting.
-HELD: Final[frozenset[Wanted]] = frozenset({"stopped", "disabled"})
+HELD: Final[frozenset[IntentState]] = frozenset({"stopped", "disabled"})
 
 
-def copy_name(namespec: str, address: str) -> str:
+def replica_name(namespec: str, address: str) -> str:
     """Return the name of a replica's intent."""
     return f"{namespec} at {address}"
 
@@ -34,14 +34,14 @@ class Intent:
     """The command that currently applies to a program, a replica or a host.
 
     Attributes:
-        name: a namespec, the result of `copy_name`, or a host.
+        name: a namespec, the result of `replica_name`, or a host.
         stamp: the command's hybrid timestamp, in POSIX ns.
         by: the host that received the command.
     """
 
     kind: Literal["process", "address"]
     name: str
-    wanted: Wanted
+    wanted: IntentState
     stamp: int
     by: str
     why: str = ""
@@ -54,14 +54,14 @@ class PlanStatus:
     Attributes:
         plan_id: for a command, its request ID. If the command starts or stops several whole
             applications, `/APPLICATION` follows.
-        verb: "stop" while any of the slots is stopping.
-        application: the one that is started or stopped as a whole, otherwise ''.
-        waiting: the namespecs whose turn has not come.
+        action: "stop" while any of the slots is stopping.
+        application: the application that is started or stopped as a whole, otherwise ''.
+        waiting: the namespecs that are still waiting to start or stop.
         active: the namespecs that are starting or stopping.
     """
 
     plan_id: str
-    verb: Literal["start", "stop"]
+    action: Literal["start", "stop"]
     application: str = ""
     waiting: tuple[str, ...] = ()
     active: tuple[str, ...] = ()
@@ -70,10 +70,10 @@ class PlanStatus:
 
 @dataclass(frozen=True, slots=True)
 class ReachableDirector:
-    """A director, as its last beat shows it.
+    """A director, as described by its latest heartbeat.
 
     Attributes:
-        sent_ms: date of that beat on its own clock, in POSIX ms.
+        sent_ms: when that heartbeat was sent, by the director's clock, in POSIX ms.
         is_starting: see `Heartbeat`.
     """
 
@@ -86,11 +86,11 @@ class ReachableDirector:
 
 @dataclass(frozen=True, slots=True)
 class LeaseState:
-    """The lease of a hub, as a director has last seen it.
+    """The master lease in NATS mode, as a director last saw it.
 
     Attributes:
-        holder: '' after it was given back.
-        age_s: since its last renewal was seen.
+        holder: the master's address, or '' if the lease was released.
+        age_s: the time since the last renewal was seen.
     """
 
     holder: str
@@ -110,31 +110,32 @@ class Statuses(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ClusterView:
-    """All that is known at one instant. The statuses are the ones that clients were told.
+    """A snapshot of the whole cluster state. The statuses are those last published to clients.
 
     Attributes:
-        master: the address that leads, None without one.
-        addresses: in list order.
-        applications, processes: by name.
-        infos: what each address says of each process, by process, then in list order.
-        conflicts: namespecs of the processes that run more often than their rule wants.
-        dropped: for each address that is not heard, how many messages of it were dropped.
-        warnings: what an operator should look at, in sentences.
-        fences: the registers that are known, by address.
-        epoch: of the vote of this agent, 0 before the first.
-        local: the address whose agent this is.
-        plans: the plans under way, by id.
-        intents: the commands that currently apply, by kind and name.
-        has_quorum: as many addresses hear each other as a master needs.
-        absences: the registers of who is away on purpose, by address.
-        rules: of each address that is RUNNING the digest of its rules, '' without any.
-        notes: facts that an operator should know and that need no cure, in sentences.
+        master: the master's address, or None if there is no master.
+        addresses: in address list order.
+        applications, processes: sorted by name.
+        infos: each address's report on each process, sorted by process and then by address list
+            order.
+        conflicts: the namespecs of the processes that run on more hosts than their rule allows.
+        dropped: the number of dropped messages for each sender that is being ignored.
+        warnings: messages about problems that an operator should check.
+        fences: all known fence records, sorted by address.
+        epoch: the epoch of this agent's vote, or 0 before its first vote.
+        local: this agent's address.
+        plans: the plans in progress, sorted by ID.
+        intents: the commands that currently apply, sorted by kind and name.
+        has_quorum: enough hosts can reach each other to elect a master.
+        absences: the records of hosts that are switched off on purpose, sorted by address.
+        rules: each RUNNING address with the digest of its rules, or '' if it has none.
+        notes: informational messages that need no action.
         quorum: how many of the voters a master needs.
         voters: the hosts that count for the quorum.
         needs_recovery: `supvisors cluster recover` could restore the quorum at this host.
-        why_no_master: the explanation among the warnings, or '' while there is a master.
-        directors: the addresses that may lead, none for every one.
-        lease: None but at a director on a hub that has seen one.
+        why_no_master: the warning that explains the lack of a master, or '' if there is one.
+        directors: the addresses that may become master; empty if every address may.
+        lease: the master lease, if this host is a director in NATS mode and has seen one.
         is_partial: the statuses include last known ones, but `infos` covers only this host.
     """
 
@@ -184,17 +185,17 @@ class SlotStatus:
 
 
 @dataclass(frozen=True, slots=True)
-class Why:
-    """Why a process is what it is.
+class ProcessExplanation:
+    """The facts that explain the state of a process, for `supvisors why`.
 
     Attributes:
-        managed: the rules name its application.
+        managed: the rules mention its application.
         wanted: the command that currently applies, or None if only the rules apply.
         decided: why it is shown as FATAL, or which failure blocks its start; otherwise ''.
-        places: each address, and why the process cannot start there, '' when it can.
-        restarts: how often it was started again without an operator or a plan.
-        transitions: the last ones, oldest first.
-        slots: by host. An unmanaged program has none unless Supvisors has started it.
+        places: each address with the reason why the process cannot start there, or '' if it can.
+        restarts: how often it was restarted without an operator or a plan.
+        transitions: its latest state changes, oldest first.
+        slots: sorted by host. An unmanaged program has none unless Supvisors has started it.
         arguments: the extra arguments of its next start.
     """
 

@@ -1,1 +1,1 @@
-"""Membership, election and failure detection; the desired state."""
+"""Cluster membership, master election, failure detection and the desired state."""

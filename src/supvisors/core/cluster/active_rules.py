@@ -17,11 +17,11 @@ class ActiveRules:
     """Keeps the rules of the process table up to date.
 
     Args:
-        file_digest: of the rules that the agent has read from its file, with which the core begins.
+        file_digest: the digest of the local rules file, whose rules are active at first.
 
     Attributes:
         stored: the stored rules, or `NO_STORED_RULES` while the local file applies.
-        digest: of the active rules.
+        digest: the digest of the active rules.
     """
 
     def __init__(self, shared: Shared, table: Table, file_digest: str, parse: RulesParser) -> None:
@@ -79,7 +79,7 @@ class ActiveRules:
         if rules is None:
             return False  # the previous digest remains, so every host warns about the difference
         self.digest = record.digest if record.timestamp else self._file_digest
-        self._publisher.reread(rules)
+        self._publisher.set_rules(rules)
         for address in self._addresses:
             self._publisher.loading(address)
         return True

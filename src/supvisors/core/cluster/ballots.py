@@ -1,6 +1,6 @@
-"""The votes of the peers, in groups of those that vote alike.
+"""Groups the peers by their votes, so that an election need not examine every peer.
 
-Invariants: `choose` and `wins` make of a sample what they make of all voters.
+`choose` and `wins` give the same result for `Ballots.sample` as for all voters.
 """
 
 from __future__ import annotations
@@ -8,10 +8,10 @@ from __future__ import annotations
 from supvisors.core.cluster.election import Voter
 from supvisors.core.messages import Vote
 from supvisors.core.state.address import Address
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable
-from supvisors.core.state.mask import Mask, lowest
 
-#: All that the election asks of a voter, beside its identity.
+#: The fields of a `Voter` that the election uses, apart from its identity.
 _Ballot = tuple[Vote | None, Vote | None, int, bool, bool]
 
 
@@ -21,39 +21,39 @@ class Ballots:
     def __init__(self, addresses: AddressTable) -> None:
         self._addresses = addresses
         self._voters: dict[Address, Voter] = {}
-        self._groups: dict[_Ballot, Mask] = {}
+        self._groups: dict[_Ballot, AddressSet] = {}
 
     def cast(self, peer: Address, voter: Voter) -> None:
-        """Take the vote of a peer in the place of its last one."""
+        """Replace the vote of a peer."""
         before = self._voters.get(peer)
         if before is not None:
             ballot = self._ballot(before)
-            if others := self._groups.pop(ballot) & ~peer.bit:
+            if others := self._groups.pop(ballot) - peer.as_set:
                 self._groups[ballot] = others
         self._voters[peer] = voter
         self._join(peer, voter)
 
-    def all(self, peers: Mask) -> list[Voter]:
+    def all(self, peers: AddressSet) -> list[Voter]:
         """Return the voters of these peers, in list order."""
         return [self._voters[peer] for peer in self._addresses.of(peers)]
 
-    def sample(self, peers: Mask, own: Vote | None) -> list[Voter]:
-        """Return of these peers the first one of each group, and those that anybody votes for.
+    def sample(self, peers: AddressSet, own: Vote | None) -> list[Voter]:
+        """Return the first of these peers in each group, plus those that have received a vote.
 
         Args:
-            own: the last vote of this agent.
+            own: this agent's last vote.
         """
-        firsts = 0
+        firsts = NO_ADDRESSES
         named = [own.address] if own is not None else []
         for (vote, *_), group in self._groups.items():
             if voting := group & peers:
-                firsts |= lowest(voting)
+                firsts |= voting.first()
                 named += [vote.address] if vote is not None else []
-        return self.all(firsts | (self._addresses.mask(named) & peers))
+        return self.all(firsts | (self._addresses.set_of(named) & peers))
 
     def _join(self, peer: Address, voter: Voter) -> None:
         ballot = self._ballot(voter)
-        self._groups[ballot] = self._groups.get(ballot, 0) | peer.bit
+        self._groups[ballot] = self._groups.get(ballot, NO_ADDRESSES) | peer.as_set
 
     def _ballot(self, voter: Voter) -> _Ballot:
-        return voter.vote, voter.claim, voter.obeyed, voter.follows, voter.has_quorum
+        return voter.vote, voter.claim, voter.followed_epoch, voter.follows, voter.has_quorum

@@ -1,7 +1,8 @@
-"""The composition of membership, roster, mastership and failure detection.
+"""Creates the components for membership, the roster, the election and failure detection.
 
-Invariants: votes follow from the usable peers, and losses from the master's verdict. On a hub a
-lease stands in the place of votes. A member only follows, and judges no host lost.
+`Coordinator.advance` runs them in order: the usable peers determine the votes, and the master
+decides which hosts are lost. In NATS mode a lease replaces the votes. A member only follows the
+master, and never declares a host lost.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.roster import Roster
 from supvisors.core.cluster.system_state import ENDING, StateTrigger, SystemState
-from supvisors.core.inputs import BusFact, HeartbeatReceived, RemovalReported
+from supvisors.core.inputs import BusInput, HeartbeatReceived, RemovalReported
 from supvisors.core.messages import SavedTable
 from supvisors.core.records import Machine
 from supvisors.core.replication.quorum import Quorum
@@ -33,13 +34,13 @@ from supvisors.core.replication.replicated import ReplicatedStore
 from supvisors.core.replication.streamed import StreamStore
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import AddressState, Topology
 
 
 @dataclass(frozen=True, slots=True)
 class Mastership:
-    """The options that say who may lead; see `CoreOptions`."""
+    """The options that determine which hosts can become master; see `CoreOptions`."""
 
     quorum: int | None = 1
     directors: Sequence[str] = ()
@@ -48,17 +49,18 @@ class Mastership:
 
 
 class Coordinator:
-    """The parts by which this agent agrees with its peers.
+    """The components with which this agent agrees with its peers on the state of the cluster.
 
     Args:
-        incarnation: identity of this life of the agent.
-        on_loss: is called for each lost host.
+        incarnation: the ID of this run of the agent.
+        on_loss: called for each lost host.
 
     Attributes:
-        lease: None but at a director on a hub.
-        changed: the peers of which anything may have changed since the orchestration cleared this.
-        is_starting: see `Heartbeat`. Once false, it stays so.
-        table: this agent's copy of the assignment table, which `store` keeps. A member's is empty.
+        lease: the master lease on a director in NATS mode, otherwise None.
+        changed: the peers that may have changed since the orchestrator last cleared this set.
+        is_starting: see `Heartbeat`. Once false, it stays false.
+        table: this agent's copy of the assignment table, maintained by `store`. It is empty on a
+            member.
     """
 
     def __init__(
@@ -76,28 +78,28 @@ class Coordinator:
         self.topology = mastership.topology
         self.system_state = SystemState(shared.outbox)
         self.absences = Absences(shared)
-        self.witnesses = LivenessProbes(
+        self.probes = LivenessProbes(
             shared, limits.tick_period_s, limits.inactivity_s, self._machine_of
         )
-        self.directors = directors = Directors(
+        self.directors = Directors(
             mastership.directors,
             self._local.name,
             shared.outbox,
             self.topology,
             mastership.consoles,
         )
-        self.membership = membership = Membership(
-            shared, limits, self.absences, self.witnesses, directors, roster
-        )
+        directors = self.directors
+        membership = Membership(shared, limits, self.absences, self.probes, directors, roster)
+        self.membership = membership
         self.leadership = Leadership(shared, incarnation, limits.tick_period_s, directors, roster)
-        self.lease: Lease | None = None
-        if mastership.topology is Topology.HUB and not directors.is_member:
-            self.lease = Lease(
-                shared, incarnation, directors.names.index(self._local.name), directors
-            )
+        self.lease = (
+            Lease(shared, incarnation, directors.names.index(self._local.name), directors)
+            if mastership.topology is Topology.NATS and not directors.is_member
+            else None
+        )
         self._incarnation = incarnation
         self.quorum = Quorum(shared.addresses, directors.names, mastership.quorum, self.topology)
-        store = StreamStore if self.topology is Topology.HUB else ReplicatedStore
+        store = StreamStore if self.topology is Topology.NATS else ReplicatedStore
         self.store: StreamStore | ReplicatedStore = store(shared, self.quorum, self.leadership)
         self.table = self.store.table
         self.holders = NameHolders(
@@ -121,10 +123,10 @@ class Coordinator:
         self.losses = HostLosses(shared, membership, on_loss)
         self.last_reports = LastReports(shared, membership, self.losses)
         self.detector = FailureDetector(
-            shared, limits, membership, self.leadership, self.losses, self.witnesses, self.lease
+            shared, limits, membership, self.leadership, self.losses, self.probes, self.lease
         )
         self.enrolment = Enrolment(
-            shared, roster, directors, membership, self.absences, self.losses, self.witnesses
+            shared, roster, directors, membership, self.absences, self.losses, self.probes
         )
         self.director_changes = DirectorChanges(
             shared,
@@ -136,32 +138,32 @@ class Coordinator:
             table=self.table,
             lease=self.lease,
         )
-        self.changed: Mask = 0
+        self.changed = NO_ADDRESSES
         self._addresses = shared.addresses
         self.is_starting = directors.has_members and not directors.is_member
         self.calls = PeerCalls(shared, incarnation)
         self.heartbeats = HeartbeatSender(shared.addresses, shared.outbox)
 
     def _machine_of(self, peer: Address) -> Machine | None:
-        heard = peer.heartbeat.machine if peer.heartbeat is not None else None
-        return heard or self.holders.holder(peer)
+        latest = peer.heartbeat.machine if peer.heartbeat is not None else None
+        return latest or self.holders.holder(peer)
 
     def load_table(self, saved: SavedTable | None) -> None:
-        """Take the table and the promised epoch from the local disk."""
+        """Load the table and the promised epoch that were saved on the local disk."""
         self.store.load(saved, self._incarnation)
         if saved is not None and saved.promise is not None:
             self.leadership.restore(saved.promise.epoch)
 
     def flush_table(self) -> None:
-        """Begin to commit what has been written to the table."""
+        """Start to commit the pending writes to the table."""
         self.store.flush(may_change_voters=self.system_state.state not in ENDING)
 
-    def agree(self, *, is_tick: bool, is_shutting_down: bool) -> None:
-        """Find the master, take its state, and declare or heed the loss of hosts.
+    def advance(self, *, is_tick: bool, is_shutting_down: bool) -> None:
+        """Determine the master, follow its state, and declare or apply the loss of hosts.
 
         Args:
-            is_tick: our own timer beats.
-            is_shutting_down: the local supervisord is stopping its programs to exit.
+            is_tick: whether this iteration handles the local tick.
+            is_shutting_down: whether the local supervisord is stopping its programs to exit.
         """
         membership = self.membership
         changed = membership.take_changed()
@@ -173,37 +175,44 @@ class Coordinator:
         self.changed |= changed
         if not self.directors.is_member and self._is_accepted:
             self.roster.is_reported_removed = False  # their roster has arrived
-        self.leadership.hear(changed & membership.directors)
-        self.leadership.hear_obeyed(changed, membership.directors, membership.usable)
+        self.leadership.update_votes(changed & membership.directors)
+        self.leadership.update_followed_epochs(changed, membership.directors, membership.usable)
         is_new = self._find_master(membership.usable & membership.directors, has_quorum)
-        self._take_masters_state(is_new)
+        self._follow_master_state(is_new)
         if self.directors.is_member:
             return
         if self.is_starting:
             awaited = self._addresses.in_state(AddressState.UNKNOWN, AddressState.CHECKING)
-            self.is_starting = awaited & (self.losses.unlisted | self._local.bit) != 0
+            self.is_starting = awaited.intersects(self.losses.unlisted | self._local.as_set)
         if is_tick and self.leadership.leads:
-            self.absences.expect(membership.usable & ~membership.judges, self._clock.wall_ns)
+            self.absences.expect(membership.usable - membership.observers, self._clock.wall_ns)
         if self.lease is not None and self.leadership.leads:
             self.enrolment.note_endpoints(self._addresses.others if is_new else changed)
-        self.detector.judge(changed, has_quorum=has_quorum, is_new=is_new, is_tick=is_tick)
+        self.detector.advance(changed, has_quorum=has_quorum, is_new=is_new, is_tick=is_tick)
         if is_tick:
             self.last_reports.tick()
+        self._advance_store(is_tick=is_tick, is_shutting_down=is_shutting_down)
+
+    def _advance_store(self, *, is_tick: bool, is_shutting_down: bool) -> None:
+        membership = self.membership
         store = self.store
         store.is_departing = is_shutting_down and self.system_state.state not in ENDING
-        away = self.absences.absent | membership.departing | self._local.bit * store.is_departing
+        away = self.absences.absent | membership.departing
+        if store.is_departing:
+            away |= self._local.as_set
         store.advance(membership.present, away, is_tick=is_tick)
 
-    def take_removal_notice(self, peer: Address, fact: BusFact) -> bool:
-        """Take what a fact says about the removal of this host; return whether it reports one."""
+    def handle_removal_notice(self, peer: Address, fact: BusInput) -> bool:
+        """Record and return whether a message reports that this host was removed."""
         name = self._local.name
         if isinstance(fact, RemovalReported):
             # If other directors accept this host, the sender has missed that it was added again.
-            is_notice = self.directors.may(peer.name) and not self._is_accepted
+            is_notice = self.directors.includes(peer.name) and not self._is_accepted
         elif isinstance(fact, HeartbeatReceived) and fact.heartbeat.leads:
             is_notice = name in fact.heartbeat.removed
             if any(fence.fenced and fence.address == name for fence in fact.heartbeat.fences):
-                self.roster.is_reported_removed = False  # its only sign of having been added
+                # The fence shows that this host was added again.
+                self.roster.is_reported_removed = False
         else:
             return False
         self.roster.is_reported_removed |= is_notice
@@ -212,7 +221,7 @@ class Coordinator:
     @property
     def _is_accepted(self) -> bool:
         """Whether other directors accept this host. A minority may have been removed with it."""
-        is_usable = self.membership.usable & self.membership.directors != 0
+        is_usable = self.membership.usable.intersects(self.membership.directors)
         return is_usable and (self.directors.is_member or self.has_quorum)
 
     def standing(self, name: str) -> Standing:
@@ -236,9 +245,9 @@ class Coordinator:
 
     @property
     def lacks_quorum(self) -> bool:
-        """Whether peers should pass over this director, even if all that it hears become usable."""
-        hosts = self.membership.vouched | self._local.bit
-        return self.directors.may(self._local.name) and not self.quorum.may_elect(hosts)
+        """Whether this director would lack a quorum even if all reachable hosts were usable."""
+        hosts = self.membership.presumed_alive | self._local.as_set
+        return self.directors.includes(self._local.name) and not self.quorum.may_elect(hosts)
 
     @property
     def needs_recovery(self) -> bool:
@@ -247,7 +256,7 @@ class Coordinator:
             return False
         if self.lease is not None:
             return self.leadership.master is None and self.lease.excludes_us
-        if self.directors.is_member or not self.directors.may(self._local.name):
+        if self.directors.is_member or not self.directors.includes(self._local.name):
             return False
         if self.leadership.master is None:
             return self.membership.assembled and not self.has_quorum
@@ -261,30 +270,30 @@ class Coordinator:
             self.lease.force()
             self.director_changes.force()
 
-    def _find_master(self, usable: Mask, has_quorum: bool) -> bool:
+    def _find_master(self, usable: AddressSet, has_quorum: bool) -> bool:
         leadership = self.leadership
         assembled = self.membership.assembled
         if self.own_name.is_suspended:
-            usable = 0
+            usable = NO_ADDRESSES
         if self.directors.is_member:
             return leadership.follow(usable, None)
         if self.lease is None:
-            heard = 1 + self.membership.vouched.bit_count()
+            reachable_count = 1 + len(self.membership.presumed_alive)
             return leadership.elect(
                 usable,
                 may_elect=assembled,
                 has_quorum=has_quorum,
                 may_split=self.quorum.is_low,
-                heard=heard,
+                reachable_count=reachable_count,
             )
         is_fit = assembled and has_quorum and self._local.state is AddressState.RUNNING
-        is_admitted = self.directors.may(self._local.name) and not self.roster.has_left
+        is_admitted = self.directors.includes(self._local.name) and not self.roster.has_left
         # No host follows a fenced director, so its lease would leave the cluster without a master.
         is_admitted = is_admitted and not self.membership.is_fenced_out
         self.lease.advance(may_hold=is_fit and is_admitted, epoch=leadership.highest_epoch)
         return leadership.follow(usable, self.lease.held)
 
-    def _take_masters_state(self, is_new: bool) -> None:
+    def _follow_master_state(self, is_new: bool) -> None:
         master = self.leadership.master
         if is_new and (master is None or master is self._local):
             self.system_state.move(StateTrigger.MASTER_LOST)

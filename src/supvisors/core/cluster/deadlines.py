@@ -1,19 +1,19 @@
-"""One deadline for each address, in a heap."""
+"""A priority queue with one deadline per address."""
 
 from __future__ import annotations
 
 from heapq import heappop, heappush
 
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 
 
 class Deadlines:
-    """The times at which addresses are looked at again, in s."""
+    """The time at which each address must be checked again, in seconds."""
 
     def __init__(self) -> None:
         self._due_s: dict[int, float] = {}
-        #: deadlines that were replaced stay in it until they come to the top
+        #: A replaced deadline stays in the heap until it reaches the top.
         self._heap: list[tuple[float, int]] = []
 
     @property
@@ -22,7 +22,7 @@ class Deadlines:
         return self._heap[0][0] if self._heap else None
 
     def set(self, address: Address, due_s: float | None) -> None:
-        """Replace the deadline of an address; None takes it away."""
+        """Replace the deadline of an address, or remove it if `due_s` is None."""
         if due_s == self._due_s.get(address.index):
             return
         if due_s is None:
@@ -32,13 +32,13 @@ class Deadlines:
             heappush(self._heap, (due_s, address.index))
         self._drop_replaced()
 
-    def take_due(self, now: float) -> Mask:
-        """Take away the deadlines that have come; return their addresses."""
-        due = 0
+    def take_due(self, now: float) -> AddressSet:
+        """Remove the deadlines that have passed, and return their addresses."""
+        due = NO_ADDRESSES
         while self._heap and self._heap[0][0] <= now:
             _, index = heappop(self._heap)
             del self._due_s[index]
-            due |= 1 << index
+            due |= AddressSet(1 << index)
             self._drop_replaced()
         return due
 

@@ -21,15 +21,15 @@ from supvisors.model import ExtraArgs
 
 
 class DesiredStates:
-    """All known records of desired state, and the hybrid clock that dates new ones.
+    """All known records of desired state, and the hybrid clock that timestamps new ones.
 
     Args:
         extra_args: the option, which applies to programs whose rules do not set it.
 
     Attributes:
-        timestamp: the highest known one. No timestamp in the table's assignments exceeds it.
-        version: rises whenever members must fetch their records and locations again.
-        locations: of the single-instance programs that have an assignment.
+        timestamp: the highest known timestamp. No timestamp in the table's assignments exceeds it.
+        version: increases whenever members must fetch their records and locations again.
+        locations: the location of each single-instance program that has an assignment.
         affected: the applications and programs for which the local plugin may need new
             instructions.
     """
@@ -123,7 +123,7 @@ class DesiredStates:
     # --- extra arguments -------------------------------------------------------------------
 
     def limit_arguments(self, extra_args: ExtraArgs) -> None:
-        """Take a new value of the option, whose default depends on the size of the cluster."""
+        """Set a new value of the option, whose default depends on the size of the cluster."""
         self._extra_args = extra_args
         for record in self._records.values():
             if record.arguments.arguments:
@@ -177,7 +177,7 @@ class DesiredStates:
             self._merge(self._shareable(record))
 
     def raise_timestamp(self, timestamp: int) -> None:
-        """Take note of a timestamp that later commands must exceed."""
+        """Record a timestamp that later commands must exceed."""
         self.timestamp = max(self.timestamp, timestamp)
 
     def set_location(self, namespec: str, location: Location | None) -> None:
@@ -218,7 +218,7 @@ class DesiredStates:
     # --- storing and sharing ---------------------------------------------------------------
 
     def compare_with_table(self, key: Key) -> None:
-        """Find out again whether the table has a record, after either of them has changed."""
+        """Check again whether the table has a record, after either of them has changed."""
         record = self._records.get(key)
         if record is None:
             return

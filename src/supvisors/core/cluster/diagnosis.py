@@ -1,4 +1,4 @@
-"""The warnings about addresses, in sentences."""
+"""Builds the warnings about hosts that operators see."""
 
 from __future__ import annotations
 
@@ -11,25 +11,25 @@ from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.lease import TTL_S
 from supvisors.core.cluster.membership import Membership
-from supvisors.core.messages import Away, Digests
+from supvisors.core.messages import AbsentPeer, Digests
 from supvisors.core.state.address import NEVER, Address
 from supvisors.model import AddressState
 
-#: How long an operator is told of a message that was dropped.
+#: How long the warning about a dropped message is shown.
 RECENT_S: Final = 60.0
-#: From this on clocks differ. A beat that comes late looks like a clock that is behind, so that
-#: takes more; the other host sees the same clock ahead.
+#: The thresholds for the clock skew warning. The second is larger because a delayed heartbeat looks
+#: like a clock that is behind. The other host sees the same skew as ahead.
 AHEAD_MS: Final = 2_000
 BEHIND_MS: Final = 10_000
-#: What a peer may have us say of its own troubles.
+#: Limits on the number and length of the warnings that are shown on behalf of one peer.
 WARNINGS_MAX: Final = 10
 WARNING_LENGTH_MAX: Final = 500
-#: From these numbers of seconds on a time is told in another unit: seconds in it, and its name.
+#: Units for durations: the minimum duration in seconds, the seconds per unit, and the name.
 _UNITS: Final = ((172_800, 86_400, "days"), (7_200, 3_600, "h"), (120, 60, "min"), (0, 1, "s"))
 
 
-def lasting(seconds: float) -> str:
-    """Return a time in the unit in which people say it."""
+def format_duration(seconds: float) -> str:
+    """Format a duration in a suitable unit, such as "5 min"."""
     lasted_s = max(0.0, seconds)
     unit_s, unit = next((unit_s, unit) for least_s, unit_s, unit in _UNITS if lasted_s >= least_s)
     return f"{lasted_s / unit_s:.0f} {unit}"
@@ -38,11 +38,11 @@ def lasting(seconds: float) -> str:
 def diagnose(
     coordinator: Coordinator, local: Address, *, digests: Digests, now: float
 ) -> Iterator[str]:
-    """Yield what is not as it should be, the most serious first.
+    """Yield the current warnings, the most serious first.
 
     Args:
-        digests: ours.
-        now: time of the last input, in s.
+        digests: this agent's digests.
+        now: the time of the last input, in seconds.
     """
     yield from coordinator.own_name.warnings()
     if coordinator.own_name.is_suspended:
@@ -57,7 +57,7 @@ def diagnose(
         return
     if coordinator.leadership.master is None:
         yield why_no_master(coordinator)
-    if not coordinator.membership.is_cut_off:  # else the engine says why no peer is known
+    if not coordinator.membership.is_nats_down:  # otherwise the bus reports the cause
         yield from _about_peers(coordinator, digests, now)
 
 
@@ -68,10 +68,12 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
     agents = {agent.address: agent for agent in coordinator.detector.known_away() if agent.agent}
     for peer in membership.peers:
         if peer.state is AddressState.RUNNING:
-            yield from _about(peer, membership, names, _comparable(peer, coordinator, digests), now)
+            yield from _about_running(
+                peer, membership, names, _comparable(peer, coordinator, digests), now
+            )
         elif peer.state is AddressState.SILENT and peer.name in agents and not peer.is_orphaned:
             yield _about_agent(agents[peer.name], peer.liveness.received_s, now)
-        elif not (peer.is_orphaned or peer.liveness.is_forsaken):  # of those `Orphans` tells
+        elif not (peer.is_orphaned or peer.liveness.is_abandoned):  # reported with the processes
             yield from _about_missing(peer, membership, absences, now)
     for name, why_not in coordinator.enrolment.rejected.items():
         yield f"{name} has a NATS credential but cannot join the cluster: {why_not}"
@@ -99,7 +101,7 @@ def why_no_master(coordinator: Coordinator) -> str:
     membership = coordinator.membership
     directors = coordinator.directors
     lease = coordinator.lease
-    if membership.is_cut_off:
+    if membership.is_nats_down:
         return (
             "no master: no NATS server responds, so automatic starts and failover are suspended. "
             "Hint: check the NATS servers and the network"
@@ -111,7 +113,7 @@ def why_no_master(coordinator: Coordinator) -> str:
         )
     if directors.is_member:
         return (
-            f"no master: this host cannot reach any of the directors ({directors.words}), the "
+            f"no master: this host cannot reach any of the directors ({directors.names_text}), the "
             "hosts that can become master. Hint: check those hosts and the network"
         )
     if lease is not None and lease.seen is not None and lease.excludes_us:
@@ -124,8 +126,8 @@ def why_no_master(coordinator: Coordinator) -> str:
     if lease is None or not coordinator.has_quorum or not membership.assembled:
         voters = coordinator.quorum.voters
         size = coordinator.quorum.size
-        count = (membership.present & voters).bit_count()
-        return coordinator.leadership.why_no_master(count, voters.bit_count(), size)
+        count = membership.present.count_in(voters)
+        return coordinator.leadership.why_no_master(count, len(voters), size)
     if lease.seen is not None and lease.seen.holder:
         return (
             f"no master: {lease.seen.holder} was the last master; another host takes over "
@@ -139,8 +141,8 @@ def why_no_master(coordinator: Coordinator) -> str:
 
 
 def _comparable(peer: Address, coordinator: Coordinator, ours: Digests) -> Digests:
-    """Return our digests; as the peer's that of the addresses, where lists differ by design."""
-    knows_less = coordinator.directors.is_member or not coordinator.membership.judges & peer.bit
+    """Return the local digests, with the peer's values where a difference is expected."""
+    knows_less = coordinator.directors.is_member or peer not in coordinator.membership.observers
     if peer.heartbeat is None:
         return ours
     theirs = peer.heartbeat.digests
@@ -153,28 +155,29 @@ def _comparable(peer: Address, coordinator: Coordinator, ours: Digests) -> Diges
     return replace(ours, addresses=theirs.addresses) if is_free else ours
 
 
-def _about(
+def _about_running(
     peer: Address, membership: Membership, running: set[str], digests: Digests, now: float
 ) -> Iterator[str]:
-    unheard_s = now - peer.liveness.received_s
+    unreachable_s = now - peer.liveness.received_s
     relay = peer.liveness.relay
     if relay is not None:
-        left_s = membership.believed_until_s(peer) - now
+        left_s = membership.trusted_until_s(peer) - now
         end = (
-            f"; {peer.name} will be declared lost in {lasting(left_s)} unless a second host can "
-            "reach it"
+            f"; {peer.name} will be declared lost in {format_duration(left_s)} unless a second "
+            "host can reach it"
             if isfinite(left_s)
             else ""
         )
         yield (
-            f"{peer.name} has been unreachable from this host for {unheard_s:.0f} s, but {relay} "
-            f"can reach it and forwards its state{end}. Hint: check the network from {peer.name} "
-            "to this host"
+            f"{peer.name} has been unreachable from this host for {unreachable_s:.0f} s, but "
+            f"{relay} can reach it and forwards its state{end}. Hint: check the network from "
+            f"{peer.name} to this host"
         )
     elif peer.heartbeat is not None and peer.heartbeat.leaving == "agent":
         yield (
-            f"the agent on {peer.name} exited {lasting(unheard_s)} ago and has not come back yet. "
-            "Hint: unless it is being restarted, run 'supervisorctl start supvisors' on that host"
+            f"the agent on {peer.name} exited {format_duration(unreachable_s)} ago and has not "
+            "come back yet. Hint: unless it is being restarted, run 'supervisorctl start "
+            "supvisors' on that host"
         )
     elif not membership.is_usable(peer):
         yield (
@@ -190,8 +193,8 @@ def _about(
         )
     if peer.heartbeat is not None:
         yield from _differences(peer.name, peer.heartbeat.digests, digests)
-        for trouble in peer.heartbeat.troubles[:WARNINGS_MAX]:
-            yield f"at {peer.name}: {trouble[:WARNING_LENGTH_MAX]}"
+        for warning in peer.heartbeat.warnings[:WARNINGS_MAX]:
+            yield f"at {peer.name}: {warning[:WARNING_LENGTH_MAX]}"
         for fence in peer.heartbeat.fences:
             if fence.fenced and fence.address in running:
                 yield (
@@ -203,13 +206,13 @@ def _about(
 def _about_missing(
     peer: Address, membership: Membership, absences: Absences, now: float
 ) -> Iterator[str]:
-    """Yield why an address is not RUNNING; nothing when an operator has said that it is off."""
+    """Yield why a host is not RUNNING, unless an operator has marked it as absent."""
     name = peer.name
-    unheard = f"no heartbeat for {lasting(now - peer.liveness.received_s)}"
+    silence = f"no heartbeat for {format_duration(now - peer.liveness.received_s)}"
     if peer.liveness.received_s == NEVER:
-        unheard = (
+        silence = (
             "no heartbeat since this host's agent started "
-            f"{lasting(now - peer.liveness.unknown_s)} ago"
+            f"{format_duration(now - peer.liveness.unknown_s)} ago"
         )
     match peer.state:
         case AddressState.ISOLATED if peer.liveness.is_isolated_mutually:
@@ -226,34 +229,34 @@ def _about_missing(
                 "it rejoin"
             )
         case AddressState.CHECKING:
-            since = lasting(now - peer.liveness.checking_s)
+            since = format_duration(now - peer.liveness.checking_s)
             yield (
                 f"{name} is CHECKING for {since}: waiting for its process list. Hint: if this "
                 "persists, run 'supervisorctl tail supvisors' on both hosts to see why"
             )
         case _ if absences.has_left(name):
             yield (
-                f"{name} is {peer.state.name}: its supervisord was shut down ({unheard}). Hint: "
+                f"{name} is {peer.state.name}: its supervisord was shut down ({silence}). Hint: "
                 f"start supervisord on that host, or run 'supvisors absent {name}' if the host is "
                 "meant to stay off"
             )
         case _ if not absences.is_absent(name):
             yield (
-                f"{name} is {peer.state.name}: {unheard}. Hint: check that the host, its "
+                f"{name} is {peer.state.name}: {silence}. Hint: check that the host, its "
                 "supervisord and its network are up"
             )
 
 
-def _about_agent(away: Away, received_s: float, now: float) -> str:
-    """Return what to do about an agent that is not heard while its witness answers."""
-    heard = (
+def _about_agent(away: AbsentPeer, received_s: float, now: float) -> str:
+    """Return the warning for an unreachable agent whose supervisord responds to probes."""
+    age = (
         f"were last reported {now - received_s:.0f} s ago" if received_s > NEVER else "are unknown"
     )
     match away.agent:
         case "orphaned":
             return (
                 f"the supervisord on {away.address} died without stopping its programs, and the "
-                f"agent on that host is unreachable. The process states of {away.address} {heard}. "
+                f"agent on that host is unreachable. The process states of {away.address} {age}. "
                 "Hint: start supervisord on that host, and check the network to that host"
             )
         case "stopped":
@@ -270,7 +273,7 @@ def _about_agent(away: Away, received_s: float, now: float) -> str:
             hint = "check the network to that host"
     return (
         f"the agent on {away.address} is down ({how}), but its supervisord is alive. The host's "
-        f"process states {heard}. Hint: {hint}"
+        f"process states {age}. Hint: {hint}"
     )
 
 
@@ -285,7 +288,7 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
         ("settings", "cluster-wide options"),
     ):
         if getattr(theirs, field) != getattr(ours, field):
-            which = _which(name, theirs, ours) if field == "settings" else ""
+            which = _differing_options(name, theirs, ours) if field == "settings" else ""
             yield (
                 f"{name} and this host differ in their {what}{which}. Hint: make the [supvisors] "
                 "section the same on both hosts"
@@ -298,8 +301,8 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
         )
 
 
-def _which(name: str, theirs: Digests, ours: Digests) -> str:
-    """Return which options differ, where both agents tell them."""
+def _differing_options(name: str, theirs: Digests, ours: Digests) -> str:
+    """Return the options that differ, or '' unless both agents have sent their options."""
     if not (theirs.options and ours.options):
         return ""
     there = [option for option in theirs.options if option not in ours.options]

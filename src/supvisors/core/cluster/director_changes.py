@@ -2,8 +2,8 @@
 
 The master commits a `DirectorRecord` to the assignment table, and only then adopts it. Every record
 that an agent has adopted is therefore committed, and the one with the higher stamp is the newer.
-Agents pass it on in their heartbeats while they hear a peer that has an older one. An agent keeps
-its role for its whole life, and restarts when the record gives it the other role.
+Agents pass it on in their heartbeats while a reachable peer has an older one. An agent keeps
+its role as long as it runs, and restarts when the record gives it the other role.
 
 See docs/internals/storage.md.
 """
@@ -26,10 +26,10 @@ from supvisors.core.replication.quorum import Quorum
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import Mask, with_member
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import DIRECTORS_MAX
 
-#: The hosts that one message names.
+#: The maximum number of hosts that one message names.
 NAMES_MAX: Final = 10
 
 
@@ -60,13 +60,13 @@ class DirectorChanges:
         self._table = table
         self._lease = lease
         #: The peers whose last heartbeat had an older record, a newer one, or came from a member.
-        self._behind: Mask = 0
-        self._ahead: Mask = 0
-        self._members: Mask = 0
+        self._behind = NO_ADDRESSES
+        self._ahead = NO_ADDRESSES
+        self._members = NO_ADDRESSES
         self._is_forced = False
 
     def load(self, saved: DirectorRecord | None) -> None:
-        """Take the record that a previous agent of this host has saved."""
+        """Load the record that a previous agent of this host has saved."""
         if saved is not None:
             self._directors.adopt(saved)
             self._roster.stop_comparing_directors()
@@ -74,15 +74,16 @@ class DirectorChanges:
     @property
     def announced(self) -> DirectorRecord | None:
         """The record for our heartbeats, or None if no reachable peer needs it."""
-        return self._directors.record if self._behind & self._membership.vouched else None
+        is_needed = self._behind.intersects(self._membership.presumed_alive)
+        return self._directors.record if is_needed else None
 
     # --- learning of a change --------------------------------------------------------------
 
-    def advance(self, changed: Mask, *, is_tick: bool) -> None:
+    def advance(self, changed: AddressSet, *, is_tick: bool) -> None:
         """Adopt a newer record from the table or from a peer. Called before the election.
 
         Args:
-            changed: the peers of which anything may have changed since the last call.
+            changed: the peers that may have changed since the last call.
         """
         directors = self._directors
         if self._table.is_writable:
@@ -91,14 +92,14 @@ class DirectorChanges:
             return
         ahead = self._ahead
         self._compare(changed)
-        for peer in self._addresses.of(self._ahead if is_tick else self._ahead & ~ahead):
+        for peer in self._addresses.of(self._ahead if is_tick else self._ahead - ahead):
             self._learn_from(peer)
-        named = self._addresses.mask(directors.names)
-        self._membership.set_directors(named & ~self._members)
+        named = self._addresses.set_of(directors.names)
+        self._membership.set_directors(named - self._members)
         self._quorum.set_directors(directors.names)
 
-    def hear_unknown(self, record: DirectorRecord | None) -> None:
-        """Take the record from a host that this member does not know as a director.
+    def adopt_from_unknown_host(self, record: DirectorRecord | None) -> None:
+        """Adopt the record from a host that this member does not know as a director.
 
         The NATS servers deliver only the heartbeats of directors to a member. A member that has
         missed the replacement of all directors has no other source.
@@ -106,8 +107,8 @@ class DirectorChanges:
         if record is not None and self._local.name not in record.names:
             self._adopt(record)
 
-    def take_roster(self, response: SnapshotReceived) -> None:
-        """As a promoted member, take the roster that a director needs, and then the record."""
+    def handle_roster(self, response: SnapshotReceived) -> None:
+        """As a promoted member, save the roster that a director needs, then adopt the record."""
         roster = response.peer_list.roster
         heartbeat = self._addresses[response.address].heartbeat
         record = heartbeat.directors if heartbeat is not None else None
@@ -130,16 +131,14 @@ class DirectorChanges:
             else:  # a mesh follows the option, and so does a star that is made from it later
                 self._write([])
 
-    def _compare(self, peers: Mask) -> None:
+    def _compare(self, peers: AddressSet) -> None:
         stamp = self._directors.stamp
         for peer in self._addresses.of(peers):
             if (heartbeat := peer.heartbeat) is not None:
                 is_ahead = heartbeat.directors is not None and heartbeat.directors.stamp > stamp
-                self._behind = with_member(
-                    self._behind, peer.bit, heartbeat.directors_stamp < stamp
-                )
-                self._ahead = with_member(self._ahead, peer.bit, is_ahead)
-                self._members = with_member(self._members, peer.bit, heartbeat.is_member)
+                self._behind = self._behind.with_member(peer, heartbeat.directors_stamp < stamp)
+                self._ahead = self._ahead.with_member(peer, is_ahead)
+                self._members = self._members.with_member(peer, heartbeat.is_member)
 
     def _learn_from(self, peer: Address) -> None:
         record = peer.heartbeat.directors if peer.heartbeat is not None else None
@@ -148,13 +147,13 @@ class DirectorChanges:
         if not self._directors.is_member or self._local.name not in record.names:
             self._adopt(record)
         elif self._membership.is_usable(peer):
-            had = HostSets(roster=True, member=self._local.name)
-            self._outbox.emit(FetchStream(peer.name, peer.incarnation, True, None, had))
+            wanted = HostSets(roster=True, member=self._local.name)
+            self._outbox.emit(FetchStream(peer.name, peer.incarnation, True, None, wanted))
 
     def _is_trusted(self, peer: Address) -> bool:
         """Return whether a peer is a director, according to this agent or to the lease."""
         lease = self._lease.seen if self._lease is not None else None
-        return self._directors.may(peer.name) or (
+        return self._directors.includes(peer.name) or (
             lease is not None and peer.name in lease.directors
         )
 
@@ -172,7 +171,7 @@ class DirectorChanges:
         self._enrolment.follow_directors(added)
         self._compare(self._addresses.others)
 
-    # --- what operators ask of the master --------------------------------------------------
+    # --- operator requests on the master ---------------------------------------------------
 
     def force(self) -> None:
         """Replace the stored record by this agent's directors, as soon as it is the master."""
@@ -190,9 +189,9 @@ class DirectorChanges:
             return "the new list of directors is not stored yet"
         if self._directors.record is None:
             return ""
-        hosts = self._membership.vouched & ~self._addresses.mask([ignored])
-        named = self._addresses.mask(self._directors.names)
-        if switching := hosts & ~(named ^ self._members):
+        hosts = self._membership.presumed_alive - self._addresses.set_of([ignored])
+        named = self._addresses.set_of(self._directors.names)
+        if switching := hosts - (named ^ self._members):
             return f"these hosts have not taken up their new role: {self._names(switching)}"
         if behind := hosts & self._behind & self._membership.usable:
             return f"these hosts do not have the new list of directors: {self._names(behind)}"
@@ -217,16 +216,16 @@ class DirectorChanges:
             )
         if address is None:
             return f"{name} is not a host of this cluster. Hint: 'supvisors status' lists the hosts"
-        check = self._why_not_promote if request.verb == "promote" else self._why_not_demote
+        check = self._why_not_promote if request.action == "promote" else self._why_not_demote
         return self.why_busy(name) or check(address)
 
-    def take(self, request: Request) -> str:
+    def handle_request(self, request: Request) -> str:
         """Write the record that promotes or demotes a host; return why not, or ''."""
         if why_not := self.why_not(request):
             return why_not
         (name,) = request.names
         directors = [self._describe(each) for each in self._directors.names if each != name]
-        if request.verb == "promote":
+        if request.action == "promote":
             directors.append(replace(self._describe(name), key=request.argument))
         self._write(directors)
         return ""
@@ -249,18 +248,18 @@ class DirectorChanges:
 
     def _why_not_demote(self, host: Address) -> str:
         if host.name not in self._directors.names:
-            return f"{host.name} is not a director; the directors are {self._directors.words}"
+            return f"{host.name} is not a director; the directors are {self._directors.names_text}"
         if len(self._directors.names) == 1:
             return (
                 f"{host.name} is the last director, and a cluster needs one. Hint: run 'supvisors "
                 "cluster promote' for another host first"
             )
         membership = self._membership
-        reachable = membership.present & membership.directors & ~membership.leaving
-        if self._quorum.survives_without(host, reachable & ~membership.late):
+        reachable = (membership.present & membership.directors) - membership.leaving
+        if self._quorum.survives_without(host, reachable - membership.late):
             return ""
-        missing = self._quorum.directors & ~(reachable & ~membership.late) & ~host.bit
-        unready = missing or self._quorum.directors & ~self._quorum.voters
+        missing = self._quorum.directors - (reachable - membership.late) - host.as_set
+        unready = missing or self._quorum.directors - self._quorum.voters
         return (
             f"the cluster would lose its quorum without {host.name}, because these directors are "
             f"unreachable or not ready: {self._names(unready)}. Hint: bring them back or demote "
@@ -281,5 +280,5 @@ class DirectorChanges:
         stamp = max(self._clock.wall_ns, latest + 1, self._directors.stamp + 1)
         self._table.write(DirectorRecord(stamp, tuple(directors)))
 
-    def _names(self, hosts: Mask) -> str:
+    def _names(self, hosts: AddressSet) -> str:
         return ", ".join(host.name for host in self._addresses.of(hosts)[:NAMES_MAX])

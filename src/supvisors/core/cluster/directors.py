@@ -1,7 +1,7 @@
-"""The option `directors`: the addresses that may lead and give orders to other hosts.
+"""Implements the `directors` option: the hosts that can become master and send commands.
 
-Invariants: a host that is not a director reports on itself and on the peers that it can reach. Its
-commands, fences, reports of lost hosts, desired state and claims of mastership are ignored.
+A host that is not a director reports on itself and on the peers that it can reach. Its commands,
+fences, reports of lost hosts, desired state and claims of mastership are ignored.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from enum import Enum
 from supvisors.core.inputs import (
     CallReceived,
     HeartbeatReceived,
+    HistoryReceived,
     Input,
     MasterRequest,
-    PastReceived,
     SnapshotReceived,
     StreamRecordReceived,
     TableMessageReceived,
@@ -23,10 +23,10 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import (
     CallResult,
+    EventHistory,
     Heartbeat,
     HostLost,
     HostRecovered,
-    Past,
     TableFetch,
 )
 from supvisors.core.outbox import Outbox
@@ -46,17 +46,17 @@ class Standing(Enum):
 
 
 class Directors:
-    """The addresses that the option names, or the record that overrides it.
+    """The directors according to the option, or to the record that overrides it.
 
     Args:
-        names: none for every address.
-        local: the address whose agent this is.
+        names: the directors; empty if every host is one.
+        local: the name of this host.
 
     Attributes:
-        has_members: the other addresses are members, which know only themselves and the directors.
-        is_member: this agent runs as one of those. It restarts to change that.
+        has_members: the other hosts are members, which know only themselves and the directors.
+        is_member: this agent runs as a member. It has to restart to change its role.
         record: the latest promotion or demotion, or None if there has been none.
-        consoles: the members whose operators give orders.
+        consoles: the members from which operators may send commands.
     """
 
     def __init__(
@@ -86,69 +86,74 @@ class Directors:
         return self.record.stamp if self.record is not None else 0
 
     @property
-    def words(self) -> str:
-        """Their names, for operators; '' when every address is one."""
+    def names_text(self) -> str:
+        """The names separated by commas, or '' if every host is a director."""
         return ", ".join(self.names)
 
-    def may(self, address: str) -> bool:
-        """Tell whether an address may lead and give orders."""
+    def includes(self, address: str) -> bool:
+        """Return whether a host is a director."""
         return not self.names or address in self.names
 
     def is_trusted(self, address: str) -> bool:
         """Return whether a manual start on a host changes the desired state."""
-        return self.may(address) or address in self.consoles
+        return self.includes(address) or address in self.consoles
 
     def may_send(self, received: TableMessageReceived) -> bool:
-        """Return whether a table message counts. In a mesh, every host may fetch the table."""
+        """Return whether a table message is accepted. In a mesh, any host may fetch the table."""
         is_fetch = isinstance(received.message, TableFetch) and not self.has_members
-        return not self.is_member and (is_fetch or self.may(received.address))
+        return not self.is_member and (is_fetch or self.includes(received.address))
 
     def filter(self, input_: Input) -> Input:
-        """Return the part of what happens that counts; only time passes where nothing does.
+        """Return an input without the parts that its sender is not allowed to send.
 
-        A request that does not count is answered with a refusal.
+        If nothing remains, the result is `Wake`. A request that is not allowed gets an error
+        response.
         """
         if not self.names:
             return input_
         match input_:
-            case MasterRequest(request=request) if not self.may(self._local):
+            case MasterRequest(request=request) if not self.includes(self._local):
                 text = (
                     f"{self._local} is not a director (a host listed in the 'directors' option), "
                     "so it cannot send commands to other hosts. Hint: "
-                    f"run the command on one of {self.words}"
+                    f"run the command on one of {self.names_text}"
                 )
                 self._outbox.emit(CompleteRequest(request, "FAILED", text))
                 return Wake()
-            case CallReceived(address=address, call=call) if not self.may(address):
+            case CallReceived(address=address, call=call) if not self.includes(address):
                 why = (
-                    f"{self._local} accepts commands only from the directors ({self.words}), the "
-                    "hosts listed in the 'directors' option"
+                    f"{self._local} accepts commands only from the directors ({self.names_text}), "
+                    "the hosts listed in the 'directors' option"
                 )
                 self._outbox.emit(SendCallResult(address, CallResult(call.call_id, "FAILED", why)))
                 return Wake()
             case StreamRecordReceived(
                 address=address, record=HostLost() | HostRecovered() | DesiredState()
             ):
-                return input_ if self.may(address) else Wake()
-            case HeartbeatReceived(address=address, heartbeat=heartbeat) if not self.may(address):
-                if _tells_of_others(address, heartbeat):
-                    return replace(input_, heartbeat=_of_itself(address, heartbeat))
-            case SnapshotReceived(address=address, peer_list=said) if not self.may(address):
-                said = replace(said, lost=(), silent=(), left_out=None, roster=())
-                said = replace(said, desired=(), locations=(), timestamp=0, rules=None)
-                return replace(input_, peer_list=said)
-            case PastReceived(address=address, past=past) if not self._tells_of(
+                return input_ if self.includes(address) else Wake()
+            case HeartbeatReceived(address=address, heartbeat=heartbeat) if not self.includes(
+                address
+            ):
+                if _reports_on_others(address, heartbeat):
+                    return replace(input_, heartbeat=_without_other_hosts(address, heartbeat))
+            case SnapshotReceived(address=address, peer_list=filtered) if not self.includes(
+                address
+            ):
+                filtered = replace(filtered, lost=(), silent=(), left_out=None, roster=())
+                filtered = replace(filtered, desired=(), locations=(), timestamp=0, rules=None)
+                return replace(input_, peer_list=filtered)
+            case HistoryReceived(address=address, past=past) if not self._may_report_on(
                 address, past.address
             ):
-                return replace(input_, past=Past(past.number, past.address))
+                return replace(input_, past=EventHistory(past.number, past.address))
         return input_
 
-    def _tells_of(self, teller: str, address: str) -> bool:
-        return teller in (address, self._local) or self.may(teller)
+    def _may_report_on(self, sender: str, address: str) -> bool:
+        return sender in (address, self._local) or self.includes(sender)
 
 
-def _tells_of_others(address: str, heartbeat: Heartbeat) -> bool:
-    """Tell whether `_of_itself` would change a beat: its copies cost more than all else of it."""
+def _reports_on_others(address: str, heartbeat: Heartbeat) -> bool:
+    """Return whether `_without_other_hosts` would change a heartbeat. Copying one is costly."""
     if (
         heartbeat.leads
         or heartbeat.fences
@@ -162,9 +167,9 @@ def _tells_of_others(address: str, heartbeat: Heartbeat) -> bool:
     return bool(heartbeat.absences) and any(each.address != address for each in heartbeat.absences)
 
 
-def _of_itself(address: str, heartbeat: Heartbeat) -> Heartbeat:
-    """Return what a beat says of its own address."""
+def _without_other_hosts(address: str, heartbeat: Heartbeat) -> Heartbeat:
+    """Return a heartbeat without the fields that only a director may send."""
     absences = tuple(each for each in heartbeat.absences if each.address == address)
     peers = replace(heartbeat.peers, silent="", unknown="") if heartbeat.peers is not None else None
-    said = replace(heartbeat, leads=False, fences=(), away=(), unknown=(), ending=None)
-    return replace(said, absences=absences, peers=peers)
+    filtered = replace(heartbeat, leads=False, fences=(), away=(), unknown=(), ending=None)
+    return replace(filtered, absences=absences, peers=peers)

@@ -1,13 +1,13 @@
-"""The rules of the election: the vote of an agent, and when votes make a master.
+"""The rules of the master election, as pure functions (semantics, section 4).
 
-Invariants: every agent of one view that hears the same beats votes alike; nobody stands for
-election, or begins an epoch, without the quorum; the word of one address never unseats a master
-that others follow. Only another followed master, the loss of its quorum, or its own absence does.
+A peer is *usable* if it is RUNNING and heartbeats arrive in both directions. A candidate becomes
+master when all its usable peers vote for it. From then on its heartbeats carry a *claim*, so a
+joining host that still votes for another candidate does not depose it.
 
-Source: semantics, section 4. A peer is *usable* when it is RUNNING and each of us hears the
-other. A master *leads* from the moment at which all who are usable to it vote for it; from
-then on its claim goes with its beats, so that a joiner who still votes for somebody else does
-not unseat it.
+Agents that receive the same heartbeats vote the same way. An agent without a quorum is not a
+candidate and starts no epoch. A single host cannot depose a master that has followers. Such a
+master loses its role only to another master with followers, by losing its quorum, or by becoming
+unreachable.
 """
 
 from __future__ import annotations
@@ -17,19 +17,19 @@ from dataclasses import dataclass, replace
 
 from supvisors.core.messages import Vote
 
-#: Order among candidates: the lowest comes first.
+#: The sort key for candidates. The lowest value is preferred.
 Rank = Callable[[str], int | str]
 
 
 @dataclass(frozen=True, slots=True)
 class Voter:
-    """The vote of one agent, as its heartbeat says it.
+    """The vote of one agent, as reported in its heartbeat.
 
     Attributes:
         leads: it is the master.
-        obeyed: the highest epoch of a master that it has obeyed.
-        follows: it obeys another agent, for which it votes.
-        counts: how many addresses it hears, itself included.
+        followed_epoch: the highest epoch of any master that it has followed.
+        follows: it follows the agent that it votes for.
+        counts: the number of addresses that it can reach, including itself.
         has_quorum: it reaches enough voters to be a candidate, according to its own table.
     """
 
@@ -37,14 +37,14 @@ class Voter:
     incarnation: str
     vote: Vote | None = None
     leads: bool = False
-    obeyed: int = 0
+    followed_epoch: int = 0
     follows: bool = False
     counts: int = 1
     has_quorum: bool = True
 
     @property
     def claim(self) -> Vote | None:
-        """Its own mastership, None when it does not lead."""
+        """Its vote for itself if it is the master, otherwise None."""
         vote = self.vote
         own = vote is not None and (vote.address, vote.boot) == (self.address, self.incarnation)
         return vote if self.leads and own else None
@@ -53,23 +53,26 @@ class Voter:
 def choose(
     me: Voter, usable: Sequence[Voter], *, rank: Rank, epoch: int, may_elect: bool
 ) -> Vote | None:
-    """Return whom to vote for, None while there is nobody.
+    """Return this agent's vote, or None if there is no candidate.
 
-    A master that leads comes first: of several the one of the highest epoch, then the first in
-    rank. A claim without followers does not count beside one that has followers. Where one of us
-    has obeyed a higher epoch, a master goes on in a new one. Without a master, the one that a peer
-    follows, though it is not heard here. Without one, the candidate of the highest epoch that any
-    of us votes for; without one, the first in rank of us all, in a new epoch. None of these is
-    below an epoch that one of us has obeyed.
+    The first of these rules that applies decides:
 
-    An agent without the quorum is no candidate, and begins no epoch.
+    - An existing master, preferring the highest epoch and then the rank. A master without followers
+      is ignored if another has followers. If any voter has followed a higher epoch, the master
+      continues in a new one.
+    - The master that a peer follows, even though it is unreachable from here.
+    - The candidate with the highest epoch that already has a vote.
+    - The first candidate by rank, in a new epoch.
+
+    The last three rules never select an epoch below one that a voter has followed. An agent without
+    a quorum is not a candidate and starts no epoch.
 
     Args:
         me: this agent with its last vote.
-        usable: the peers that are usable to it.
-        rank: order of the address list.
-        epoch: the highest that was ever seen.
-        may_elect: whether a new epoch may be begun: who is expected has come or was judged.
+        usable: its usable peers.
+        rank: the order of the address list.
+        epoch: the highest epoch seen so far.
+        may_elect: whether a new epoch may start, because no expected host is still awaited.
     """
     claims = list(_claims(me, usable))
     followed = [claim for claim in claims if _is_followed(claim, (me, *usable))]
@@ -83,15 +86,15 @@ def choose(
     def first(votes: list[Vote]) -> Vote:
         return min(votes, key=lambda vote: (-vote.epoch, rank(vote.address)))
 
-    floor = max(voter.obeyed for voter in voters)
+    floor = max(voter.followed_epoch for voter in voters)
     if claims:
         master = first(claims)
         if master.epoch < floor and master.address == me.address:
             return replace(master, epoch=max(epoch, floor) + 1)
-        if master.epoch >= me.obeyed:
+        if master.epoch >= me.followed_epoch:
             return master
         if followed:
-            return None  # it hears what we have obeyed, and goes on in a new epoch
+            return None  # The master will see our higher epoch and continue in a new one.
     votes = [(v, vote) for v in voters if (vote := v.vote) is not None and vote.epoch >= floor]
     here = {voter.address for voter in voters}
     followed = [vote for v, vote in votes if v.follows and v is not me and vote.address not in here]
@@ -107,9 +110,9 @@ def choose(
 
 
 def wins(me: Voter, usable: Sequence[Voter]) -> bool:
-    """Tell whether this agent, by its vote and those of all who are usable to it, leads.
+    """Return whether this agent is the master, given its own vote and those of its usable peers.
 
-    Once it leads, it goes on while it votes for itself, and has the quorum: see `choose`.
+    A master keeps its role while it votes for itself and has a quorum; see `choose`.
     """
     vote = me.vote
     if (
@@ -122,23 +125,23 @@ def wins(me: Voter, usable: Sequence[Voter]) -> bool:
 
 
 def outnumbers(one: Vote, other: Vote, voters: Sequence[Voter], rank: Rank) -> bool:
-    """Tell which of two masters that meet stays.
+    """Return whether master `one` stays when it meets master `other` after a partition.
 
-    It is the one that more follow, then the one that hears more, then the first in rank. The one
-    that hears more may have followers that its rival does not hear.
+    The master with more followers wins, then the one that reaches more hosts, then the first by
+    rank. Reach matters because a master may have followers that its rival cannot see.
     """
 
     def standing(master: Vote) -> tuple[int, int, int | str]:
         votes = [voter.vote for voter in voters if voter.vote is not None]
         mine = [v for v in votes if (v.address, v.boot) == (master.address, master.boot)]
-        heard = sum(voter.counts for voter in voters if voter.address == master.address)
-        return -len(mine), -heard, rank(master.address)
+        reachable_count = sum(voter.counts for voter in voters if voter.address == master.address)
+        return -len(mine), -reachable_count, rank(master.address)
 
     return standing(one) < standing(other)
 
 
 def _is_followed(claim: Vote, voters: Iterable[Voter]) -> bool:
-    """Tell whether anybody but a master itself votes for it, in whichever epoch."""
+    """Return whether any other agent votes for a master, in any epoch."""
     votes = [voter.vote for voter in voters if voter.address != claim.address]
     master = (claim.address, claim.boot)
     return any(vote is not None and (vote.address, vote.boot) == master for vote in votes)

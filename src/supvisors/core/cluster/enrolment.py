@@ -1,8 +1,6 @@
-"""Adds addresses to the site and removes them, while all agents run.
+"""Adds hosts to a running cluster and removes them (semantics, section 3).
 
-Invariants: only a master changes the roster. A new address never unseats the master.
-
-Source: semantics, section 3.
+Only the master changes the roster. A new host never deposes the master.
 """
 
 from __future__ import annotations
@@ -22,12 +20,12 @@ from supvisors.core.messages import FIRST_STAMP, Heartbeat, Request, RosterEntry
 from supvisors.core.outputs import RosterChanged
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import AddressSet
 from supvisors.model import AddressState
 
-#: The argument of a request that may add an address, and may change none.
+#: The request argument that allows adding a host but not changing an existing one.
 ONLY_NEW: Final = "new"
-#: An agent uses ports up to so many above its first one.
+#: The distance between an agent's first and last port.
 PORT_SPAN: Final = 4
 #: The most removed hosts that one heartbeat names.
 NOTIFIED_MAX: Final = 16
@@ -50,7 +48,7 @@ def _why_not_name(name: str, taken: Mapping[str, str]) -> str:
 
 
 class Enrolment:
-    """The changes of the roster, and what follows from them in the other parts.
+    """Changes the roster, and updates the other components accordingly.
 
     Attributes:
         rejected: why each applicant of the last tick cannot join.
@@ -65,7 +63,7 @@ class Enrolment:
         membership: Membership,
         absences: Absences,
         losses: HostLosses,
-        witnesses: LivenessProbes,
+        probes: LivenessProbes,
     ) -> None:
         self._addresses = shared.addresses
         self._processes = shared.processes
@@ -78,15 +76,15 @@ class Enrolment:
         self._membership = membership
         self._absences = absences
         self._losses = losses
-        self._witnesses = witnesses
-        #: the members that beat on the hub and are not in the roster, with their endpoints
+        self._probes = probes
+        #: The endpoints of members that send heartbeats through NATS but are not in the roster.
         self._applicants: dict[str, tuple[str, int]] = {}
         self._moved: dict[str, tuple[str, int]] = {}
         self.rejected: dict[str, str] = {}
         self.notified: tuple[str, ...] = ()
 
     def load(self, entries: Iterable[RosterEntry]) -> None:
-        """Take the roster with which the agent begins, before anything is published."""
+        """Load the initial roster. Call this before anything is published."""
         for entry in self._roster.merge(entries):
             if entry.removed and (peer := self._addresses.peer(entry.name)) is not None:
                 self._addresses.remove(peer)
@@ -95,7 +93,7 @@ class Enrolment:
         self._roster.seal([address.name for address in self._addresses.slots])
 
     def merge(self, entries: Sequence[RosterEntry]) -> None:
-        """Take the roster of a director."""
+        """Merge the roster of a director."""
         changed = self._roster.merge(entry for entry in entries if entry.stamp)
         if not changed:
             return
@@ -106,7 +104,7 @@ class Enrolment:
         self._absences.recount()
         self._membership.compare_lists()
         self._outbox.emit(RosterChanged(self._roster.all(), tuple(changed)))
-        # The bus has now linked these hosts, so the links of fenced ones must be cut again.
+        # The bus has now linked these hosts, so the links of fenced ones must be closed again.
         self._membership.apply_fences({entry.name for entry in changed})
 
     def notify_if_removed(self, name: str) -> None:
@@ -119,17 +117,17 @@ class Enrolment:
         others = tuple(name for name in self.notified if name != entry.name)
         self.notified = (*others, entry.name)[-NOTIFIED_MAX:] if entry.removed else others
 
-    # --- members that come by their credentials --------------------------------------------
+    # --- members that join with a NATS credential ------------------------------------------
 
     def note_applicant(self, name: str, heartbeat: Heartbeat) -> bool:
-        """Remember a member that the hub has let in; return whether it is one that may join."""
+        """Record a member that NATS has authenticated, and return whether it may apply to join."""
         if self._roster.get(name) is not None or heartbeat.endpoint is None:
             return False
         if len(self._applicants) < ENTRIES_MAX:
             self._applicants[name] = heartbeat.endpoint
         return True
 
-    def note_endpoints(self, hosts: Mask) -> None:
+    def note_endpoints(self, hosts: AddressSet) -> None:
         """As the master, remember those of these hosts whose heartbeats report a new endpoint.
 
         An endpoint that an operator has written, in `address_list` or with a key, is kept.
@@ -155,7 +153,7 @@ class Enrolment:
             self._write(entries)
 
     def admit(self, leads: bool) -> None:
-        """As the master: add the members that have beaten since the last tick, all at once."""
+        """As the master, add the applicants since the last tick in one change of the roster."""
         applicants = self._applicants
         self._applicants = {}
         new = [name for name in sorted(applicants) if self._roster.get(name) is None]
@@ -170,7 +168,7 @@ class Enrolment:
         if leads and new:
             self._write(RosterEntry(name, 0, *applicants[name]) for name in new)
 
-    # --- directors that come and go --------------------------------------------------------
+    # --- changes of directors --------------------------------------------------------------
 
     def follow_directors(self, added: Sequence[RosterEntry]) -> None:
         """Wait for the directors that were unknown. A member also forgets the former ones."""
@@ -180,7 +178,7 @@ class Enrolment:
             self._roster.merge([replace(entry, slot=self._addresses[entry.name].index, stamp=0)])
         if self._directors.is_member:
             for peer in self._addresses.peers:
-                if not self._directors.may(peer.name):
+                if not self._directors.includes(peer.name):
                     self._membership.forget(peer)  # it is still a host of the cluster
         elif added:
             self._roster.seal([address.name for address in self._addresses.slots])
@@ -190,10 +188,10 @@ class Enrolment:
         if not self._roster.has_changed:
             self._write(())
 
-    # --- what operators ask of the master --------------------------------------------------
+    # --- operator requests on the master ---------------------------------------------------
 
-    def take(self, request: Request) -> str:
-        """Add an address; return why not, '' when it was done."""
+    def handle_request(self, request: Request) -> str:
+        """Add a host. Return why that is not possible, or '' on success."""
         (name,) = request.names
         entry = request.entry
         peer = self._addresses.get(name)
@@ -203,7 +201,7 @@ class Enrolment:
         if why_not := self._why_not_add(peer, entry):
             return why_not
         self._write([entry])
-        if peer is None:  # it may be days until it is started
+        if peer is None:  # The new host may not be started for days.
             self._absences.write(name, True, self._clock.wall_ns)
         return ""
 
@@ -249,7 +247,7 @@ class Enrolment:
             return f"{name} cannot be removed because it is the last host of the cluster"
         return ""
 
-    # --- parts -----------------------------------------------------------------------------
+    # --- helpers ---------------------------------------------------------------------------
 
     def _names_by_skeleton(self) -> dict[str, str]:
         names = (*self._addresses.names, *self._directors.names, *sorted(self._directors.consoles))
@@ -275,5 +273,5 @@ class Enrolment:
         self._publisher.processes(self._processes.replace(peer, ()))
         self._reports.forget(peer.name)
         self._losses.forget(peer)
-        self._witnesses.forget(peer)
+        self._probes.forget(peer)
         self._membership.remove(peer)

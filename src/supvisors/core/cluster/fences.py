@@ -1,7 +1,7 @@
-"""The fences: one register for each address, merged the same everywhere.
+"""The replicated fence records, one per address (semantics, section 3).
 
-Invariants: a register only rises: generation first, then fenced over not fenced; so the order in
-which agents hear of orders does not matter (semantics, section 3).
+The record with the higher generation wins, and within a generation "fenced" wins. The result
+therefore does not depend on the order in which an agent receives the records.
 """
 
 from __future__ import annotations
@@ -11,57 +11,54 @@ from collections.abc import Iterable
 from supvisors.core.messages import Fence
 
 
-def _height(fence: Fence) -> tuple[int, bool]:
+def _precedence(fence: Fence) -> tuple[int, bool]:
     return fence.generation, fence.fenced
 
 
 class Fences:
-    """The registers that one agent knows.
+    """The fence records that this agent knows, starting with the saved `records`."""
 
-    Args:
-        registers: what was saved.
-    """
-
-    def __init__(self, registers: Iterable[Fence] = ()) -> None:
-        self._registers = {fence.address: fence for fence in registers}
+    def __init__(self, records: Iterable[Fence] = ()) -> None:
+        self._records = {fence.address: fence for fence in records}
         self._all = self._sorted()
 
     def all(self) -> tuple[Fence, ...]:
-        """Return every register, by address."""
+        """Return all records, sorted by address."""
         return self._all
 
     def _sorted(self) -> tuple[Fence, ...]:
-        return tuple(fence for _, fence in sorted(self._registers.items()))
+        return tuple(fence for _, fence in sorted(self._records.items()))
 
     def is_fenced(self, address: str) -> bool:
-        """Tell whether an address is fenced."""
-        fence = self._registers.get(address)
+        """Return whether an address is fenced."""
+        fence = self._records.get(address)
         return fence is not None and fence.fenced
 
-    def order(self, address: str, fenced: bool, by: str, auto: bool = False) -> bool:
-        """Fence an address or lift its fence; return whether that changed anything.
+    def set_fenced(self, address: str, fenced: bool, by: str, auto: bool = False) -> bool:
+        """Fence or unfence an address, and return whether a record was written.
 
-        A fence is lifted even where none is known: a peer may have one that did not count here.
+        Unfencing writes a record even if no fence is known, because a peer may have one that was
+        ignored here.
 
         Args:
-            auto: nobody said so: the address is silent.
+            auto: the address is fenced because it is silent, not by an operator.
         """
         if fenced and self.is_fenced(address):
             return False
-        before = self._registers.get(address)
+        before = self._records.get(address)
         generation = before.generation if before is not None else 0
-        register = Fence(address, generation + (not fenced), fenced, by, auto)
-        self._registers[address] = register
+        record = Fence(address, generation + (not fenced), fenced, by, auto)
+        self._records[address] = record
         self._all = self._sorted()
         return True
 
     def merge(self, fences: Iterable[Fence]) -> list[Fence]:
-        """Take over what is higher than ours; return it."""
+        """Adopt the records that take precedence over the local ones, and return them."""
         higher = []
         for fence in fences:
-            ours = self._registers.get(fence.address)
-            if ours is None or _height(fence) > _height(ours):
-                self._registers[fence.address] = fence
+            ours = self._records.get(fence.address)
+            if ours is None or _precedence(fence) > _precedence(ours):
+                self._records[fence.address] = fence
                 higher.append(fence)
         if higher:
             self._all = self._sorted()

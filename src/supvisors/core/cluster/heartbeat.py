@@ -1,7 +1,8 @@
-"""Numbers the heartbeats of this agent, and decides when one is sent.
+"""Numbers the heartbeats of this agent, and decides when to send them.
 
-Invariants: a beat at every local tick; a change that others decide by is told soon after it,
-but never more often than `spacing_s`. So N agents that start together do not flood.
+A heartbeat is sent at every local tick. A change that affects the decisions of peers triggers an
+extra one. Extra heartbeats are rate-limited, so that many agents starting together do not flood the
+network.
 """
 
 from __future__ import annotations
@@ -15,19 +16,19 @@ from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import SendHeartbeat
 from supvisors.model import SupvisorsState
 
-#: Least time between two beats, in a site of `SMALL_SITE` addresses or more.
+#: The minimum time between heartbeats in a cluster of at least `SMALL_CLUSTER_SIZE` hosts.
 SPACING_S = 0.1
-#: A smaller site waits less in proportion: an election takes three beats in a row.
-SMALL_SITE = 10
-#: What each further address adds to it: a beat goes to all of them.
+#: Smaller clusters wait proportionally less, because an election takes three heartbeats in a row.
+SMALL_CLUSTER_SIZE = 10
+#: The extra spacing per address, because each heartbeat goes to all of them.
 SPACING_PER_ADDRESS_S = 0.002
 
 
 class HeartbeatSender:
-    """The beats of one agent.
+    """Sends the heartbeats of this agent.
 
     Attributes:
-        due_s: when a beat is due besides those of the ticks, None for never.
+        due_s: when the next extra heartbeat is due, or None if there is none.
     """
 
     def __init__(self, addresses: Sized, outbox: Outbox) -> None:
@@ -39,32 +40,32 @@ class HeartbeatSender:
 
     @property
     def _is_alone(self) -> bool:
-        """An agent that has beaten goes on: the last peer learns from it that it was removed."""
+        """Whether there never was a peer. A removed peer still needs heartbeats to learn of it."""
         return len(self._addresses) == 1 and self._last is None
 
     @property
     def _spacing_s(self) -> float:
         count = len(self._addresses)
-        return min(1.0, count / SMALL_SITE) * SPACING_S + SPACING_PER_ADDRESS_S * count
+        return min(1.0, count / SMALL_CLUSTER_SIZE) * SPACING_S + SPACING_PER_ADDRESS_S * count
 
     def tick(self, now: float, heartbeat: Heartbeat) -> bool:
-        """Say it at a tick of the local address; return whether it was said."""
+        """Send the heartbeat of a local tick, and return whether it was sent."""
         if not self._is_alone:
-            self._say(now, heartbeat)
+            self._send(now, heartbeat)
         return not self._is_alone
 
     def is_waiting(self, now: float) -> bool:
-        """Tell whether a change waits for its time already, so that another one adds nothing."""
+        """Return whether an extra heartbeat is already scheduled for later."""
         return self.due_s is not None and now < self.due_s
 
     def send_if_changed(self, now: float, heartbeat: Heartbeat) -> bool:
-        """Say it if others have to know before the next tick; return whether it was said."""
+        """Send or schedule an extra heartbeat if it has changed. Return whether it was sent."""
         if self._last is None:
             return False
         if heartbeat.repeats(self._last):
             self.due_s = None
         elif now >= self._last_s + self._spacing_s:
-            self._say(now, heartbeat)
+            self._send(now, heartbeat)
             return True
         else:
             self.due_s = self._last_s + self._spacing_s
@@ -77,28 +78,28 @@ class HeartbeatSender:
         leaving: Literal["agent", "supervisord"],
         grace_s: int,
     ) -> None:
-        """Say that it is the last one."""
+        """Send the last heartbeat, which announces that the agent or supervisord is exiting."""
         if not self._is_alone:
-            self._say(now, replace(heartbeat, leaving=leaving, grace_s=grace_s))
+            self._send(now, replace(heartbeat, leaving=leaving, grace_s=grace_s))
         self._last = None
         self.due_s = None
 
     @property
     def sent_state(self) -> SupvisorsState | None:
-        """The Supvisors state that peers were told last, None before the first beat."""
+        """The Supvisors state in the last heartbeat, or None before the first."""
         return self._last.state if self._last is not None else None
 
     @property
-    def said_directors_stamp(self) -> int:
+    def sent_directors_stamp(self) -> int:
         """The stamp of the directors' record in the last heartbeat, or 0."""
         return self._last.directors_stamp if self._last is not None else 0
 
     @property
     def next_number(self) -> int:
-        """The number that the next beat has."""
+        """The number of the next heartbeat."""
         return self._last.number + 1 if self._last is not None else 1
 
-    def _say(self, now: float, heartbeat: Heartbeat) -> None:
+    def _send(self, now: float, heartbeat: Heartbeat) -> None:
         self._last = heartbeat
         self._last_s = now
         self.due_s = None

@@ -1,10 +1,11 @@
-"""The processes of a lost host: the master declares their states, and all agents show them.
+"""Applies the loss of a host to its processes, in the same way on all agents.
 
-Invariants: an agent that heard more of a host than the master did shows what it heard; what a
-host says itself, once its list is loaded again, replaces all that was concluded from its loss.
+Agents notice a silent host at different times, and may have received different last records from
+it. The master therefore declares the loss, including the process states, in its stream and its
+snapshots (semantics, section 5).
 
-Source: semantics, section 5. The agents of one view have judged the host at other instants and
-may have heard other last records. So the master's word goes into its stream and its list.
+An agent that has a newer heartbeat from the host than the master keeps its own data. When the
+host's snapshot is loaded again, it replaces all assumed states.
 """
 
 from __future__ import annotations
@@ -18,31 +19,32 @@ from supvisors.core.cluster.membership import Membership
 from supvisors.core.messages import HostLost, HostRecovered
 from supvisors.core.outputs import AppendRecord
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import SHUT_OUT, Address
+from supvisors.core.state.address import ISOLATED_STATES, Address
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.history import remember_loss
-from supvisors.core.state.mask import Mask
 from supvisors.core.state.process import Process
 from supvisors.model import PRESENT_STATES, AddressState
 
-#: Processes that a note names of a host.
+#: The maximum number of processes in the log entry about a lost host.
 NAMES_MAX: Final = 20
-#: So many followers tell a master at once what it does not know; after each step twice as many.
-TESTIFY_COUNT: Final = 4
-TESTIFY_STEP_S: Final = 2.0
-_GONE = SHUT_OUT | {AddressState.SILENT}
+#: This many followers immediately report a lost host that the master does not know. The number
+#: doubles after each step.
+REPORTER_COUNT: Final = 4
+REPORT_STEP_S: Final = 2.0
+_GONE = ISOLATED_STATES | {AddressState.SILENT}
 
-#: Takes a lost host, the verdict, and the processes that changed with it.
+#: A callback that receives the lost host, the loss record, and the processes that changed.
 LossObserver = Callable[[Address, HostLost, list[Process]], None]
 
 
 class HostLosses:
-    """The hosts that are lost, as this agent shows them.
+    """The hosts that this agent shows as lost.
 
     Args:
-        on_loss: is called for each loss, after clients were told.
+        on_loss: called for each loss, after it was published to clients.
 
     Attributes:
-        known: by the name of the address.
+        known: the loss records by host name.
     """
 
     def __init__(self, shared: Shared, membership: Membership, on_loss: LossObserver) -> None:
@@ -54,178 +56,186 @@ class HostLosses:
         self._publisher = shared.publisher
         self._outbox = shared.outbox
         self.known: dict[str, HostLost] = {}
-        #: the hosts of `known`; those whose own lists came; those whose lists came from others
-        self._lost = 0
-        self._loaded = 0
-        self._adopted = 0
-        #: the hosts whose loss a peer has announced, and for each of them the peers that have
-        self._claimed = 0
-        self._claimants: dict[Address, Mask] = {}
-        #: the master whose word is shown, and the hosts of which it may have said something else
-        self._heeded: Address | None = None
-        self._unheeded = 0
-        #: by the incarnation of a master, the hosts of which this agent has told it
-        self._testified: dict[str, Mask] = {}
+        #: The hosts in `known`, those that sent their own snapshots, and those whose snapshots came
+        #: from other peers.
+        self._lost = NO_ADDRESSES
+        self._loaded = NO_ADDRESSES
+        self._adopted = NO_ADDRESSES
+        #: The hosts that any peer has announced as lost, and the announcing peers for each.
+        self._claimed = NO_ADDRESSES
+        self._claimants: dict[Address, AddressSet] = {}
+        #: The master whose declarations are shown, and the hosts for which they may have changed.
+        self._followed_master: Address | None = None
+        self._unapplied = NO_ADDRESSES
+        #: The hosts that this agent has reported to each master, by the master's incarnation.
+        self._reported: dict[str, AddressSet] = {}
         self._asked_s: float | None = None
-        self._missed_by_master = 0
+        self._missed_by_master = NO_ADDRESSES
 
     @property
-    def _gone(self) -> Mask:
+    def _gone(self) -> AddressSet:
         return self._addresses.in_state(*_GONE) & self._addresses.others
 
     @property
-    def unknown(self) -> Mask:
-        """The hosts that are gone, and of which this agent can say nothing."""
-        return self._gone & ~self._loaded & ~self._lost
+    def unknown(self) -> AddressSet:
+        """The silent or isolated hosts for which this agent has no snapshot and no loss record."""
+        return self._gone - self._loaded - self._lost
 
     @property
-    def unlisted(self) -> Mask:
-        """The peers whose processes are not known here, by their own word or another peer's."""
-        return self._addresses.others & ~(self._loaded | self._adopted | self._lost)
+    def unlisted(self) -> AddressSet:
+        """The peers whose processes are not known here, either directly or through another peer."""
+        return self._addresses.others - (self._loaded | self._adopted | self._lost)
 
     @property
-    def listed_hosts(self) -> Mask:
+    def listed_hosts(self) -> AddressSet:
         """The peers whose processes are known here, and that are not lost."""
-        return self._addresses.others & (self._loaded | self._adopted) & ~self._lost
+        return (self._addresses.others & (self._loaded | self._adopted)) - self._lost
 
     @property
-    def testified(self) -> Mask:
-        """The lost hosts of which this agent has told a master, and that the last one lacks."""
-        return self._lost & self._missed_by_master & reduce(or_, self._testified.values(), 0)
+    def reported_to_master(self) -> AddressSet:
+        """The lost hosts that this agent has reported to a master and that the latest one lacks."""
+        return (
+            self._lost & self._missed_by_master & reduce(or_, self._reported.values(), NO_ADDRESSES)
+        )
 
-    # --- what peers announce ---------------------------------------------------------------
+    # --- announcements from peers ----------------------------------------------------------
 
-    def hear(self, peer: Address, record: HostLost | HostRecovered) -> None:
-        """Take a record of a peer; it counts while that peer is obeyed."""
+    def handle_record(self, peer: Address, record: HostLost | HostRecovered) -> None:
+        """Store a peer's record about a host. It is applied only while that peer is the master."""
         if isinstance(record, HostRecovered):
             peer.claims.lost.pop(record.address, None)
             return
         peer.claims.lost[record.address] = record
         if (host := self._addresses.peer(record.address)) is not None:
-            self._claimants[host] = self._claimants.get(host, 0) | peer.bit
-            self._claimed |= host.bit
-            self._unheeded |= host.bit
+            self._claimants[host] = self._claimants.get(host, NO_ADDRESSES) | peer.as_set
+            self._claimed |= host.as_set
+            self._unapplied |= host.as_set
 
-    def listed(self, peer: Address, lost: Iterable[HostLost], kept: Mask, leads: bool) -> None:
-        """Take the list of a peer: it tells of itself again, and of these lost hosts.
+    def handle_snapshot(
+        self, peer: Address, lost: Iterable[HostLost], kept: AddressSet, leads: bool
+    ) -> None:
+        """Handle a peer's snapshot: the peer is no longer lost, and it announces these losses.
 
         Args:
-            kept: the hosts of earlier pages that are still lost.
-            leads: this agent is the master, who tells the others of a host that is back.
+            kept: the hosts from earlier pages of the snapshot that are still lost.
+            leads: this agent is the master, and so announces that the peer has recovered.
         """
         before = peer.claims.lost
         names = (host.name for host in self._addresses.of(kept))
         peer.claims.lost = {name: before[name] for name in names if name in before}
         for record in lost:
-            self.hear(peer, record)
-        self._loaded |= peer.bit
-        self._lost &= ~peer.bit
-        self._unheeded |= peer.bit
+            self.handle_record(peer, record)
+        self._loaded |= peer.as_set
+        self._lost -= peer.as_set
+        self._unapplied |= peer.as_set
         if self.known.pop(peer.name, None) is not None and leads:
             self._outbox.emit(AppendRecord(HostRecovered(peer.name)))
 
     def forget(self, peer: Address) -> None:
-        """Know nothing of the loss of an address that was removed."""
+        """Discard all loss data about a host that was removed."""
         self.known.pop(peer.name, None)
-        for claimant in self._addresses.of(self._claimants.pop(peer, 0)):
+        for claimant in self._addresses.of(self._claimants.pop(peer, NO_ADDRESSES)):
             claimant.claims.lost.pop(peer.name, None)
-        self._lost &= ~peer.bit
-        self._loaded &= ~peer.bit
-        self._adopted &= ~peer.bit
-        self._claimed &= ~peer.bit
-        self._unheeded &= ~peer.bit
+        self._lost -= peer.as_set
+        self._loaded -= peer.as_set
+        self._adopted -= peer.as_set
+        self._claimed -= peer.as_set
+        self._unapplied -= peer.as_set
 
-    # --- verdicts --------------------------------------------------------------------------
+    # --- declaring losses ------------------------------------------------------------------
 
     def declare(
-        self, wall_ns: int, anew: bool, is_certain: Callable[[Address], bool]
+        self, wall_ns: int, is_new_master: bool, is_certain: Callable[[Address], bool]
     ) -> list[Address]:
-        """As the master: declare lost who is gone.
+        """As the master, declare the silent and isolated hosts lost.
 
         Args:
-            wall_ns: date in POSIX ns.
-            anew: this agent has just become the master, and tells what was declared before too.
-            is_certain: whether nothing speaks against it that a host is gone.
+            wall_ns: the current time in POSIX ns.
+            is_new_master: this agent has just become master, and repeats earlier declarations.
+            is_certain: returns whether there is no sign that a host is alive.
 
         Returns:
-            those that were not declared lost before.
+            the hosts that were newly declared lost.
         """
-        self._heeded = None
-        due = (self._loaded | self._adopted | self._claimed) & ~self._lost
-        due |= self._lost if anew else 0
+        self._followed_master = None
+        due = (self._loaded | self._adopted | self._claimed) - self._lost
+        due |= self._lost if is_new_master else NO_ADDRESSES
         declared = []
-        for peer in self._addresses.of(due & self._gone & ~self._membership.orphaned):
+        for peer in self._addresses.of((due & self._gone) - self._membership.orphaned):
             if peer.name in self.known:
                 self._outbox.emit(AppendRecord(self.known[peer.name]))
-            elif is_certain(peer) and (lost := self._verdict(peer, wall_ns)) is not None:
+            elif is_certain(peer) and (lost := self._loss_record(peer, wall_ns)) is not None:
                 self._outbox.emit(AppendRecord(lost))
                 self._apply(peer, lost)
                 declared.append(peer)
         return declared
 
     def assume(self, peer: Address, wall_ns: int) -> None:
-        """Let a host be lost in a dry run, at this date in POSIX ns."""
+        """Treat a host as lost at this time, in POSIX ns, for a dry run."""
         self._apply(peer, self._loss_of(peer, wall_ns))
 
-    def heed(self, master: Address, wall_ns: int) -> None:
-        """As a follower: show what the master has declared, and tell it what it does not know."""
-        self._testify(master, wall_ns)
-        if master is not self._heeded:
-            self._heeded = master
-            self._unheeded = self._claimed
-        for peer in self._addresses.of(self._unheeded):
+    def follow_master(self, master: Address, wall_ns: int) -> None:
+        """As a follower, apply the master's declarations and report the losses that it lacks."""
+        self._report_to_master(master, wall_ns)
+        if master is not self._followed_master:
+            self._followed_master = master
+            self._unapplied = self._claimed
+        for peer in self._addresses.of(self._unapplied):
             lost = master.claims.lost.get(peer.name)
             if lost is not None and peer is not master and lost != self.known.get(peer.name):
-                if _knows_better(peer, lost):
+                if _has_newer_heartbeat(peer, lost):
                     continue
                 self._apply(peer, lost)
-                peer.stream.invalidate()  # if it beats again after all, it is asked
-            self._unheeded &= ~peer.bit
+                peer.stream.invalidate()  # Fetch a new snapshot if its heartbeats resume.
+            self._unapplied -= peer.as_set
 
-    def _testify(self, master: Address, wall_ns: int) -> None:
+    def _report_to_master(self, master: Address, wall_ns: int) -> None:
         self._missed_by_master = master.report.unknown
-        told = self._testified.get(master.incarnation, 0)
-        due = master.report.unknown & self._gone & (self._loaded | self._lost) & ~told
+        if not master.report.unknown:
+            self._asked_s = None
+            return
+        reported = self._reported.get(master.incarnation, NO_ADDRESSES)
+        due = (master.report.unknown & self._gone & (self._loaded | self._lost)) - reported
         if not due:
             self._asked_s = None
             return
         if self._asked_s is None:
             self._asked_s = self._clock.now
-        # every testimony goes to every agent, and one is enough
-        before = self._membership.usable & self._membership.directors & ~master.bit
-        place = (before & (self._addresses.local.bit - 1)).bit_count()
-        if self._clock.now < self._asked_s + (place // TESTIFY_COUNT).bit_length() * TESTIFY_STEP_S:
+        # Followers take turns, because each report goes to every agent and one is enough.
+        before = (self._membership.usable & self._membership.directors) - master.as_set
+        place = before.count_in(AddressSet.below(self._addresses.local.index))
+        if self._clock.now < self._asked_s + (place // REPORTER_COUNT).bit_length() * REPORT_STEP_S:
             return
-        self._testified[master.incarnation] = told | due
+        self._reported[master.incarnation] = reported | due
         for peer in self._addresses.of(due):
             lost = self.known.get(peer.name) or self._loss_of(peer, wall_ns)
             self._outbox.emit(AppendRecord(lost))
 
-    def _verdict(self, peer: Address, wall_ns: int) -> HostLost | None:
-        """Return the loss of a host; usable peers may know one that the master never met."""
-        if peer.bit & (self._loaded | self._adopted):
+    def _loss_record(self, peer: Address, wall_ns: int) -> HostLost | None:
+        """Return the loss record of a host, using a peer's if the master never had its snapshot."""
+        if peer in self._loaded | self._adopted:
             return self._loss_of(peer, wall_ns)
         claimants = self._addresses.of(self._claimants[peer] & self._membership.usable)
-        said = [p.claims.lost[peer.name] for p in claimants if peer.name in p.claims.lost]
-        return max(said, key=lambda lost: (lost.heartbeat, lost.at_ns), default=None)
+        records = [p.claims.lost[peer.name] for p in claimants if peer.name in p.claims.lost]
+        return max(records, key=lambda lost: (lost.beat, lost.at_ns), default=None)
 
-    # --- hosts that may live without their agents ------------------------------------------
+    # --- hosts that may be alive without an agent ------------------------------------------
 
-    def silent(self, unheard: Mask) -> Mask:
-        """Return those of these hosts that may live without their agents, and whose lists came."""
-        hosts = self._addresses.of(unheard & ~self._lost & ~self.unlisted)
-        return sum(peer.bit for peer in hosts if peer.secret and not peer.has_left)
+    def silent(self, unreachable: AddressSet) -> AddressSet:
+        """Return those of these hosts with a known snapshot whose supervisord may be alive."""
+        hosts = self._addresses.of(unreachable - self._lost - self.unlisted)
+        return AddressSet.of(peer for peer in hosts if peer.secret and not peer.has_left)
 
-    def last_words(self, hosts: Mask) -> tuple[HostLost, ...]:
-        """Return what was heard last of these hosts, without a date."""
+    def last_known_states(self, hosts: AddressSet) -> tuple[HostLost, ...]:
+        """Return the last known process states of these hosts, as records without a timestamp."""
         return tuple(self._loss_of(peer, 0) for peer in self._addresses.of(hosts))
 
     def adopt(self, silent: tuple[HostLost, ...]) -> None:
-        """Show the processes of hosts whose lists never came here, as others heard them last."""
-        told = {last.address: last for last in silent}
-        for peer in self._addresses.of(self._addresses.mask(told) & self.unlisted):
-            last = told[peer.name]
-            self._adopted |= peer.bit
+        """Show the process states that a peer reports for hosts whose snapshots never arrived."""
+        reported = {last.address: last for last in silent}
+        for peer in self._addresses.of(self._addresses.set_of(reported) & self.unlisted):
+            last = reported[peer.name]
+            self._adopted |= peer.as_set
             if peer.heartbeat is None:
                 self._membership.introduce(peer, last.boot, last.witness)
             self._outbox.note(
@@ -243,11 +253,11 @@ class HostLosses:
 
     def _apply(self, peer: Address, lost: HostLost) -> None:
         self.known[peer.name] = lost
-        self._lost |= peer.bit
+        self._lost |= peer.as_set
         self._outbox.note(
             "host lost",
             ("address", peer.name),
-            ("processes", _ran(lost)),
+            ("processes", _present_names(lost)),
             ("shut_down", lost.left),
             level="warn",
         )
@@ -262,15 +272,15 @@ class HostLosses:
         self._on_loss(peer, lost, gone)
 
 
-def _ran(lost: HostLost) -> str:
-    """Return what was present on a host, in words."""
+def _present_names(lost: HostLost) -> str:
+    """Return the names of the processes that were present on a host, for the log."""
     names = [info.namespec for info in lost.processes if info.state in PRESENT_STATES]
     more = [f"{len(names) - NAMES_MAX} more"] if len(names) > NAMES_MAX else []
     return ", ".join([*names[:NAMES_MAX], *more]) or "nothing"
 
 
-def _knows_better(peer: Address, lost: HostLost) -> bool:
-    """Tell whether this agent heard the host after the master did."""
+def _has_newer_heartbeat(peer: Address, lost: HostLost) -> bool:
+    """Return whether this agent has a later heartbeat from the host than the master had."""
     if peer.state in _GONE or peer.state is AddressState.UNKNOWN or peer.heartbeat is None:
         return False
-    return peer.incarnation != lost.boot or peer.heartbeat.number > lost.heartbeat
+    return peer.incarnation != lost.boot or peer.heartbeat.number > lost.beat

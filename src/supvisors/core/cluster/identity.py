@@ -22,12 +22,12 @@ from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.membership import Membership, PeerLimits
-from supvisors.core.messages import NameClaim, NameDecision, NameVerdict
+from supvisors.core.messages import NameClaim, NameDecision, NameResponse
 from supvisors.core.outputs import ProbeHolders, ProbeTarget, SendNameMessage
 from supvisors.core.records import HostRecord, Machine
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import NEVER, SHUT_OUT, Address
+from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address
 from supvisors.model import Topology
 
 #: A claimant is a duplicate once the holder has been alive in this many ticks beside it. Fewer
@@ -45,7 +45,7 @@ ASKED_MAX: Final = 3
 
 @dataclass(slots=True)
 class _Claim:
-    """What this agent knows about one claimant.
+    """The state of one machine's claim to a name.
 
     Attributes:
         received_s: when it last sent a claim or a heartbeat.
@@ -98,13 +98,13 @@ class NameHolders:
         The table decides. The latest heartbeat has a newer IP address, and applies where the table
         has no record, as on a member.
         """
-        heard = address.heartbeat.machine if address.heartbeat is not None else None
+        latest = address.heartbeat.machine if address.heartbeat is not None else None
         record = self._record(address.name)
         if record is not None and record.machine is not None and not record.is_released:
-            is_current = heard is not None and heard.is_same_host(record.machine)
-            return heard if is_current else record.machine
+            is_current = latest is not None and latest.is_same_host(record.machine)
+            return latest if is_current else record.machine
         is_open = self._directors.is_member or (record is not None and record.is_released)
-        return None if is_open and not self._membership.hears(address) else heard
+        return None if is_open and not self._membership.is_reachable(address) else latest
 
     def admits(self, address: Address, machine: Machine) -> bool:
         """Return whether a machine may use a name."""
@@ -113,10 +113,10 @@ class NameHolders:
     def is_in_doubt(self, peer: Address) -> bool:
         """Return whether a name is being claimed while no heartbeat shows which machine uses it."""
         claims = self._claims.get(peer.name, {}).values()
-        return any(map(self._is_active, claims)) and not self._membership.hears(peer)
+        return any(map(self._is_active, claims)) and not self._membership.is_reachable(peer)
 
-    def take_claim(self, address: Address, claim: NameClaim) -> NameVerdict:
-        """Register a claim to a name, and return the verdict on it."""
+    def handle_claim(self, address: Address, claim: NameClaim) -> NameResponse:
+        """Register a claim to a name, and return the response."""
         holder = self.holder(address)
         machine = claim.machine
         if holder is not None and not holder.is_same_host(machine):
@@ -133,9 +133,9 @@ class NameHolders:
         record = self._record(address.name)
         is_released = holder is None and record is not None and record.is_released
         is_final = self._table.is_writable or (is_released and self._table.is_current)
-        return NameVerdict(decision, machine, holder, is_final=is_final)
+        return NameResponse(decision, machine, holder, is_final=is_final)
 
-    def take_probe_response(self, name: str) -> None:
+    def handle_probe_response(self, name: str) -> None:
         """Record that the supervisord of a holder has responded to a liveness probe."""
         self._responded_s[name] = self._clock.now
 
@@ -165,7 +165,7 @@ class NameHolders:
                 if peer is not None and holder is not None:
                     decision = self._decide(peer, holder, claim.machine)
                     if decision != "granted":
-                        yield explain(name, NameVerdict(decision, claim.machine, holder))
+                        yield explain(name, NameResponse(decision, claim.machine, holder))
 
     def replace(self, name: str, *, is_lost: bool) -> str:
         """As the master, release the name of a dead machine. Return why not, or '' if it is done.
@@ -176,7 +176,7 @@ class NameHolders:
         address = self._addresses.get(name)
         if address is None:
             return f"{name} is not a host of this cluster. Hint: 'supvisors status' lists the hosts"
-        if address.state in SHUT_OUT:
+        if address.state in ISOLATED_STATES:
             return (
                 f"{name} cannot be replaced while it is fenced, because fenced hosts are not "
                 f"checked for signs of life. Hint: run 'supvisors unfence {name}' first"
@@ -225,12 +225,12 @@ class NameHolders:
             if self._is_active(claim) and decision != claim.logged:
                 claim.logged = decision
                 if address is not self._addresses.local:
-                    self._log(address.name, NameVerdict(decision, claim.machine, holder))
+                    self._log(address.name, NameResponse(decision, claim.machine, holder))
         return any(map(self._is_active, claims.values()))
 
     def _count_tick(self, address: Address, claim: _Claim) -> None:
         seen_s = self._responded_s.get(address.name, NEVER)
-        if _is_heard_from(address, claim.machine):
+        if _sent_last_heartbeat(address, claim.machine):
             claim.received_s = max(claim.received_s, address.liveness.received_s)
         else:
             seen_s = max(seen_s, address.liveness.received_s)
@@ -262,23 +262,23 @@ class NameHolders:
     def _is_unrelated(self, address: Address, holder: Machine, claim: _Claim) -> bool:
         """Return whether nothing but its name makes a claimant the successor of a silent holder.
 
-        The holder may only be cut off, so an operator has to decide. In a mesh or a star, the
+        The holder may only be unreachable, so an operator has to decide. In a mesh or a star, the
         operator has done so by giving the claimant the address that `address_list` names. Directors
         cannot wait for an operator, because the command needs a master.
         """
-        if self._topology is not Topology.HUB or self._directors.may(address.name):
+        if self._topology is not Topology.NATS or self._directors.includes(address.name):
             return False
         has_left = address.has_left or self._absences.has_left(address.name)
         machine = claim.machine
         is_other = holder.has_other_hardware(machine) and holder.ip != machine.ip
-        return is_other and not has_left and not _is_heard_from(address, machine)
+        return is_other and not has_left and not _sent_last_heartbeat(address, machine)
 
-    def _log(self, name: str, verdict: NameVerdict) -> None:
-        if verdict.decision == "granted":
-            facts = ("address", name), ("ip", verdict.claimant.ip)
+    def _log(self, name: str, response: NameResponse) -> None:
+        if response.decision == "granted":
+            facts = ("address", name), ("ip", response.claimant.ip)
             self._outbox.note("a new supervisord has taken over a host name", *facts)
         else:
-            why = explain(name, verdict)
+            why = explain(name, response)
             self._outbox.note("two machines use one host name", ("why", why), level="warn")
 
 
@@ -287,7 +287,7 @@ class OwnName:
 
     Attributes:
         machine: this one, or None before the first tick.
-        objection: the verdict because of which this agent is suspended, otherwise None.
+        objection: the response because of which this agent is suspended, otherwise None.
     """
 
     def __init__(
@@ -312,19 +312,19 @@ class OwnName:
         self._leadership = leadership
         self._holders = holders
         self.machine: Machine | None = None
-        self.objection: NameVerdict | None = None
+        self.objection: NameResponse | None = None
         self._is_duplicate = False
-        #: the latest verdict of each director, and when it was received
-        self._verdicts: dict[str, tuple[NameVerdict, float]] = {}
+        #: the latest response of each director, and when it was received
+        self._responses: dict[str, tuple[NameResponse, float]] = {}
         #: the holder in the local table when the master last granted the name, which it overrules
         self._overruled: Machine | None = None
         self._claim_due_s = NEVER
-        #: the latest verdict against another machine that uses this name, and when it was received
-        self._against_other: tuple[NameVerdict, float] | None = None
+        #: the latest rejection of another machine that uses this name, and when it was received
+        self._against_other: tuple[NameResponse, float] | None = None
 
     @property
     def is_suspended(self) -> bool:
-        """Whether this agent must neither send nor accept anything but claims and verdicts."""
+        """Whether this agent must neither send nor accept anything but claims and responses."""
         return self.objection is not None
 
     def admits(self, name: str, machine: Machine) -> bool:
@@ -332,18 +332,18 @@ class OwnName:
         peer = self._addresses.peer(name)
         return peer is None or self._holders.admits(peer, machine)
 
-    def receive(self, peer: Address, message: NameClaim | NameVerdict) -> None:
-        """Handle a claim of a peer, or the verdict of a director."""
-        if isinstance(message, NameVerdict):
-            if self._directors.may(peer.name):
-                self._take_verdict(peer.name, message)
+    def receive(self, peer: Address, message: NameClaim | NameResponse) -> None:
+        """Handle a claim of a peer, or the response of a director."""
+        if isinstance(message, NameResponse):
+            if self._directors.includes(peer.name):
+                self._handle_response(peer.name, message)
         elif not self._directors.is_member:
-            verdict = self._holders.take_claim(peer, message)
-            if self._directors.may(self._local.name):
-                self._outbox.emit(SendNameMessage(peer.name, verdict))
+            response = self._holders.handle_claim(peer, message)
+            if self._directors.includes(self._local.name):
+                self._outbox.emit(SendNameMessage(peer.name, response))
 
     def tick(self, machine: Machine | None) -> None:
-        """Take the current description of this machine, and send the claims that are due."""
+        """Store the current description of this machine, and send the claims that are due."""
         self.machine = machine
         self.review()
         self._holders.tick()
@@ -353,7 +353,7 @@ class OwnName:
                 self._outbox.emit(SendNameMessage(director.name, claim))
 
     def review(self) -> None:
-        """Suspend or resume this agent, according to the verdicts and the local table."""
+        """Suspend or resume this agent, according to the responses and the local table."""
         if self.machine is None:
             return
         before = self.objection
@@ -380,45 +380,45 @@ class OwnName:
     def _is_fresh(self, received_s: float) -> bool:
         return self._clock.now < received_s + self._inactivity_s
 
-    def _take_verdict(self, director: str, verdict: NameVerdict) -> None:
+    def _handle_response(self, director: str, response: NameResponse) -> None:
         if self.machine is None:
             return
         now = self._clock.now
-        is_holder = verdict.holder is not None and verdict.holder.run == self.machine.run
-        if verdict.claimant.run != self.machine.run:
+        is_holder = response.holder is not None and response.holder.run == self.machine.run
+        if response.claimant.run != self.machine.run:
             # A member shows the warnings of a director, which already include this one.
-            if is_holder and verdict.decision != "granted" and not self._directors.is_member:
-                self._against_other = verdict, now
+            if is_holder and response.decision != "granted" and not self._directors.is_member:
+                self._against_other = response, now
             return
-        self._is_duplicate |= self.is_suspended and verdict.decision == "in_use"
+        self._is_duplicate |= self.is_suspended and response.decision == "in_use"
         if is_holder:
             self._claim_due_s = now + RECLAIM_S
-        if verdict.is_final and verdict.decision == "granted":
+        if response.is_final and response.decision == "granted":
             self._is_duplicate = False
             self._overruled = self._holders.holder(self._local)
-        # A follower's table may be outdated, so its verdict counts only without a master.
-        has_final = any(known.is_final for known, _ in self._verdicts.values())
-        if verdict.is_final:
-            self._verdicts = {director: (verdict, now)}
+        # A follower's table may be outdated, so its response counts only without a master.
+        has_final = any(known.is_final for known, _ in self._responses.values())
+        if response.is_final:
+            self._responses = {director: (response, now)}
         elif self._leadership.master is None and (self.is_suspended or not has_final):
-            self._verdicts[director] = verdict, now
+            self._responses[director] = response, now
 
-    def _find_objection(self, machine: Machine) -> NameVerdict | None:
-        self._verdicts = {
+    def _find_objection(self, machine: Machine) -> NameResponse | None:
+        self._responses = {
             director: received
-            for director, received in self._verdicts.items()
+            for director, received in self._responses.items()
             if self._is_fresh(received[1])
         }
-        verdicts = [verdict for verdict, _ in self._verdicts.values()]
+        responses = [response for response, _ in self._responses.values()]
         holder = self._holders.holder(self._local)
-        has_peers = self._topology is Topology.HUB or not self._addresses.is_alone
+        has_peers = self._topology is Topology.NATS or not self._addresses.is_alone
         if has_peers and holder not in (None, machine, self._overruled):
-            own = self._holders.take_claim(self._local, NameClaim(machine, self._is_duplicate))
-            verdicts.append(replace(own, is_final=False))
-        final = [verdict for verdict in verdicts if verdict.is_final]
-        objections = [verdict for verdict in final or verdicts if verdict.decision != "granted"]
+            own = self._holders.handle_claim(self._local, NameClaim(machine, self._is_duplicate))
+            responses.append(replace(own, is_final=False))
+        final = [response for response in responses if response.is_final]
+        objections = [response for response in final or responses if response.decision != "granted"]
         if objections:
-            return max(objections, key=lambda verdict: verdict.decision != "checking")
+            return max(objections, key=lambda response: response.decision != "checking")
         # A duplicate stays suspended while no director responds.
         return self.objection if self._is_duplicate else None
 
@@ -428,33 +428,35 @@ class OwnName:
             return self._addresses.of(directors)
         # In NATS mode, every heartbeat reaches the directors and serves as a claim. Elsewhere they
         # receive heartbeats only from the address that they connect to.
-        if self._topology is Topology.HUB or self._clock.now < self._claim_due_s:
+        if self._topology is Topology.NATS or self._clock.now < self._claim_due_s:
             return []
         master = self._leadership.master
         if master is not None and master is not self._local:
             return [master]
-        return list(islice(self._addresses.each(directors & self._membership.vouched), ASKED_MAX))
+        return list(
+            islice(self._addresses.each(directors & self._membership.presumed_alive), ASKED_MAX)
+        )
 
 
-def _is_heard_from(address: Address, machine: Machine) -> bool:
+def _sent_last_heartbeat(address: Address, machine: Machine) -> bool:
     """Return whether the latest accepted heartbeat of a host came from this machine."""
-    heard = address.heartbeat.machine if address.heartbeat is not None else None
-    return heard is not None and heard.run == machine.run
+    latest = address.heartbeat.machine if address.heartbeat is not None else None
+    return latest is not None and latest.run == machine.run
 
 
-def explain(name: str, verdict: NameVerdict) -> str:
+def explain(name: str, response: NameResponse) -> str:
     """Return why a claimant may not use a name, and what an operator can do about it."""
-    assert verdict.holder is not None, "a name without a holder is granted"
-    holder = _describe(verdict.holder, verdict.claimant)
-    claimant = _describe(verdict.claimant, verdict.holder)
+    assert response.holder is not None, "a name without a holder is granted"
+    holder = _describe(response.holder, response.claimant)
+    claimant = _describe(response.claimant, response.holder)
     problem = f"the name {name} belongs to the supervisord at {holder}"
     ignored = f"so the machine at {claimant}, which uses the same name, is ignored"
-    if verdict.decision == "checking":
+    if response.decision == "checking":
         return (
             f"{problem}, {ignored} until it is known whether that supervisord is still running. "
             "This takes a few seconds"
         )
-    if verdict.decision == "in_use":
+    if response.decision == "in_use":
         return (
             f"{problem}, which is running, {ignored}. Hint: shut down supervisord at {claimant}, "
             "which also stops any programs that run there, or give that machine a name of its own"

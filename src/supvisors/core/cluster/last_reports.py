@@ -1,8 +1,8 @@
-"""Saves the last process lists of the hosts that a restarted agent may be unable to ask.
+"""Saves the last process snapshots of hosts that a restarted agent may be unable to reach.
 
 The assignment table has only the runs that the master manages, and not their PIDs. Saving every
-process event of every host would cost too much, so a list is saved only when its host stops
-reporting, and all lists are saved when this agent exits.
+process event of every host would cost too much, so a snapshot is saved only when its host stops
+reporting, and all snapshots are saved when this agent exits.
 """
 
 from __future__ import annotations
@@ -14,50 +14,50 @@ from supvisors.core.cluster.membership import Membership
 from supvisors.core.messages import HostLost
 from supvisors.core.outputs import PersistReports
 from supvisors.core.shared import Shared
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import AddressState, ProcessInfo
 
 
 class LastReports:
-    """The process lists on this agent's disk."""
+    """The process snapshots on this agent's disk."""
 
     def __init__(self, shared: Shared, membership: Membership, losses: HostLosses) -> None:
         self._addresses = shared.addresses
         self._outbox = shared.outbox
         self._membership = membership
         self._losses = losses
-        #: What the previous agent saved, for the hosts whose lists this agent has not received.
+        #: The previous agent's snapshots of the hosts for which this agent has none yet.
         self._inherited: dict[str, HostLost] = {}
-        self._inherited_hosts: Mask = 0
-        self._saved_hosts: Mask = 0
+        self._inherited_hosts = NO_ADDRESSES
+        self._saved_hosts = NO_ADDRESSES
 
     def load(self, saved: Iterable[HostLost]) -> None:
-        """Take the lists that the previous agent saved."""
+        """Load the snapshots that the previous agent saved."""
         self._inherited = {report.address: report for report in saved}
-        self._inherited_hosts = self._addresses.mask(self._inherited)
+        self._inherited_hosts = self._addresses.set_of(self._inherited)
         self._saved_hosts = self._inherited_hosts
 
     def processes(self, name: str, probe_secret: str) -> tuple[ProcessInfo, ...]:
-        """Return the saved list of a host, unless it is of another supervisord."""
+        """Return the saved snapshot of a host, or () if it is from another run of supervisord."""
         report = self._inherited.get(name)
         return report.processes if report is not None and report.witness == probe_secret else ()
 
     def tick(self) -> None:
-        """Save the lists of the hosts whose agents are down, if those hosts have changed."""
+        """Save the snapshots of the hosts whose agents are down, if that set has changed."""
         down = self._addresses.in_state(AddressState.SILENT) | self._membership.leaving
         hosts = down & self._losses.listed_hosts
         if hosts | (self._inherited_hosts & self._losses.unlisted) != self._saved_hosts:
             self._save(hosts)
 
     def save_all(self) -> None:
-        """Save the list of every host, because this agent is exiting."""
+        """Save the snapshot of every host, because this agent is exiting."""
         self._save(self._losses.listed_hosts)
 
-    def _save(self, hosts: Mask) -> None:
+    def _save(self, hosts: AddressSet) -> None:
         self._inherited_hosts &= self._losses.unlisted
         names = (address.name for address in self._addresses.of(self._inherited_hosts))
         self._inherited = {name: self._inherited[name] for name in names}
-        reports = (*self._inherited.values(), *self._losses.last_words(hosts))
+        reports = (*self._inherited.values(), *self._losses.last_known_states(hosts))
         if reports or self._saved_hosts:
             self._outbox.emit(PersistReports(reports))
         self._saved_hosts = hosts | self._inherited_hosts

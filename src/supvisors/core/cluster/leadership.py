@@ -1,9 +1,7 @@
-"""This agent's vote, and the master that it obeys.
+"""Tracks this agent's vote and the master that it follows (semantics, section 4).
 
-Invariants: an agent obeys only the master that it votes for; epochs that it has seen never fall;
-an agent that counts fewer addresses than the quorum neither leads nor begins an epoch.
-
-Source: semantics, section 4.
+An agent follows only the master that it votes for, and its highest known epoch never decreases. An
+agent without a quorum cannot be master or start an epoch.
 """
 
 from __future__ import annotations
@@ -18,30 +16,30 @@ from supvisors.core.cluster.election import Rank, Voter, choose, outnumbers, win
 from supvisors.core.cluster.roster import Roster
 from supvisors.core.messages import Vote
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import JUDGED, Address
-from supvisors.core.state.mask import Mask, with_member
+from supvisors.core.state.address import SETTLED_STATES, Address
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import AddressState
 
-#: Ticks in which two masters that meet count who follows them, and in which they settle it.
+#: When two masters meet: the ticks for counting their followers, and for deciding which one stays.
 COUNT_TICKS: Final = 1.2
 MEETING_TICKS: Final = 3.0
-#: Addresses that one sentence names.
+#: The maximum number of hosts that one message names.
 NAMES_MAX: Final = 20
 
 
 class Leadership:
-    """The vote of this agent, and the master by that vote.
+    """This agent's vote, and the master that results from it.
 
     Args:
-        tick_s: time between two beats.
-        directors: the addresses that may lead; nobody else is voted for, or has a vote that counts.
+        tick_s: the time between two heartbeats.
+        directors: the hosts that can vote and be elected.
 
     Attributes:
-        vote: the last one, None before the first.
+        vote: the current vote, or None.
         leads: this agent is the master.
-        master: the address that is obeyed, None without one.
-        highest_epoch_obeyed: of any master.
-        has_rival: two masters have met and are settling which of them stays.
+        master: the current master, or None.
+        highest_epoch_followed: the highest epoch of any master that this agent has followed.
+        has_rival: two masters have met and are deciding which of them stays.
     """
 
     def __init__(
@@ -56,109 +54,120 @@ class Leadership:
         self._clock = shared.clock
         self._roster = roster
         self._ballots = Ballots(shared.addresses)
-        #: the peers whose address list is not ours
-        self._unlike = 0
+        #: The peers whose address list differs from the local one.
+        self._different_list = NO_ADDRESSES
         self._local = shared.addresses.local
         self._incarnation = incarnation
         self._tick_s = tick_s
         self._directors = directors
         self._met_s: float | None = None
-        self._doubted_s: float | None = None
+        self._challenged_s: float | None = None
         self._outbox = shared.outbox
         self._epoch = 0
-        #: the highest epoch that an address without a vote has obeyed, and those that were believed
+        #: The highest epoch that a non-director has followed, and the hosts whose epoch was
+        #: accepted.
         self._floor = 0
-        self._believed = 0
-        #: the highest one that a director has obeyed, which may have no master now
-        self._directors_obeyed = 0
-        #: the directors that were usable when those were believed
-        self._believed_among = 0
+        self._accepted = NO_ADDRESSES
+        #: The highest epoch that a director has followed. That epoch may have no master now.
+        self._directors_epoch = 0
+        #: The directors that were usable when those epochs were accepted.
+        self._accepted_among = NO_ADDRESSES
         self.vote: Vote | None = None
         self.leads = False
         self.master: Address | None = None
-        self.highest_epoch_obeyed = 0
+        self.highest_epoch_followed = 0
         self.has_rival = False
 
-    def hear(self, peers: Mask) -> None:
-        """Take the votes of these directors from their last beats."""
+    def update_votes(self, peers: AddressSet) -> None:
+        """Read the votes of these directors from their last heartbeats."""
         for peer in self._addresses.of(peers):
             if peer.heartbeat is None:
                 continue
             self._ballots.cast(peer, _voter(peer))
-            self._directors_obeyed = max(self._directors_obeyed, peer.heartbeat.obeyed)
+            self._directors_epoch = max(self._directors_epoch, peer.heartbeat.followed_epoch)
             if peer.heartbeat.vote is not None:
                 self._epoch = max(self._epoch, peer.heartbeat.vote.epoch)
             is_alike = peer.heartbeat.digests.addresses == self._roster.digests.addresses
-            self._unlike = with_member(self._unlike, peer.bit, not is_alike)
+            self._different_list = self._different_list.with_member(peer, not is_alike)
 
-    def hear_obeyed(self, changed: Mask, directors: Mask, usable: Mask) -> None:
-        """Learn from addresses that are no directors which epoch they would refuse.
+    def update_followed_epochs(
+        self, changed: AddressSet, directors: AddressSet, usable: AddressSet
+    ) -> None:
+        """Read the epochs that non-directors have followed, because they reject lower ones.
 
-        They may have outlived all directors. Each is believed once: else one of them could have the
-        master begin an epoch at every beat. It is believed anew when a director comes or goes,
-        since only then can an epoch have been missed here.
+        These hosts may have outlived all directors. Each host's epoch is accepted only once, or it
+        could force a new epoch with every heartbeat. It is accepted again after the usable
+        directors change, because only then can this agent have missed an epoch.
 
         Args:
-            changed: the peers of which anything may have changed since the last call.
+            changed: the peers that may have changed since the last call.
         """
-        if usable & directors != self._believed_among:
-            changed |= self._believed
-            self._believed = 0
-            self._believed_among = usable & directors
-        for peer in self._addresses.of(changed & ~directors & ~self._believed):
-            if peer.heartbeat is not None and peer.heartbeat.obeyed > self.highest_epoch:
-                self._floor = peer.heartbeat.obeyed
-                self._believed = self._believed | peer.bit
+        usable_directors = usable & directors
+        if usable_directors != self._accepted_among:
+            changed |= self._accepted
+            self._accepted = NO_ADDRESSES
+            self._accepted_among = usable_directors
+        for peer in self._addresses.of(changed - directors - self._accepted):
+            if peer.heartbeat is not None and peer.heartbeat.followed_epoch > self.highest_epoch:
+                self._floor = peer.heartbeat.followed_epoch
+                self._accepted = self._accepted | peer.as_set
 
     @property
     def highest_epoch(self) -> int:
-        """The highest epoch that was heard of."""
-        return max(self._epoch, self._floor, self._directors_obeyed, self.highest_epoch_obeyed)
+        """The highest epoch that this agent knows of."""
+        return max(self._epoch, self._floor, self._directors_epoch, self.highest_epoch_followed)
 
     def exceed(self, epoch: int) -> None:
         """Use no epoch below this one. A master in a lower epoch continues in a new one."""
         self._floor = max(self._floor, epoch)
 
     def restore(self, epoch: int) -> None:
-        """Take the highest epoch that a previous agent of this host has promised."""
-        self.highest_epoch_obeyed = epoch
+        """Restore the highest epoch that a previous agent of this host has promised."""
+        self.highest_epoch_followed = epoch
 
-    def follow(self, usable: Mask, held: Vote | None) -> bool:
-        """Obey the highest claim, without an election; return whether there is another master.
+    def follow(self, usable: AddressSet, held: Vote | None) -> bool:
+        """Follow the claim with the highest epoch, without voting. Return if the master changed.
 
         Args:
             usable: the usable directors.
-            held: the mastership of this agent by its lease, None without one.
+            held: this agent's own claim if it holds the lease, otherwise None.
         """
         voters = self._ballots.all(usable)
         claims = [c for c in (held, *(voter.claim for voter in voters)) if c is not None]
-        claims = [claim for claim in claims if claim.epoch >= self.highest_epoch_obeyed]
+        claims = [claim for claim in claims if claim.epoch >= self.highest_epoch_followed]
         vote = max(claims, key=lambda claim: claim.epoch, default=None)
         if vote != self.vote:
             self._note_vote(vote)
         self.vote = vote
         self.leads = vote is not None and vote == held
-        return self._obey(voters)
+        return self._update_master(voters)
 
     def elect(
-        self, usable: Mask, *, may_elect: bool, has_quorum: bool, may_split: bool, heard: int
+        self,
+        usable: AddressSet,
+        *,
+        may_elect: bool,
+        has_quorum: bool,
+        may_split: bool,
+        reachable_count: int,
     ) -> bool:
-        """Vote anew; return whether there is another master, or none any more.
+        """Vote again, and return whether the master changed.
 
         Args:
             usable: the usable directors.
-            may_elect: a new epoch may be begun.
-            has_quorum: this agent reaches enough voters to lead.
+            may_elect: a new epoch may be started.
+            has_quorum: this agent reaches enough voters to be master.
             may_split: both sides of a partition can have a quorum.
-            heard: how many our beats say that we hear, ours included.
+            reachable_count: the number of hosts that this agent's heartbeats report as reachable,
+                including itself.
         """
         self._epoch = max(self._epoch, self.vote.epoch if self.vote is not None else 0)
-        # lists that differ in order give no common one: then names do
-        alike = not usable & self._unlike
+        # If the address lists differ, they give no common order, so candidates are ranked by name.
+        alike = not usable.intersects(self._different_list)
         voters = self._ballots.sample(usable, self.vote) if alike else self._ballots.all(usable)
-        # whose supervisord is dead does what the master of the others says, and is none of them
+        # An agent whose supervisord is dead follows the master but cannot become master.
         is_orphaned = self._local.state is AddressState.SILENT
-        may_lead = self._directors.may(self._local.name) and not is_orphaned
+        may_lead = self._directors.includes(self._local.name) and not is_orphaned
         may_lead = may_lead and not self._roster.has_left
         me = self._me(has_quorum and may_lead)
         vote = None
@@ -166,59 +175,66 @@ class Leadership:
             rank: Rank = self._index if alike else str
             epoch = max(self._epoch, self._floor)
             vote = choose(me, voters, rank=rank, epoch=epoch, may_elect=may_elect)
-            vote = self._doubt(voters, vote)
+            vote = self._delay_if_challenged(voters, vote)
             if may_split:
-                vote = self._meet(replace(me, counts=heard), voters, vote, rank, usable)
+                vote = self._resolve_rivalry(
+                    replace(me, counts=reachable_count), voters, vote, rank, usable
+                )
         if vote != self.vote:
             self._note_vote(vote)
-            self.leads = self.leads and _is_of_one(self.vote, vote)
+            self.leads = self.leads and _is_same_master(self.vote, vote)
             self.vote = vote
         self.leads = wins(self._me(me.has_quorum), voters)
-        return self._obey(voters)
+        return self._update_master(voters)
 
-    def _obey(self, voters: Sequence[Voter]) -> bool:
+    def _update_master(self, voters: Sequence[Voter]) -> bool:
         before = self.master
         vote = self.vote
         self.master = self._master(voters)
         if self.master is not None and vote is not None:
-            highest = self.highest_epoch_obeyed
+            highest = self.highest_epoch_followed
             assert vote.epoch >= highest, f"epoch {vote.epoch} after {highest}"
-            self.highest_epoch_obeyed = vote.epoch
+            self.highest_epoch_followed = vote.epoch
         if self.master is not before:
             name = self.master.name if self.master is not None else None
             epoch = vote.epoch if vote is not None else None
             self._outbox.note("master changed", ("master", name), ("epoch", epoch))
         return self.master is not before
 
-    def _doubt(self, voters: Sequence[Voter], chosen: Vote | None) -> Vote | None:
-        """Return whom to vote for where this master hears of a higher epoch, and may stay.
+    def _delay_if_challenged(self, voters: Sequence[Voter], chosen: Vote | None) -> Vote | None:
+        """Return the vote, keeping the old one briefly if this master has seen a higher epoch.
 
-        It may have missed the election of another one, whose followers are heard in a moment. Until
-        then it neither acts nor goes on in a new epoch.
+        It may have missed the election of another master, whose followers' heartbeats are about to
+        arrive. Until then it neither acts nor starts a new epoch.
         """
         own = self.vote
         now = self._clock.now
-        if not self.leads or own is None or chosen is None or not _is_of_one(own, chosen):
-            self._doubted_s = None
+        if not self.leads or own is None or chosen is None or not _is_same_master(own, chosen):
+            self._challenged_s = None
             self.has_rival = False
             return chosen
         is_challenged = any(v.claim is not None and v.claim.epoch > own.epoch for v in voters)
         if chosen == own and not is_challenged:
-            self._doubted_s = None
+            self._challenged_s = None
             self.has_rival = False
             return chosen
-        if self._doubted_s is None:
-            self._doubted_s = now
-        self.has_rival = now < self._doubted_s + COUNT_TICKS * self._tick_s
+        if self._challenged_s is None:
+            self._challenged_s = now
+        self.has_rival = now < self._challenged_s + COUNT_TICKS * self._tick_s
         return own if self.has_rival else chosen
 
-    def _meet(
-        self, me: Voter, voters: Sequence[Voter], chosen: Vote | None, rank: Rank, usable: Mask
+    def _resolve_rivalry(
+        self,
+        me: Voter,
+        voters: Sequence[Voter],
+        chosen: Vote | None,
+        rank: Rank,
+        usable: AddressSet,
     ) -> Vote | None:
-        """Return whom to vote for where two masters may have met, each with its followers.
+        """Return the vote for the case that two masters, each with followers, have met.
 
-        Those stay with theirs until the masters have settled it: the one that more follow takes a
-        new epoch above both.
+        Followers stay with their master until the one with more followers starts an epoch above
+        both.
         """
         own = self.vote
         now = self._clock.now
@@ -235,23 +251,23 @@ class Leadership:
         is_counted = now >= self._met_s + COUNT_TICKS * self._tick_s
         is_topped = any(own.epoch <= rival.epoch for rival in rivals)
         if me.leads and is_counted and is_topped:
-            everybody = (me, *self._ballots.all(usable))
-            if all(outnumbers(own, rival, everybody, rank) for rival in rivals):
+            all_voters = (me, *self._ballots.all(usable))
+            if all(outnumbers(own, rival, all_voters, rank) for rival in rivals):
                 return replace(own, epoch=self._epoch + 1)
         return own
 
     @property
-    def obeys(self) -> Vote | None:
-        """The mastership that is obeyed, None without one."""
+    def followed_vote(self) -> Vote | None:
+        """The vote for the current master, or None if there is no master."""
         return self.vote if self.master is not None else None
 
     def why_no_master(self, count: int, voter_count: int, quorum: int) -> str:
-        """Return a sentence that tells operators why there is no master.
+        """Return a message for operators that explains why there is no master.
 
         Args:
-            count: how many of the voters are usable, including this host if it is one.
+            count: the number of usable voters, including this host if it is one.
         """
-        waited = [a.name for a in self._addresses if a.state not in JUDGED]
+        waited = [a.name for a in self._addresses if a.state not in SETTLED_STATES]
         if len(waited) > NAMES_MAX:
             waited[NAMES_MAX:] = [f"{len(waited) - NAMES_MAX} more"]
         if self.vote is None and 0 < count < quorum and not waited:
@@ -261,11 +277,11 @@ class Leadership:
                 "are suspended. Hint: bring the missing hosts back. If they are lost for good, run "
                 "'supvisors cluster recover'"
             )
-        if self.vote is None and self._directors.words and not waited:
+        if self.vote is None and self._directors.names_text and not waited:
             return (
                 "no master: this host cannot reach any of the directors "
-                f"({self._directors.words}), the hosts that can become master. Hint: check those "
-                "hosts and the network"
+                f"({self._directors.names_text}), the hosts that can become master. Hint: check "
+                "those hosts and the network"
             )
         if self.vote is None:
             return f"no master: waiting for {', '.join(waited) or 'heartbeats'}"
@@ -287,8 +303,8 @@ class Leadership:
 
     def _me(self, has_quorum: bool) -> Voter:
         name = self._local.name
-        obeyed = max(self.highest_epoch_obeyed, self._floor if self.leads else 0)
-        return Voter(name, self._incarnation, self.vote, self.leads, obeyed, has_quorum=has_quorum)
+        epoch = max(self.highest_epoch_followed, self._floor if self.leads else 0)
+        return Voter(name, self._incarnation, self.vote, self.leads, epoch, has_quorum=has_quorum)
 
     def _index(self, name: str) -> int:
         address = self._addresses.get(name)  # a peer may vote for anything
@@ -317,8 +333,8 @@ class Leadership:
         )
 
 
-def _is_of_one(before: Vote | None, vote: Vote | None) -> bool:
-    """Tell whether two votes are for the same master, be it in another epoch."""
+def _is_same_master(before: Vote | None, vote: Vote | None) -> bool:
+    """Return whether two votes are for the same master, regardless of the epoch."""
     if before is None or vote is None:
         return False
     return (before.address, before.boot) == (vote.address, vote.boot)
@@ -326,14 +342,14 @@ def _is_of_one(before: Vote | None, vote: Vote | None) -> bool:
 
 def _voter(peer: Address) -> Voter:
     heartbeat = peer.heartbeat
-    assert heartbeat is not None, f"{peer.name} is usable and was never heard"
+    assert heartbeat is not None, f"{peer.name} is usable but has sent no heartbeat"
     return Voter(
         peer.name,
         peer.incarnation,
         heartbeat.vote,
         heartbeat.leads,
-        heartbeat.obeyed,
+        heartbeat.followed_epoch,
         heartbeat.follows,
-        peer.report.heard_count,
+        peer.report.reachable_count,
         not heartbeat.lacks_quorum,
     )

@@ -1,11 +1,13 @@
-"""The lease by which a director becomes master on a hub: one key, written by compare-and-set.
+"""The master lease in NATS mode: one key that directors write with compare-and-set.
 
-Invariants: a holder steps down `HOLD_S` after it *sent* its last accepted write. Another director
-takes the key only after it has seen one revision for `TTL_S`, by its own clock. So no two hold at
-once while clocks run within a third of each other. Every token is above all that its writer knew.
+The holder steps down `HOLD_S` after it *sent* its last accepted write. Another director takes the
+key only after it has seen the same revision for `TTL_S` by its own clock. There are therefore never
+two holders, as long as clock rates differ by less than a third (semantics, section 4).
 
-Source: semantics, section 4. Times are those of `Clock.now`, in s. The token stands in the value,
-and is not the revision: a bucket that is made anew counts its revisions from 1 again.
+Each new token is higher than every epoch that its writer knows. The token is stored in the value
+instead of using the revision, because a recreated bucket starts its revisions at 1 again.
+
+Times are values of `Clock.now`, in seconds.
 """
 
 from __future__ import annotations
@@ -23,22 +25,23 @@ from supvisors.core.state.address import NEVER
 TTL_S: Final = 10.0
 HOLD_S: Final = TTL_S * 2 / 3
 RENEW_S: Final = TTL_S / 4
-#: From the write that takes the key to the one that confirms it: old servers accepted two takers.
+#: The delay before a second write confirms the acquisition. Old NATS servers could accept two
+#: competing writes.
 CONFIRM_S: Final = 0.1
-#: Between two reads of a director that does not hold the key.
+#: The time between reads by a director that does not hold the key.
 POLL_S: Final = 0.5
-#: What each director waits longer than the one before it, so that they do not all write at once.
+#: Each director waits this much longer than the previous one, so that they do not write at once.
 RANK_S: Final = 0.2
-#: An answer waits behind the beats of all members while a large site starts.
-ANSWER_TIMEOUT_S: Final = 3.0
+#: While a large cluster starts, a response is queued behind the heartbeats of all members.
+RESPONSE_TIMEOUT_S: Final = 3.0
 
 
 @dataclass(frozen=True, slots=True)
 class _Operation:
-    """A read or a write that is under way.
+    """A read or write that is in flight.
 
     Attributes:
-        value: what is written, None for a read.
+        value: the value being written, or None for a read.
     """
 
     number: int
@@ -47,19 +50,19 @@ class _Operation:
 
 
 class Lease:
-    """The lease, as one director sees it and takes it.
+    """Observes, acquires and renews the lease on one director.
 
     Args:
-        incarnation: identity of this life of the agent.
-        rank: place of this address among the directors, from 0.
-        directors: are written into the key, so that no other host takes it.
+        incarnation: the ID of this run of the agent.
+        rank: this host's position among the directors, starting at 0.
+        directors: their names are written into the key, so that no other host takes it.
 
     Attributes:
-        held: our mastership, None without one.
-        seen: the value of the key as it was last read or written, None while there is none.
-        seen_s: since when it has its revision, as far as is known here.
-        renewed_s: when the last write was sent by which we hold.
-        due_s: when `advance` is wanted.
+        held: this agent's claim as master, or None if it does not hold the lease.
+        seen: the last value read or written, or None if the key does not exist.
+        seen_s: when the current revision was first seen.
+        renewed_s: when the last successful renewal was sent.
+        due_s: when `advance` must be called next.
     """
 
     def __init__(
@@ -71,18 +74,18 @@ class Lease:
         self._outbox = shared.outbox
         self._own = shared.addresses.local.name, incarnation
         self._rank_s = rank * RANK_S
-        self._under_way: _Operation | None = None
+        self._in_flight: _Operation | None = None
         self._count = 0
         self._revision = 0
         self._highest = 0
-        #: the revision may be another one: nothing was read yet, or a write has no outcome
+        #: The revision may be outdated: nothing was read yet, or a write's outcome is unknown.
         self._is_unsure = True
-        #: the token that we hold, or that we have written and not confirmed; else None
+        #: The token that this agent holds or has written without confirming it yet, or None.
         self._token: int | None = None
         self._next_s = NEVER
-        #: when the last operation was sent that told what the key is
+        #: When the last operation that revealed the key's value was sent.
         self._known_s = NEVER
-        self._is_hurried = False
+        self._is_renewal_urgent = False
         self.held: Vote | None = None
         self.seen: LeaseValue | None = None
         self.seen_s = NEVER
@@ -90,8 +93,8 @@ class Lease:
         self.due_s: float | None = None
 
     @property
-    def has_run_out(self) -> bool:
-        """Whether `held` is over, and `advance` has not said so yet."""
+    def has_expired(self) -> bool:
+        """Whether the held lease has expired, although `advance` has not released it yet."""
         return self.held is not None and self._clock.now >= self.renewed_s + HOLD_S
 
     @property
@@ -112,20 +115,20 @@ class Lease:
         self._is_forced = True
 
     def is_over(self, mastership: Vote) -> bool:
-        """Tell whether no order may leave any more under a mastership of this agent."""
-        return mastership != self.held or self.has_run_out
+        """Return whether this agent must no longer send commands under this claim."""
+        return mastership != self.held or self.has_expired
 
     def advance(self, *, may_hold: bool, epoch: int) -> None:
-        """Step down, read or write, as is due.
+        """Step down, read the key or write it, whichever is due.
 
         Args:
-            may_hold: this agent is fit to lead.
-            epoch: the highest one that was heard of.
+            may_hold: this agent is eligible to be master.
+            epoch: the highest known epoch.
         """
         now = self._clock.now
         self._highest = max(self._highest, epoch)
         may_hold = may_hold and not self.excludes_us
-        if self.has_run_out:
+        if self.has_expired:
             self._step_down("the master lease was not renewed in time")
         elif self._token is not None and not may_hold:
             self._step_down("this host is no longer eligible to be master")
@@ -133,22 +136,22 @@ class Lease:
             self._step_down("another host acquired a newer master lease")
             self._is_unsure = True  # it may have done so in a new bucket, with our revision
             self._next_s = now
-        if self._under_way is not None and now >= self._under_way.sent_s + ANSWER_TIMEOUT_S:
-            self._under_way = None
+        if self._in_flight is not None and now >= self._in_flight.sent_s + RESPONSE_TIMEOUT_S:
+            self._in_flight = None
             self._is_unsure = True
         if now >= self._known_s + HOLD_S:  # another bucket may have the same revision by now
             self._is_unsure = True
-        if self._under_way is None and now >= self._turn_s(may_hold):
+        if self._in_flight is None and now >= self._next_operation_s(may_hold):
             self._operate(may_hold)
         self._set_due(may_hold)
 
-    def hear(self, result: LeaseResult) -> None:
-        """Take the outcome of an operation; one that comes too late says nothing."""
-        operation = self._under_way
+    def handle_result(self, result: LeaseResult) -> None:
+        """Handle the result of an operation, unless the operation has already timed out."""
+        operation = self._in_flight
         if operation is None or operation.number != result.number:
             return
         now = self._clock.now
-        self._under_way = None
+        self._in_flight = None
         if result.outcome != "done":
             self._is_unsure = True
             self._next_s = now + (POLL_S / 2 if result.outcome == "failed" else 0.0)
@@ -159,19 +162,20 @@ class Lease:
             self._written(operation, operation.value, result.revision)
 
     def renew_soon(self) -> None:
-        """Have a renewal sent after this instant, as soon as can be."""
-        self._is_hurried = True
-        if self._under_way is None and not self._is_unsure:
-            self._next_s = self.due_s = self._clock.now
+        """Send a new renewal as soon as possible."""
+        self._is_renewal_urgent = True
+        if self._in_flight is None and not self._is_unsure:
+            self._next_s = self._clock.now
+            self.due_s = self._clock.now
 
     def resign(self) -> None:
-        """Give the key back as the agent ends, so that nobody waits for it to run out."""
+        """Release the key when the agent exits, so that others need not wait for it to expire."""
         if self._token is not None:
             self._step_down("the agent is exiting")
         if self._is_ours:
             self._write(LeaseValue("", "", self._highest))
 
-    # --- parts -----------------------------------------------------------------------------
+    # --- helpers ---------------------------------------------------------------------------
 
     @property
     def _is_ours(self) -> bool:
@@ -179,11 +183,11 @@ class Lease:
 
     @property
     def _free_s(self) -> float:
-        """When the key may be taken. Where it is gone, a holder may not know that yet."""
+        """When the key may be taken. If it was deleted, its holder may not know that yet."""
         is_free = self._highest == 0 if self.seen is None else not self.seen.holder
         return self.seen_s + self._rank_s + (0.0 if is_free else TTL_S)
 
-    def _turn_s(self, may_hold: bool) -> float:
+    def _next_operation_s(self, may_hold: bool) -> float:
         """Return when the next operation is due."""
         if self._is_unsure:
             return self._next_s
@@ -199,14 +203,18 @@ class Lease:
         elif self._is_ours or (may_hold and self._clock.now >= self._free_s):
             if self._token is None:
                 self._token = self._highest + 1
-            self._is_hurried = False
+            self._is_renewal_urgent = False
             self._write(LeaseValue(*self._own, self._token))
         else:
             self._read()
 
     def _set_due(self, may_hold: bool) -> None:
-        under_way = self._under_way
-        due_s = self._turn_s(may_hold) if under_way is None else under_way.sent_s + ANSWER_TIMEOUT_S
+        in_flight = self._in_flight
+        due_s = (
+            self._next_operation_s(may_hold)
+            if in_flight is None
+            else in_flight.sent_s + RESPONSE_TIMEOUT_S
+        )
         self.due_s = due_s if self.held is None else min(due_s, self.renewed_s + HOLD_S)
 
     def _read(self) -> None:
@@ -219,7 +227,7 @@ class Lease:
 
     def _begin(self, value: LeaseValue | None) -> int:
         self._count += 1
-        self._under_way = _Operation(self._count, self._clock.now, value)
+        self._in_flight = _Operation(self._count, self._clock.now, value)
         return self._count
 
     def _written(self, operation: _Operation, value: LeaseValue, revision: int) -> None:
@@ -235,10 +243,10 @@ class Lease:
                 self._outbox.note("master lease acquired", ("token", value.token))
             self.held = Vote(value.token, *self._own)
             self.renewed_s = operation.sent_s
-            self._next_s = operation.sent_s + (0.0 if self._is_hurried else RENEW_S)
+            self._next_s = operation.sent_s + (0.0 if self._is_renewal_urgent else RENEW_S)
 
     def _see(self, revision: int, value: LeaseValue | None, sent_s: float) -> None:
-        # a key that is missing again may have been taken, and deleted, while nobody looked here
+        # A key that is still missing may have been taken and deleted since the previous read.
         is_in_doubt = value is None and sent_s >= self._known_s + HOLD_S
         if (revision, value) != (self._revision, self.seen) or is_in_doubt:
             self.seen_s = self._clock.now

@@ -1,11 +1,11 @@
-"""The witnesses of the peers' supervisords: whom this agent attends, and what they answer.
+"""Decides which supervisords to probe, and records their responses.
 
-Invariants: only the master, the next in the list, and agents without a master attend witnesses. So
-the cost does not grow with the square of the addresses; what was answered before the last beat says
-nothing.
+An agent can be stopped, killed or unable to start while its supervisord and all programs keep
+running. If heartbeats stop, supervisord itself is therefore probed before the host is declared
+lost. A response from before the last heartbeat is ignored.
 
-An agent can be stopped, refused or killed while its supervisord and all programs live. So a peer
-that hears no beats asks supervisord itself before it judges. Times are in s.
+Only the master, the next host in the list and agents without a master send probes, so the cost does
+not grow with the square of the cluster size. Times are in seconds.
 """
 
 from __future__ import annotations
@@ -19,42 +19,45 @@ from supvisors.core.outputs import MonitorProbes, ProbeTarget
 from supvisors.core.records import Machine
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import AddressState
 
-#: Beats that do not come before a witness is asked, and how long it has for its first answer.
-ASK_TICKS: Final = 2
+#: The ticks without a heartbeat before probing starts, and the ticks allowed for the first
+#: response.
+PROBE_TICKS: Final = 2
 
-_ATTENDED: Final = frozenset({AddressState.CHECKING, AddressState.RUNNING, AddressState.SILENT})
+_PROBED_STATES: Final = frozenset(
+    {AddressState.CHECKING, AddressState.RUNNING, AddressState.SILENT}
+)
 
 
 @dataclass(slots=True)
-class _Witness:
-    """The answers of one witness.
+class _ProbeState:
+    """The probe results for one supervisord.
 
     Attributes:
-        asked_s: since when it is asked without a break, None when it is not.
-        lives_s: when it answered last.
-        gone_s: when its port refused, if that was after its last answer.
-        last: its last answer that said anything of its agent.
+        asked_s: when the current series of probes began, or None if it is not being probed.
+        alive_s: when it last responded.
+        gone_s: when its port refused a connection, if that was after its last response.
+        last: its last response, which describes the state of its agent.
     """
 
     asked_s: float | None = None
-    lives_s: float = NEVER
+    alive_s: float = NEVER
     gone_s: float = NEVER
     last: ProbeReport | None = None
 
 
 class LivenessProbes:
-    """The witnesses that one agent knows.
+    """The probe targets and results of this agent.
 
     Args:
-        tick_s: time between two beats.
-        inactivity_s: how long a witness may be silent before it is taken for dead.
+        tick_s: the time between two heartbeats.
+        inactivity_s: how long a response counts as a sign of life.
         machine_of: returns where the supervisord of a peer runs, if that is known.
 
     Attributes:
-        answering: the peers whose witnesses may have answered since their last beats.
+        responding: the peers whose supervisord may have responded since their last heartbeat.
     """
 
     def __init__(
@@ -70,120 +73,124 @@ class LivenessProbes:
         self._tick_s = tick_s
         self._machine_of = machine_of
         self._inactivity_s = inactivity_s
-        self._known: dict[str, _Witness] = {}
-        self._held: dict[int, ProbeTarget] = {}
+        self._known: dict[str, _ProbeState] = {}
+        self._targets: dict[int, ProbeTarget] = {}
         self._is_due = False
-        self.answering = 0
+        self.responding = NO_ADDRESSES
 
-    def concerned(self, changed: Mask) -> Mask:
-        """Return those of some peers whose witnesses are not attended as is due now.
+    def outdated_targets(self, changed: AddressSet) -> AddressSet:
+        """Return those of these peers whose probe targets need updating.
 
-        A peer that is late later on has changed again then.
+        A peer that becomes late afterwards is reported as changed again at that time.
         """
         if not self._is_due:
-            return 0
+            return NO_ADDRESSES
         peers = self._addresses.of(changed)
-        return sum(peer.bit for peer in peers if self._due_for(peer) != self._held.get(peer.index))
+        return AddressSet.of(
+            peer for peer in peers if self._target_for(peer) != self._targets.get(peer.index)
+        )
 
-    def attend(self, changed: Mask, *, is_due: bool) -> None:
-        """Attend the witnesses of all peers, or of nobody.
+    def update_targets(self, changed: AddressSet, *, is_due: bool) -> None:
+        """Update the probe targets, which cover either all peers or none.
 
         Args:
-            changed: the peers of which anything may have changed since the last call.
-            is_due: it is for this agent to do so.
+            changed: the peers that may have changed since the last call.
+            is_due: whether this agent is responsible for probing.
         """
         if is_due != self._is_due:
             self._is_due = is_due
             changed = changed | self._addresses.others
-        news = [peer for peer in self._addresses.of(changed) if self._hold(peer)]
-        if news:
-            self._outbox.emit(MonitorProbes(tuple(map(self._held.__getitem__, sorted(self._held)))))
-        for peer in self._addresses.of(self.answering):
-            if self.answer_of(peer) is None:
-                self.answering &= ~peer.bit
+        updated = [peer for peer in self._addresses.of(changed) if self._update_target(peer)]
+        if updated:
+            self._outbox.emit(
+                MonitorProbes(tuple(map(self._targets.__getitem__, sorted(self._targets))))
+            )
+        for peer in self._addresses.of(self.responding):
+            if self.latest_response(peer) is None:
+                self.responding -= peer.as_set
 
-    def _due_for(self, peer: Address) -> ProbeTarget | None:
-        if self._is_due and peer.secret and peer.state in _ATTENDED and not peer.has_left:
+    def _target_for(self, peer: Address) -> ProbeTarget | None:
+        if self._is_due and peer.secret and peer.state in _PROBED_STATES and not peer.has_left:
             machine = self._machine_of(peer)
             ip, port = (machine.ip, machine.port) if machine is not None else ("", 0)
             return ProbeTarget(peer.name, peer.secret, self._is_late(peer), ip, port)
         return None
 
-    def _hold(self, peer: Address) -> bool:
-        """Attend a witness as is due now; return whether that is another way than before."""
-        held = self._due_for(peer)
-        if held == self._held.get(peer.index):
+    def _update_target(self, peer: Address) -> bool:
+        """Update the probe target of a peer, and return whether it changed."""
+        target = self._target_for(peer)
+        if target == self._targets.get(peer.index):
             return False
-        if held is None:
-            del self._held[peer.index]
+        if target is None:
+            del self._targets[peer.index]
         else:
-            self._held[peer.index] = held
-        witness = self._known.setdefault(peer.name, _Witness())
-        if held is None or not held.ask:
-            witness.asked_s = None
-        elif witness.asked_s is None:
-            witness.asked_s = self._clock.now
+            self._targets[peer.index] = target
+        probe = self._known.setdefault(peer.name, _ProbeState())
+        if target is None or not target.ask:
+            probe.asked_s = None
+        elif probe.asked_s is None:
+            probe.asked_s = self._clock.now
         return True
 
     def forget(self, peer: Address) -> None:
-        """Know nothing of the witness of an address that was removed."""
+        """Discard the probe results of a host that was removed."""
         self._known.pop(peer.name, None)
 
-    def hear(self, told: ProbeReport) -> None:
-        """Take note of what a witness said."""
-        witness = self._known.setdefault(told.address, _Witness())
-        before = witness.last
-        was_gone = witness.gone_s > NEVER
-        match told.answer:
+    def handle_report(self, report: ProbeReport) -> None:
+        """Record the result of a probe."""
+        probe = self._known.setdefault(report.address, _ProbeState())
+        before = probe.last
+        was_gone = probe.gone_s > NEVER
+        match report.answer:
             case "lives":
-                witness.lives_s = self._clock.now
-                witness.gone_s = NEVER
-                witness.last = told
-                self.answering |= self._addresses.mask([told.address])
+                probe.alive_s = self._clock.now
+                probe.gone_s = NEVER
+                probe.last = report
+                self.responding |= self._addresses.set_of([report.address])
             case "gone":
-                witness.gone_s = self._clock.now
+                probe.gone_s = self._clock.now
             case "silent":
                 return
-        if was_gone != (told.answer == "gone") or (told.answer == "lives" and before != told):
+        if was_gone != (report.answer == "gone") or (report.answer == "lives" and before != report):
             self._outbox.note(
                 "liveness probe of a host's supervisord returned a new result",
-                ("address", told.address),
-                ("result", "alive" if told.answer == "lives" else told.answer),
-                ("agent", told.agent or None),
-                ("why", told.why or None),
+                ("address", report.address),
+                ("result", "alive" if report.answer == "lives" else report.answer),
+                ("agent", report.agent or None),
+                ("why", report.why or None),
             )
 
-    def answer_of(self, peer: Address) -> ProbeReport | None:
-        """Return the last answer of a supervisord that lives without its agent, else None."""
-        witness = self._known.get(peer.name)
-        if witness is None or peer.has_left or witness.gone_s > NEVER:
+    def latest_response(self, peer: Address) -> ProbeReport | None:
+        """Return a supervisord's response if it is recent and newer than the last heartbeat."""
+        probe = self._known.get(peer.name)
+        if probe is None or peer.has_left or probe.gone_s > NEVER:
             return None
         is_fresh = (
-            peer.liveness.received_s < witness.lives_s
-            and self._clock.now < witness.lives_s + self._inactivity_s
+            peer.liveness.received_s < probe.alive_s
+            and self._clock.now < probe.alive_s + self._inactivity_s
         )
-        return witness.last if is_fresh else None
+        return probe.last if is_fresh else None
 
     def last_sign_s(self, peer: Address) -> float:
-        """Return when a host gave its last sign of life here, or since when it is waited for."""
-        witness = self._known.get(peer.name, _Witness())
-        return max(witness.lives_s, peer.liveness.received_s, peer.liveness.unknown_s)
+        """Return when a host last showed a sign of life, or when the wait for it began."""
+        probe = self._known.get(peer.name, _ProbeState())
+        return max(probe.alive_s, peer.liveness.received_s, peer.liveness.unknown_s)
 
     def is_dead(self, peer: Address) -> bool:
-        """Tell whether a supervisord is known to be gone since its last sign of life."""
-        witness = self._known.get(peer.name)
-        return witness is not None and witness.gone_s > peer.liveness.received_s
+        """Return whether a host's probe port has refused a connection since its last heartbeat."""
+        probe = self._known.get(peer.name)
+        return probe is not None and probe.gone_s > peer.liveness.received_s
 
-    def may_answer(self, peer: Address) -> bool:
-        """Tell whether a supervisord lives, for all that is known: it answered, or still may."""
+    def may_be_alive(self, peer: Address) -> bool:
+        """Return whether a supervisord has responded recently, or still has time to respond."""
         if not peer.secret or peer.has_left or self.is_dead(peer):
             return False
-        if self.answer_of(peer) is not None:
+        if self.latest_response(peer) is not None:
             return True
-        witness = self._known.get(peer.name)
-        if witness is None or witness.asked_s is None:
-            return True  # it is asked from the next tick on
-        return self._clock.now < witness.asked_s + ASK_TICKS * self._tick_s
+        probe = self._known.get(peer.name)
+        if probe is None or probe.asked_s is None:
+            return True  # probing starts at the next tick
+        return self._clock.now < probe.asked_s + PROBE_TICKS * self._tick_s
 
     def _is_late(self, peer: Address) -> bool:
-        return self._clock.now >= peer.liveness.received_s + ASK_TICKS * self._tick_s
+        return self._clock.now >= peer.liveness.received_s + PROBE_TICKS * self._tick_s

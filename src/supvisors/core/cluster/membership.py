@@ -1,10 +1,10 @@
-"""The states of the peers, from beats and their absence, checks, fences and good-byes.
+"""Drives the state of each peer from heartbeats, timeouts, fences and leave notices.
 
-Invariants: nothing but beats, or their absence, says that a host lives or is gone; a host that
-peers still hear is not gone, and one alone is believed for a time; what an isolated address says
-changes nothing, except that it no longer fences us.
+Only heartbeats, or their absence, show whether a host is alive (semantics, section 3). A host that
+other peers can still reach is not gone, but a single peer's report is trusted only for a limited
+time. Messages from an isolated host are ignored, except to learn that it has unfenced this host.
 
-Source: semantics, section 3. Times are those of `Clock.now`, in s.
+Times are values of `Clock.now`, in seconds.
 """
 
 from __future__ import annotations
@@ -26,19 +26,19 @@ from supvisors.core.messages import Fence, Heartbeat
 from supvisors.core.outputs import CutLink, PersistFences, RestoreLink
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import (
-    JUDGED,
+    ISOLATED_STATES,
     NEVER,
-    SHUT_OUT,
+    SETTLED_STATES,
     Address,
     AddressTrigger,
     PeerReport,
 )
-from supvisors.core.state.mask import Mask, with_member
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import AddressState
 
-#: How long an agent that says good-bye may ask not to be judged; ours ask for 15 s.
+#: The longest grace period that a leave notice may request. Agents request 15 s.
 GRACE_S_MAX: Final = 60
-#: When more hosts than both of these fall silent together, a server of the hub is the likely cause.
+#: If more hosts than both of these limits fall silent together, a NATS server has probably failed.
 MASS_COUNT: Final = 5
 MASS_SHARE: Final = 0.02
 _FOREVER_S: Final = float("inf")
@@ -46,11 +46,11 @@ _FOREVER_S: Final = float("inf")
 
 @dataclass(frozen=True, slots=True)
 class PeerLimits:
-    """The options of `[supvisors]` that judge a peer.
+    """The options of `[supvisors]` that control when a peer is considered gone.
 
     Attributes:
-        inactivity_ticks: beats that may be missed before a peer is gone.
-        synchro_timeout_s: how long an address is waited for.
+        inactivity_ticks: the number of heartbeats that a peer may miss.
+        synchro_timeout_s: how long to wait for a host's first heartbeat.
     """
 
     tick_period_s: float = 1.0
@@ -64,20 +64,20 @@ class PeerLimits:
 
 
 class Membership(Reachability):
-    """The peers of one agent.
+    """The states of this agent's peers.
 
     Attributes:
-        unlike: the peers that need the long form of a beat.
-        leaving: those whose last beat was a good-bye.
-        departing: those whose last beat said that they are shutting down on their own.
-        answering: the followers that tell of witnesses that answer them.
-        fences: the registers that are known.
-        dropped: for each address that is not heard, how many of its messages were dropped.
-        dropped_s: when the last of them was.
-        assembled: everyone is usable or was judged, or the time to wait for that is over; once
-            true, it stays so.
-        due_s: when `judge` is wanted, None for never.
-        list_timeout_s: how long a peer that beats may stay CHECKING after its list was asked for.
+        needs_long_form: the peers that need heartbeats with names instead of index sets.
+        leaving: the peers whose last heartbeat was a leave notice.
+        departing: the peers whose last heartbeat reported that they are shutting down on their own.
+        reporting_probes: the followers whose last heartbeat had probe results.
+        fences: the known fence records.
+        dropped: the number of dropped messages, by sender.
+        dropped_s: when the last message was dropped, by sender.
+        assembled: every peer is usable, silent or isolated, or the wait has timed out. Once true,
+            it stays true.
+        due_s: when `check_timeouts` must be called next, or None.
+        list_timeout_s: how long a peer may stay CHECKING after its snapshot was requested.
     """
 
     def __init__(
@@ -85,7 +85,7 @@ class Membership(Reachability):
         shared: Shared,
         limits: PeerLimits,
         absences: Absences,
-        witnesses: LivenessProbes,
+        probes: LivenessProbes,
         directors: Directors,
         roster: Roster,
     ) -> None:
@@ -94,22 +94,24 @@ class Membership(Reachability):
         self._limits = limits
         self._roster = roster
         self._absences = absences
-        self._witnesses = witnesses
+        self._probes = probes
         self._publisher = shared.publisher
         self._outbox = shared.outbox
         self.fences = Fences()
         self._expiries = Deadlines()
-        self._away = 0
-        self._fencing = 0
-        self.unlike = 0
-        self.leaving = 0
-        self.answering = 0
-        self.departing = 0
+        self._away = NO_ADDRESSES
+        self._fencing = NO_ADDRESSES
+        self.needs_long_form = NO_ADDRESSES
+        self.leaving = NO_ADDRESSES
+        self.reporting_probes = NO_ADDRESSES
+        self.departing = NO_ADDRESSES
         self._start_s = 0.0
-        # the lists of members may be late when a large site starts, while their beats are in time
+        # While a large cluster starts, members' snapshots can be late although their heartbeats are
+        # on time.
         patience_s = limits.synchro_timeout_s if directors.has_members else 0.0
         self.list_timeout_s = max(limits.inactivity_s, patience_s)
-        #: until when nobody is judged; when a mass silence may be waited for again, None in a mesh
+        #: Until when timeouts are suspended, and when a mass silence may suspend them again (None
+        #: without NATS).
         self._held_s = NEVER
         self._mass_s: float | None = None
         self.dropped: dict[str, int] = {}
@@ -118,34 +120,34 @@ class Membership(Reachability):
         self.due_s: float | None = None
 
     def start(self, fences: tuple[Fence, ...]) -> None:
-        """Begin to wait for the peers; what was fenced stays so."""
+        """Start waiting for the peers, and apply the saved fences."""
         self._start_s = self._clock.now
         self.fences = Fences(fences)
         for peer in self.peers:
             peer.liveness.unknown_s = self._clock.now
             self._review(peer)
         for fence in self.fences.all():
-            self._obey(fence)
+            self._apply_fence(fence)
 
     def postpone(self, pause_s: float) -> None:
-        """Take no time into account in which we did not look."""
+        """Extend all timeouts by the length of a pause of this agent."""
         for peer in self.peers:
             peer.liveness.postpone(pause_s)
             self._review(peer)
 
-    def link(self, hub: NatsLink) -> None:
-        """Judge nobody while the hub is away, and for a whole limit after it is back."""
-        self._held_s = self._clock.now + self._limits.inactivity_s if hub.is_up else _FOREVER_S
+    def link(self, link: NatsLink) -> None:
+        """Suspend timeouts while NATS is unreachable, and for one inactivity timeout afterwards."""
+        self._held_s = self._clock.now + self._limits.inactivity_s if link.is_up else _FOREVER_S
         self._mass_s = NEVER
 
     @property
     def is_held(self) -> bool:
-        """Whether silence says nothing of a peer just now."""
+        """Whether timeouts are suspended, because silence currently proves nothing about a peer."""
         return self._clock.now < self._held_s
 
     @property
-    def is_cut_off(self) -> bool:
-        """Whether no server of the hub answers."""
+    def is_nats_down(self) -> bool:
+        """Whether no NATS server responds."""
         return self._held_s == _FOREVER_S
 
     @property
@@ -158,21 +160,24 @@ class Membership(Reachability):
             for peer in self._addresses.of(isolated)
         )
 
-    # --- addresses that come and go --------------------------------------------------------
+    # --- adding and removing hosts ---------------------------------------------------------
 
     def add(self, name: str) -> Address:
-        """Wait for an address that was added to the site."""
+        """Start waiting for a host that was added to the cluster."""
         peer = self._addresses.add(name)
         self.dropped.pop(name, None)
         peer.liveness.unknown_s = self._clock.now
-        for judge in self._addresses.of(self._addresses.others & self.judges & ~peer.bit):
-            self._take_report(judge, judge.report._replace(unheard=judge.report.unheard | peer.bit))
+        for observer in self._addresses.of((self._addresses.others & self.observers) - peer.as_set):
+            self._set_report(
+                observer,
+                observer.report._replace(unreachable=observer.report.unreachable | peer.as_set),
+            )
         self._review(peer)
         self._publisher.address(peer)
         return peer
 
     def remove(self, peer: Address) -> None:
-        """Hear an address no more that was removed from the site."""
+        """Publish that a host was removed from the cluster, and stop tracking it."""
         self.step(peer, AddressTrigger.REMOVED)
         self._publisher.removed(peer)
         self.forget(peer)
@@ -180,48 +185,48 @@ class Membership(Reachability):
     def forget(self, peer: Address) -> None:
         """Stop tracking an address without publishing anything about it."""
         self._addresses.remove(peer)
-        self._take_report(peer, PeerReport())
+        self._set_report(peer, PeerReport())
         peer.forget()
         self._review(peer)
-        self.late &= ~peer.bit
-        self.unlike &= ~peer.bit
+        self.late -= peer.as_set
+        self.needs_long_form -= peer.as_set
 
-    def set_directors(self, directors: Mask) -> None:
-        """Take the hosts that work as directors now, in a star or in NATS mode."""
+    def set_directors(self, directors: AddressSet) -> None:
+        """Set the hosts that currently run as directors, in a star or in NATS mode."""
         changed = (directors ^ self.directors) & self._addresses.others
         self.directors = directors
-        self.judges = directors
+        self.observers = directors
         for peer in self._addresses.of(changed):
             if peer.heartbeat is not None:  # a heartbeat is read according to its sender's role
                 self._read_report(peer, peer.heartbeat)
-                self.unlike = with_member(
-                    self.unlike, peer.bit, self._differs(peer, peer.heartbeat)
+                self.needs_long_form = self.needs_long_form.with_member(
+                    peer, self._differs(peer, peer.heartbeat)
                 )
                 self._review(peer)
 
     def restore_fences(self, fences: tuple[Fence, ...]) -> None:
-        """Take the fences of a backup, including those of removed hosts."""
+        """Merge the fences of a backup, including those of removed hosts."""
         self._merge(self._local, fences)
 
     def apply_fences(self, names: Collection[str]) -> None:
         """Isolate those of these hosts that are fenced. A fence outlasts a removal."""
         for fence in self.fences.all():
             if fence.fenced and fence.address in names:
-                self._obey(fence)
+                self._apply_fence(fence)
 
     def compare_lists(self) -> None:
-        """Find the peers anew that have another address list than ours, which has changed."""
-        for peer in self._addresses.of(self._addresses.others & self.judges):
+        """Recompute `needs_long_form` after the local address list has changed."""
+        for peer in self._addresses.of(self._addresses.others & self.observers):
             if peer.heartbeat is not None:
-                self.unlike = with_member(
-                    self.unlike, peer.bit, self._differs(peer, peer.heartbeat)
+                self.needs_long_form = self.needs_long_form.with_member(
+                    peer, self._differs(peer, peer.heartbeat)
                 )
                 self._review(peer)
 
-    # --- what happens ----------------------------------------------------------------------
+    # --- inputs ----------------------------------------------------------------------------
 
     def step(self, address: Address, trigger: AddressTrigger) -> bool:
-        """Move an address by its table and publish that; return whether it moved."""
+        """Apply a trigger to an address, publish any change, and return whether there was one."""
         before = address.state
         if not self._addresses.fire(address, trigger):
             return False
@@ -240,16 +245,17 @@ class Membership(Reachability):
         return True
 
     def drop(self, name: str, why: str) -> None:
-        """Count what is not heard, and say so the first time."""
+        """Count a dropped message, and log the first one from each sender."""
         self.dropped_s[name] = self._clock.now
         if name not in self.dropped:
             self._outbox.note(f"message dropped: {why}", ("address", name), level="warn")
         self.dropped[name] = self.dropped.get(name, 0) + 1
 
-    def take_if_unchanged(self, peer: Address, received: HeartbeatReceived) -> bool:
-        """Hear a beat that says nothing new; return False, and do nothing, of another one.
+    def handle_if_unchanged(self, peer: Address, received: HeartbeatReceived) -> bool:
+        """Handle a heartbeat that repeats the previous one. For any other, only return False.
 
-        Nearly all beats are of this kind, and each agent hears one of every peer in a second.
+        This is the fast path: nearly all heartbeats are repeats, and every peer sends one per
+        second.
         """
         heartbeat = received.heartbeat
         last = peer.heartbeat
@@ -265,10 +271,10 @@ class Membership(Reachability):
             or not heartbeat.repeats(last)
         ):
             return False
-        peer.date(received.remote_ms, received.local_ms)
+        peer.set_times(received.remote_ms, received.local_ms)
         peer.heartbeat = heartbeat
         live.received_s = self._clock.now
-        if not peer.report.unheard & self._local.bit:
+        if self._local not in peer.report.unreachable:
             live.reaches_us_s = live.received_s
         if peer in self._steady:
             self._steady.move_to_end(peer)
@@ -277,87 +283,88 @@ class Membership(Reachability):
         return True
 
     def heartbeat(self, peer: Address, received: HeartbeatReceived) -> None:
-        """Hear a peer's beat."""
+        """Handle a peer's heartbeat."""
         heartbeat = received.heartbeat
         if self._is_old(peer, received.incarnation, heartbeat) or self._drop_if_shut_out(
             peer, heartbeat
         ):
             return
-        if self._names_us(heartbeat):
+        if self._fences_us(heartbeat):
             peer.liveness.is_isolated_mutually = peer.state is not AddressState.ISOLATING
-            self.step(peer, AddressTrigger.NAMES_US)
+            self.step(peer, AddressTrigger.FENCED_BY_PEER)
             return
         self._remember(peer, received, heartbeat)
         self._merge(peer, heartbeat.fences)
         self._absences.merge(heartbeat.absences)
-        if peer.state not in SHUT_OUT:
-            self._greet(peer, heartbeat)
+        if peer.state not in ISOLATED_STATES:
+            self._update_state(peer, heartbeat)
         self._review(peer)
 
     def introduce(self, peer: Address, incarnation: str, secret: str) -> None:
-        """Take from another peer the identity of an agent whose beats were not heard here."""
+        """Set the identity of a peer's agent from another peer's report instead of a heartbeat."""
         peer.introduce(incarnation, secret)
         self._review(peer)
 
     def await_list(self, peer: Address, *, is_asked: bool) -> None:
-        """Start the clock of CHECKING anew; it stands still while a list waits for its turn."""
+        """Restart the CHECKING timeout, or suspend it while the snapshot request is queued."""
         peer.liveness.asked_s = self._clock.now if is_asked else float("inf")
         self._review(peer)
 
-    def heed(self, away: Mask) -> None:
-        """Take the addresses that the master does not hear, or has isolated."""
+    def set_silent_for_master(self, away: AddressSet) -> None:
+        """Set the hosts that the master reports as silent or isolated."""
         self._away = away
 
-    def mark_forsaken(self, peer: Address) -> None:
-        """Take note that a supervisord died, and no agent reports the programs that it left."""
-        peer.liveness.is_forsaken = True
+    def mark_abandoned(self, peer: Address) -> None:
+        """Record that a supervisord died, and that no agent reports the programs that still run."""
+        peer.liveness.is_abandoned = True
 
-    def order(self, address: Address, fenced: bool, auto: bool = False) -> None:
-        """Fence a peer, or lift its fence.
+    def set_fenced(self, address: Address, fenced: bool, auto: bool = False) -> None:
+        """Fence or unfence a peer.
 
         Args:
-            auto: nobody said so: the peer is silent.
+            auto: the peer is fenced because it is silent, not by an operator.
         """
         own = self._local.name
-        if address is self._local or not self.fences.order(address.name, fenced, own, auto):
+        if address is self._local or not self.fences.set_fenced(address.name, fenced, own, auto):
             return
         reason = "host fenced" if fenced else "host unfenced"
         self._outbox.note(reason, ("address", address.name), ("by", own), ("auto", auto))
         self._outbox.emit(PersistFences(self.fences.all()))
-        (register,) = (f for f in self.fences.all() if f.address == address.name)
-        self._obey(register)
+        (record,) = (f for f in self.fences.all() if f.address == address.name)
+        self._apply_fence(record)
 
-    def judge(self) -> None:
-        """Take note of what did not come; set `due_s` to when to look again."""
+    def check_timeouts(self) -> None:
+        """Apply the timeouts that have expired, and set `due_s` to the next one."""
         now = self._clock.now
         limits = self._limits
         in_state = self._addresses.in_state
-        self._wait_for_mass()
+        self._hold_on_mass_silence()
         if not self.is_held:
-            unexpected = in_state(AddressState.UNKNOWN) & (self._away | self._absences.unawaited)
-            doubted = unexpected | (in_state(AddressState.RUNNING) & self.late)
+            doubted = in_state(AddressState.RUNNING) & self.late
+            if unknown := in_state(AddressState.UNKNOWN):
+                doubted |= unknown & (self._away | self._absences.unawaited)
             due = (self._expiries.take_due(now) | doubted) & self._addresses.others
             for peer in self._addresses.of(due):
-                self._judge(peer, now)
+                self._check_peer(peer, now)
                 self._review(peer)
         assembled_s = self._start_s + limits.synchro_timeout_s
         self.assembled = self.assembled or now >= assembled_s or self._has_met_all()
         dues = [self._expiries.next_s, None if self.assembled else assembled_s]
         if self.is_held:
-            dues[0] = None if self.is_cut_off else self._held_s
+            dues[0] = None if self.is_nats_down else self._held_s
         if self._steady:
             dues.append(next(iter(self._steady)).liveness.received_s + limits.inactivity_s)
         self.due_s = min([due_s for due_s in dues if due_s is not None], default=None)
 
-    def _wait_for_mass(self) -> None:
-        """Give hosts one more limit that fall silent together: they look for another server."""
+    def _hold_on_mass_silence(self) -> None:
+        """Allow one more timeout if many hosts fall silent: they may be switching NATS servers."""
         now = self._clock.now
         limit_s = self._limits.inactivity_s
         if self._mass_s is None or now < self._mass_s or self.is_held:
             return
         there = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
-        late = there & self.late & ~self.relayed
-        count = late.bit_count() if late & ~self.vouched else 0  # once the first one is due
+        late = (there & self.late) - self.relayed
+        count = len(late) if late - self.presumed_alive else 0  # once the first one is due
         if count > max(MASS_COUNT, MASS_SHARE * len(self._addresses)):
             self._held_s = now + limit_s
             self._mass_s = now + 3 * limit_s
@@ -367,41 +374,43 @@ class Membership(Reachability):
             )
             self._outbox.note(reason, ("hosts", count), level="warn")
 
-    def _judge(self, peer: Address, now: float) -> None:
-        """Times are compared as `_expiry_s` adds them: a difference may round otherwise."""
+    def _check_peer(self, peer: Address, now: float) -> None:
+        """Apply a peer's timeouts. The sums must match `_expiry_s` to avoid rounding errors."""
         limits = self._limits
         live = peer.liveness
         match peer.state:
             case AddressState.UNKNOWN if now >= live.unknown_s + limits.synchro_timeout_s:
                 self.step(peer, AddressTrigger.ABSENT)
-            case AddressState.UNKNOWN if self._absences.unawaited & peer.bit:
+            case AddressState.UNKNOWN if peer in self._absences.unawaited:
                 self.step(peer, AddressTrigger.NOT_EXPECTED)
-            case AddressState.UNKNOWN if self._away & peer.bit and peer.heartbeat is None:
-                self.step(peer, AddressTrigger.TOLD)
+            case AddressState.UNKNOWN if peer in self._away and peer.heartbeat is None:
+                self.step(peer, AddressTrigger.SILENT_FOR_MASTER)
             case AddressState.CHECKING if now >= live.received_s + limits.inactivity_s:
                 self.step(peer, AddressTrigger.INACTIVE)
             case AddressState.CHECKING if now >= live.asked_s + self.list_timeout_s:
                 self.step(peer, AddressTrigger.CHECK_FAILED)
             case AddressState.RUNNING if now >= live.received_s + limits.inactivity_s:
-                self._judge_silence(peer)
-            case AddressState.RUNNING if self._witnesses.is_dead(peer) and not peer.is_orphaned:
-                self._judge_death(peer)
+                self._check_silence(peer)
+            case AddressState.RUNNING if self._probes.is_dead(peer) and not peer.is_orphaned:
+                self._check_death(peer)
             case AddressState.SILENT if peer.is_orphaned and now >= self._kept_until_s(peer):
-                self._forsake(peer)
+                self._abandon(peer)
 
     def _has_met_all(self) -> bool:
-        """Tell whether nobody is waited for; a peer that runs must hear us to be voted for."""
+        """Return whether no peer is awaited. A RUNNING peer is awaited until it is usable."""
         gone = self._addresses.in_state(AddressState.SILENT, AddressState.ISOLATED)
-        return self._local.state in JUDGED and not self._addresses.others & ~(self.usable | gone)
+        return self._local.state in SETTLED_STATES and self._addresses.others <= (
+            self.usable | gone
+        )
 
     def _review(self, peer: Address) -> None:
         super()._review(peer)
         self._expiries.set(peer, None if peer in self._steady else self._expiry_s(peer))
 
-    # --- one beat --------------------------------------------------------------------------
+    # --- handling one heartbeat ------------------------------------------------------------
 
     def _is_old(self, peer: Address, incarnation: str, heartbeat: Heartbeat) -> bool:
-        """Tell whether a beat comes late: after a newer one, or after the good-bye."""
+        """Return whether a heartbeat arrived after a newer one or after the leave notice."""
         if incarnation == peer.liveness.gone_incarnation:
             return True
         last = peer.heartbeat
@@ -410,23 +419,23 @@ class Membership(Reachability):
         )
 
     def _drop_if_shut_out(self, peer: Address, heartbeat: Heartbeat) -> bool:
-        if peer.state not in SHUT_OUT:
+        if peer.state not in ISOLATED_STATES:
             return False
-        if not peer.liveness.is_isolated_mutually or self._names_us(heartbeat):
+        if not peer.liveness.is_isolated_mutually or self._fences_us(heartbeat):
             self.drop(peer.name, "the sender is isolated")
             return True
         peer.liveness.is_isolated_mutually = False
         peer.liveness.unknown_s = self._clock.now
-        self.step(peer, AddressTrigger.FORGIVES_US)
+        self.step(peer, AddressTrigger.UNFENCED_BY_PEER)
         return False
 
-    def _names_us(self, heartbeat: Heartbeat) -> bool:
+    def _fences_us(self, heartbeat: Heartbeat) -> bool:
         return any(fence.fenced and fence.address == self._local.name for fence in heartbeat.fences)
 
     def _remember(self, peer: Address, received: HeartbeatReceived, heartbeat: Heartbeat) -> None:
         now = self._clock.now
         live = peer.liveness
-        peer.date(received.remote_ms, received.local_ms)
+        peer.set_times(received.remote_ms, received.local_ms)
         if received.incarnation != peer.incarnation:
             if peer.incarnation:
                 self._outbox.note(
@@ -437,69 +446,72 @@ class Membership(Reachability):
             live.renewed_s = now if self.is_usable(peer) else NEVER
             live.reaches_us_s = NEVER
             if received.incarnation == peer.stream.loaded_incarnation:
-                peer.stream.invalidate()  # late beats of a dead agent made the bus forget its list
+                # Delayed heartbeats of a dead agent made the bus discard this snapshot's position.
+                peer.stream.invalidate()
         if heartbeat.orphaned and now >= live.received_s + self._limits.inactivity_s:
-            peer.stream.invalidate()  # its state will not say that its list is needed anew
+            # It stays SILENT, so no state change would trigger a new snapshot.
+            peer.stream.invalidate()
         self._absences.compare(peer, heartbeat.absences_sum)
         peer.incarnation = received.incarnation
         peer.heartbeat = heartbeat
-        peer.secret = heartbeat.witness
+        peer.secret = heartbeat.probe_secret
         live.received_s = now
         live.relay = None
-        live.is_forsaken = False
+        live.is_abandoned = False
         self._read_report(peer, heartbeat)
-        if not peer.report.unheard & self._local.bit:
+        if self._local not in peer.report.unreachable:
             live.reaches_us_s = now
-        bit = peer.bit
-        self.unlike = with_member(self.unlike, bit, self._differs(peer, heartbeat))
-        self.leaving = with_member(self.leaving, bit, bool(heartbeat.leaving))
-        self.departing = with_member(self.departing, bit, heartbeat.is_departing)
-        self.answering = with_member(
-            self.answering, bit, bool(heartbeat.away) and not heartbeat.leads
+        self.needs_long_form = self.needs_long_form.with_member(
+            peer, self._differs(peer, heartbeat)
         )
-        self._fencing = with_member(self._fencing, bit, bool(heartbeat.fences))
+        self.leaving = self.leaving.with_member(peer, bool(heartbeat.leaving))
+        self.departing = self.departing.with_member(peer, heartbeat.is_departing)
+        self.reporting_probes = self.reporting_probes.with_member(
+            peer, bool(heartbeat.away) and not heartbeat.leads
+        )
+        self._fencing = self._fencing.with_member(peer, bool(heartbeat.fences))
 
-    def _are_judges(self, peer: Address) -> bool:
-        """Tell whether a peer and this address both know the whole site."""
-        return self.judges & peer.bit != 0 and not self._roles.is_member
+    def _are_observers(self, peer: Address) -> bool:
+        """Return whether a peer and this host both know all hosts of the cluster."""
+        return peer in self.observers and not self._roles.is_member
 
     def _read_report(self, peer: Address, heartbeat: Heartbeat) -> None:
         ours = self._roster.digests
-        if not self._are_judges(peer):
+        if not self._are_observers(peer):
             report = member_report(peer, heartbeat, self._addresses, self.directors)
-            if shares_indexes(
-                heartbeat, ours
-            ):  # it takes itself for a director, and so names no hosts
-                unheard = report_of(peer, heartbeat, self._addresses, ours).unheard
-                report = PeerReport(unheard & self.directors)
-            self._take_report(peer, report)
+            # A sender that considers itself a director sends index sets instead of names.
+            if shares_indexes(heartbeat, ours):
+                unreachable = report_of(peer, heartbeat, self._addresses, ours).unreachable
+                report = PeerReport(unreachable & self.directors)
+            self._set_report(peer, report)
         elif (
             not self._roster.is_changing(heartbeat)
             or shares_indexes(heartbeat, ours)
             or heartbeat.running
         ):
-            self._take_report(peer, report_of(peer, heartbeat, self._addresses, ours))
-        # else its indexes are of another roster, and it names addresses as soon as it hears us
+            self._set_report(peer, report_of(peer, heartbeat, self._addresses, ours))
+        # Otherwise its indexes refer to another roster. It sends names once it gets our heartbeat.
 
     def _differs(self, peer: Address, heartbeat: Heartbeat) -> bool:
-        """Tell whether a peer needs the long form of our beats."""
+        """Return whether a peer needs the long form of this agent's heartbeats."""
         ours = self._roster.digests
-        if not self._are_judges(peer):
+        if not self._are_observers(peer):
             return self._roles.is_member and heartbeat.digests.settings != ours.settings
         return not shares_indexes(heartbeat, ours) or heartbeat.digests.settings != ours.settings
 
-    def _greet(self, peer: Address, heartbeat: Heartbeat) -> None:
+    def _update_state(self, peer: Address, heartbeat: Heartbeat) -> None:
         if heartbeat.leaving is not None:
-            self._say_good_bye(peer, heartbeat)
+            self._handle_leave_notice(peer, heartbeat)
             return
         if heartbeat.orphaned:
             self.step(peer, AddressTrigger.ORPHANED)
             return
-        if self.step(peer, AddressTrigger.BEAT):
-            peer.liveness.checking_s = peer.liveness.asked_s = self._clock.now
+        if self.step(peer, AddressTrigger.HEARTBEAT):
+            peer.liveness.checking_s = self._clock.now
+            peer.liveness.asked_s = self._clock.now
             peer.stream.invalidate()
 
-    def _say_good_bye(self, peer: Address, heartbeat: Heartbeat) -> None:
+    def _handle_leave_notice(self, peer: Address, heartbeat: Heartbeat) -> None:
         self._outbox.note(
             "leave notice received",
             ("address", peer.name),
@@ -515,21 +527,21 @@ class Membership(Reachability):
 
     # --- fences ----------------------------------------------------------------------------
 
-    def _merge(self, teller: Address, fences: tuple[Fence, ...]) -> None:
-        """Take over what another agent knows of fences, which others may have written."""
+    def _merge(self, sender: Address, fences: tuple[Fence, ...]) -> None:
+        """Merge the fence records from a peer, which other hosts may have written."""
         if not fences:
             return
-        higher = self.fences.merge(fence for fence in fences if self._believes(fence))
+        higher = self.fences.merge(fence for fence in fences if self._accepts_fence(fence))
         if higher:
             self._outbox.emit(PersistFences(self.fences.all()))
         for fence in higher:
             reason = "host fenced" if fence.fenced else "host unfenced"
-            heard = () if fence.by == teller.name else (("reported_by", teller.name),)
-            self._outbox.note(reason, ("address", fence.address), ("by", fence.by), *heard)
-            self._obey(fence)
+            source = () if fence.by == sender.name else (("reported_by", sender.name),)
+            self._outbox.note(reason, ("address", fence.address), ("by", fence.by), *source)
+            self._apply_fence(fence)
 
     def _merge_ignored_fences(self) -> None:
-        """Merge the peers' fences again, because `_believes` ignores some for RUNNING hosts.
+        """Merge the peers' fences again, because some are ignored for RUNNING hosts.
 
         A later heartbeat would not apply them, because unchanged heartbeats are not processed.
         """
@@ -537,11 +549,11 @@ class Membership(Reachability):
             assert peer.heartbeat is not None, f"{peer.name} is usable but has sent no heartbeat"
             self._merge(peer, peer.heartbeat.fences)
 
-    def _believes(self, fence: Fence) -> bool:
-        """Tell whether another agent's fence counts here.
+    def _accepts_fence(self, fence: Fence) -> bool:
+        """Return whether a fence record from another agent applies here.
 
-        No agent isolates itself. Two sides may meet that fenced each other for silence. Then the
-        fences of one side must not part peers that hear each other well.
+        An agent never isolates itself. An automatic fence of a RUNNING peer is ignored too: after a
+        partition in which both sides fenced each other, it would separate hosts that are connected.
         """
         if fence.address == self._local.name:
             return False
@@ -551,7 +563,7 @@ class Membership(Reachability):
         runs = peer is not None and peer.state is AddressState.RUNNING
         return not (fence.fenced and fence.auto and runs)
 
-    def _obey(self, fence: Fence) -> None:
+    def _apply_fence(self, fence: Fence) -> None:
         peer = self._addresses.peer(fence.address)
         if peer is None:
             return
@@ -559,53 +571,53 @@ class Membership(Reachability):
             peer.liveness.is_isolated_mutually = False
             if self.step(peer, AddressTrigger.FENCED) or peer.state is AddressState.ISOLATED:
                 self._outbox.emit(CutLink(peer.name))
-        elif not peer.liveness.is_isolated_mutually and peer.state in SHUT_OUT:
+        elif not peer.liveness.is_isolated_mutually and peer.state in ISOLATED_STATES:
             peer.liveness.unknown_s = self._clock.now
             self._outbox.emit(RestoreLink(peer.name))
             self.step(peer, AddressTrigger.UNFENCED)
 
     # --- silence ---------------------------------------------------------------------------
 
-    def _judge_silence(self, peer: Address) -> None:
+    def _check_silence(self, peer: Address) -> None:
         now = self._clock.now
         if now < peer.liveness.grace_s:
             return
         if self.is_shared(peer):
             peer.liveness.shared_s = now
-        witness = self.who_hears(peer)
-        if witness is not None:
+        relay = self.find_relay(peer)
+        if relay is not None:
             if (
                 now
                 < peer.liveness.received_s + self._limits.inactivity_s + self._limits.tick_period_s
             ):
-                return  # its own judgement may be due in this tick
+                return  # That peer's own timeout may expire within this tick.
             if peer.liveness.relay is None:
                 self._outbox.note(
                     "host is not directly reachable; receiving its state through another host",
                     ("address", peer.name),
-                    ("through", witness.name),
+                    ("through", relay.name),
                     level="warn",
                 )
-            peer.liveness.relay = witness.name
+            peer.liveness.relay = relay.name
         else:
             peer.liveness.relay = None
             self.step(peer, AddressTrigger.INACTIVE)
 
-    def _judge_death(self, peer: Address) -> None:
-        """Its supervisord is dead: whether its agent beats on is known after two ticks."""
+    def _check_death(self, peer: Address) -> None:
+        """Mark a peer with a dead supervisord as SILENT once its heartbeats are two ticks late."""
         is_overdue = self._clock.now >= peer.liveness.grace_s and self.is_late(peer)
         if is_overdue and not self.is_fresh(peer):
             self.step(peer, AddressTrigger.DIED)
 
     def _kept_until_s(self, peer: Address) -> float:
-        """Return until when an agent counts as there without another beat."""
+        """Return until when an agent counts as alive without another heartbeat."""
         return max(peer.liveness.received_s + self._limits.inactivity_s, peer.liveness.grace_s)
 
-    def _forsake(self, peer: Address) -> None:
-        """The agent that outlived its supervisord is silent too: the host is judged."""
+    def _abandon(self, peer: Address) -> None:
+        """Handle the timeout of an agent that outlived its supervisord, so its host can be lost."""
         assert peer.heartbeat is not None, "it said that it is orphaned"
         peer.heartbeat = replace(peer.heartbeat, orphaned=False)
-        peer.liveness.is_forsaken = True
+        peer.liveness.is_abandoned = True
         reason = (
             "a host's supervisord died and its agent is now unreachable too; the state of its "
             "processes is unknown"
@@ -613,7 +625,7 @@ class Membership(Reachability):
         self._outbox.note(reason, ("address", peer.name), level="warn")
 
     def _expiry_s(self, peer: Address) -> float | None:
-        """Return when a peer is judged if nothing comes, None for never."""
+        """Return when a peer's next timeout expires, or None if it has none."""
         now = self._clock.now
         limits = self._limits
         live = peer.liveness

@@ -1,7 +1,7 @@
-"""The reports of peers on other addresses, readable by the address that they are about.
+"""Decodes what a peer's heartbeat reports about other hosts, and indexes it by host.
 
-Invariants: a set of indexes is read only from a peer with the same address list. Agents name
-addresses too while they know a peer of another list.
+Index sets are read only from peers with the same address list. While an agent has a peer with a
+different list, its heartbeats also contain names.
 """
 
 from __future__ import annotations
@@ -10,62 +10,62 @@ from collections import defaultdict
 
 from supvisors.core.messages import Digests, Heartbeat
 from supvisors.core.state.address import Address, PeerReport
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable
-from supvisors.core.state.mask import Mask, indexes, parse_mask
 
 
 def shares_indexes(heartbeat: Heartbeat, ours: Digests) -> bool:
-    """Tell whether the sender of a beat has sent sets of indexes, and has our address list."""
+    """Return whether a heartbeat has index sets that refer to the local address list."""
     return heartbeat.peers is not None and heartbeat.digests.addresses == ours.addresses
 
 
 def report_of(
     sender: Address, heartbeat: Heartbeat, addresses: AddressTable, ours: Digests
 ) -> PeerReport:
-    """Return what a beat says of other addresses, by the indexes of our list."""
-    others = addresses.all & ~sender.bit
-    said = heartbeat.peers
-    if said is not None and shares_indexes(heartbeat, ours):
-        unheard = parse_mask(said.unheard) & others
+    """Return a heartbeat's report on other hosts, as sets over the local address list."""
+    others = addresses.all - sender.as_set
+    sets = heartbeat.peers
+    if sets is not None and shares_indexes(heartbeat, ours):
+        unreachable = AddressSet.parse(sets.unreachable) & others
         return PeerReport(
-            unheard,
-            parse_mask(said.late) & others,
-            parse_mask(said.unlisted) & others,
-            parse_mask(said.silent) & others,
-            parse_mask(said.unknown) & others,
-            1 + (others & ~unheard).bit_count(),
+            unreachable,
+            AddressSet.parse(sets.late) & others,
+            AddressSet.parse(sets.not_running) & others,
+            AddressSet.parse(sets.silent) & others,
+            AddressSet.parse(sets.unknown) & others,
+            1 + len(others - unreachable),
         )
-    heard = addresses.mask(heartbeat.heard)
+    reachable = addresses.set_of(heartbeat.reachable)
     return PeerReport(
-        others & ~heard,
-        addresses.mask(heartbeat.late),
-        heard & ~addresses.mask(heartbeat.running),
-        addresses.mask(away.address for away in heartbeat.away),
-        addresses.mask(heartbeat.unknown),
-        1 + len(heartbeat.heard),
+        others - reachable,
+        addresses.set_of(heartbeat.late),
+        reachable - addresses.set_of(heartbeat.running),
+        addresses.set_of(away.address for away in heartbeat.away),
+        addresses.set_of(heartbeat.unknown),
+        1 + len(heartbeat.reachable),
     )
 
 
 def member_report(
-    sender: Address, heartbeat: Heartbeat, addresses: AddressTable, directors: Mask
+    sender: Address, heartbeat: Heartbeat, addresses: AddressTable, directors: AddressSet
 ) -> PeerReport:
-    """Return what a beat between a member and a director says: only who hears a director."""
-    if sender.bit & directors:  # it has left the sets out
-        return PeerReport(directors & ~sender.bit)
-    return PeerReport(directors & ~addresses.mask(heartbeat.heard))
+    """Return the report between a member and a director, which lists only unreachable directors."""
+    if sender in directors:  # A director's heartbeat has no list of names.
+        return PeerReport(directors - sender.as_set)
+    return PeerReport(directors - addresses.set_of(heartbeat.reachable))
 
 
 class ReportIndex:
-    """For each address the peers that say one thing of it."""
+    """The reverse index of one field of `PeerReport`: for each host, the peers that list it."""
 
     def __init__(self) -> None:
-        self._sayers: defaultdict[int, Mask] = defaultdict(int)
+        self._reporters: defaultdict[int, AddressSet] = defaultdict(lambda: NO_ADDRESSES)
 
-    def update(self, sayer: Address, before: Mask, after: Mask) -> None:
-        """Take note of which addresses a peer says it now."""
-        for index in indexes(before ^ after):
-            self._sayers[index] ^= sayer.bit
+    def update(self, reporter: Address, before: AddressSet, after: AddressSet) -> None:
+        """Record that the set reported by a peer has changed."""
+        for index in (before ^ after).indexes():
+            self._reporters[index] ^= reporter.as_set
 
-    def of(self, address: Address) -> Mask:
-        """Return the peers that say it of an address."""
-        return self._sayers[address.index]
+    def of(self, address: Address) -> AddressSet:
+        """Return the peers whose reported set contains an address."""
+        return self._reporters[address.index]

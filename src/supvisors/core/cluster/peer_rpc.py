@@ -1,12 +1,12 @@
-"""Commands between hosts: each is done at most once, and has exactly one outcome.
+"""Remote calls between agents (semantics, section 4).
 
-Invariants: a call is done at most once for its id, and has one outcome by its deadline; a lost
-answer is an outcome that says so. Only the master that this agent knows is obeyed. The network may
-lose a call or its answer, so that a call without an answer is repeated under its id. A caller that
-gets `not yet` asks again, under another id, until the deadline; nothing else is tried again by
-itself. A refused start is not: its plan looks first whether it is still wanted.
+A call is executed at most once per ID, and has exactly one outcome by its deadline. If no response
+arrives, the outcome reports that. A master's call is accepted only if the receiver follows that
+master.
 
-Source: semantics, section 4.
+The network may lose a call or its response, so an unanswered call is repeated with the same ID. A
+call that is rejected with `not_yet` is retried with a new ID until the deadline. The exception is a
+start, where the caller must first check that it is still needed. Other failures are not retried.
 """
 
 from __future__ import annotations
@@ -24,35 +24,36 @@ from supvisors.core.state.address import Address
 from supvisors.model import AddressState
 from supvisors.runs import RunCommand
 
-#: How long a supervisord may take to say that it has taken an order.
+#: How long a supervisord has to acknowledge a command.
 TIMEOUT_S: Final = 5
-#: The same for a check of its configuration, which is a process of its own.
+#: The timeout for a configuration check, which runs in a separate process.
 CHECK_TIMEOUT_S: Final = 30
-#: How long after a `not yet`, and without an answer, a call is made again.
-AGAIN_S: Final = 0.5
-#: While more calls than these wait, each is repeated less often: their answers are late rather than
-#: lost, and every repetition would bring one more.
+#: The delay before a retry, after a `not_yet` rejection or without a response.
+RETRY_S: Final = 0.5
+#: With this many pending calls, retries slow down. The responses are probably late rather than
+#: lost, and each retry would cause another one.
 MANY_CALLS: Final = 32
-SLOW_AGAIN_S: Final = 2.0
-#: Of the calls to one address so many count as load: a host that hangs must not hold up the others.
+SLOW_RETRY_S: Final = 2.0
+#: At most this many calls per host count as load, so that a hung host does not block the others.
 LOAD_PER_ADDRESS: Final = 16
 FOREVER_S: Final = float("inf")
-#: Calls of peers whose answers are remembered, so that a repeated call is not done again.
+#: The number of results that are cached, so that a repeated call is not executed again.
 REMEMBERED_MAX: Final = 1000
-#: Beats whose times are remembered.
-BEATS_MAX: Final = 64
+#: The number of sent heartbeats whose times are remembered.
+HEARTBEATS_MAX: Final = 64
 #: Calls that are harmless to repeat. They are frequent, so they are neither logged nor remembered.
 READS: Final = frozenset({"tail", "statistics", "progress", "versions", "confirm", "renew"})
-#: Characters of a result in one message, where each may take six of 65,536 bytes; and in all.
+#: The maximum characters of a result per message, and in total. A character may take six bytes, and
+#: a message has at most 65,536.
 PART_LENGTH: Final = 10_000
 RESULT_LENGTH_MAX: Final = 400_000
 
-#: Takes the outcome of a call.
+#: A callback that receives the result of a call.
 Outcome = Callable[[CallResult], None]
 
 
-def ignore_result(_answer: CallResult) -> None:
-    """Be the outcome of a call whose effect the next record shows."""
+def ignore_result(_result: CallResult) -> None:
+    """Discard a result. Used for calls whose effect shows in the next record."""
 
 
 def _never() -> bool:
@@ -61,15 +62,15 @@ def _never() -> bool:
 
 @dataclass(slots=True)
 class _Pending:
-    """A call of ours that has no outcome yet.
+    """An outgoing call that has no outcome yet.
 
     Attributes:
-        call: what is asked, None of our own supervisord.
-        patience_s: how long an answer may take.
-        again_s: when it is made again, FOREVER_S for never.
-        is_refused: its answer was `not yet`.
-        is_void: tells whether it shall not be made again.
-        received: the end of a long result, as far as it has come.
+        call: the message, or None for a call to the local supervisord.
+        patience_s: the timeout for the response.
+        retry_s: when to send it again, or `FOREVER_S` for never.
+        is_refused: it was rejected with `not_yet`.
+        is_void: returns whether the call is obsolete and must not be repeated.
+        received: the parts of a long result received so far, which form its end.
     """
 
     address: Address
@@ -78,21 +79,21 @@ class _Pending:
     is_read: bool
     call: Call | None = None
     patience_s: int = TIMEOUT_S
-    again_s: float = FOREVER_S
+    retry_s: float = FOREVER_S
     is_refused: bool = False
     is_void: Callable[[], bool] = _never
     received: str = ""
 
 
 class PeerCalls:
-    """The calls of one agent.
+    """The outgoing and incoming calls of this agent.
 
     Args:
-        incarnation: identity of this life of the agent.
+        incarnation: the ID of this run of the agent.
 
     Attributes:
-        due_s: when `expire` is wanted, None for never.
-        load: how many calls of ours have no outcome yet, `LOAD_PER_ADDRESS` of each at most.
+        due_s: when `expire` must be called next, or None.
+        load: the number of pending outgoing calls, counting at most `LOAD_PER_ADDRESS` per host.
     """
 
     def __init__(self, shared: Shared, incarnation: str) -> None:
@@ -103,32 +104,32 @@ class PeerCalls:
         self._count = 0
         self.load = 0
         self._waiting: Counter[Address] = Counter()
-        #: no call is due before then
+        #: No timeout or retry is due before this time.
         self._due_s = FOREVER_S
         self._pending: dict[str, _Pending] = {}
         self._callers: dict[str, str] = {}
-        self._answers: dict[str, CallResult | None] = {}
-        self._beats: deque[tuple[int, float]] = deque(maxlen=BEATS_MAX)
+        self._results: dict[str, CallResult | None] = {}
+        self._heartbeats: deque[tuple[int, float]] = deque(maxlen=HEARTBEATS_MAX)
 
     @property
     def due_s(self) -> float | None:
         return self._due_s if self._pending else None
 
     @property
-    def _again_s(self) -> float:
-        return self._clock.now + (SLOW_AGAIN_S if len(self._pending) >= MANY_CALLS else AGAIN_S)
+    def _retry_s(self) -> float:
+        return self._clock.now + (SLOW_RETRY_S if len(self._pending) >= MANY_CALLS else RETRY_S)
 
     def heartbeat(self, number: int) -> None:
-        """Remember when a beat was said: calls are dated by it."""
-        self._beats.append((number, self._clock.now))
+        """Record when a heartbeat was sent. An incoming call's deadline is relative to one."""
+        self._heartbeats.append((number, self._clock.now))
 
     def heartbeat_sent_s(self, number: int) -> float:
         """Return when the heartbeat was sent that an accepted call names."""
-        return dict(self._beats)[number]
+        return dict(self._heartbeats)[number]
 
-    # --- what we ask -----------------------------------------------------------------------
+    # --- outgoing calls --------------------------------------------------------------------
 
-    def ask(
+    def call(
         self,
         address: Address,
         verb: RpcAction,
@@ -143,13 +144,13 @@ class PeerCalls:
         patience_s: int = TIMEOUT_S,
         is_void: Callable[[], bool] = _never,
     ) -> None:
-        """Have something done on an address, ours included; `outcome` is called once.
+        """Run an action on a host, which may be the local one, and call `outcome` exactly once.
 
         Args:
-            leader: the mastership by which it is ordered, None for an operator's order.
+            leader: this agent's claim as master, or None for an operator's command.
             cause, request, run: as in `Call`.
-            patience_s: how long the answer may take.
-            is_void: tells whether it shall not be repeated any more.
+            patience_s: the timeout for the response.
+            is_void: returns whether the call is obsolete and must not be repeated.
         """
         number = self.new_id()
         pending = _Pending(
@@ -160,7 +161,7 @@ class PeerCalls:
             patience_s=patience_s,
             is_void=is_void,
         )
-        first_s = pending.deadline_s if address is self._local else self._again_s
+        first_s = pending.deadline_s if address is self._local else self._retry_s
         self._due_s = min(self._due_s, first_s) if self._pending else first_s
         self._pending[number] = pending
         self._waiting[address] += 1
@@ -184,13 +185,13 @@ class PeerCalls:
             argument,
             leader,
             address.incarnation,
-            _last_beat(address),
+            _last_heartbeat(address),
             TIMEOUT_S,
             cause,
             request,
             run=run,
         )
-        pending.again_s = first_s
+        pending.retry_s = first_s
         self._send(address, pending.call)
 
     def _send(self, address: Address, call: Call) -> None:
@@ -199,10 +200,10 @@ class PeerCalls:
         else:
             self._outbox.emit(SendCall(address.name, call))
 
-    def tell(self, address: Address, records: tuple[DesiredState, ...]) -> None:
+    def send_desired_state(self, address: Address, records: tuple[DesiredState, ...]) -> None:
         """Send desired state to a peer once, without waiting for a response."""
         boot = address.incarnation
-        heartbeat = _last_beat(address)
+        heartbeat = _last_heartbeat(address)
         call = Call(
             self.new_id(), "desired", "", "", None, boot, heartbeat, TIMEOUT_S, desired=records
         )
@@ -214,7 +215,7 @@ class PeerCalls:
         self._outbox.emit(SendCall(address.name, call))
 
     def new_id(self) -> str:
-        """Return an identity that no call and no plan of any agent ever had."""
+        """Return an ID that is unique among the calls and plans of all agents."""
         self._count += 1
         return f"{self._local.name}-{self._incarnation}-{self._count}"
 
@@ -223,53 +224,53 @@ class PeerCalls:
         pending = self._pending.get(call_id)
         return pending is not None and pending.call is not None and pending.call.run is not None
 
-    def answered(self, peer: Address, answer: CallResult) -> None:
-        """Take the answer of a peer; one that comes too late, or twice, changes nothing."""
-        pending = self._pending.get(answer.call_id)
+    def handle_result(self, peer: Address, response: CallResult) -> None:
+        """Handle a peer's response. Late and duplicate responses are ignored."""
+        pending = self._pending.get(response.call_id)
         if pending is None or pending.address.name != peer.name:
             return
-        is_start = pending.call is not None and pending.call.verb == "start"
-        if answer.not_yet and not is_start and self._clock.now + AGAIN_S < pending.deadline_s:
-            pending.again_s = self._clock.now + AGAIN_S
+        is_start = pending.call is not None and pending.call.action == "start"
+        if response.not_yet and not is_start and self._clock.now + RETRY_S < pending.deadline_s:
+            pending.retry_s = self._clock.now + RETRY_S
             pending.is_refused = True
             self._find_due()
-        elif answer.after in (0, len(pending.received)) and answer.after < RESULT_LENGTH_MAX:
-            pending.received = answer.result + (pending.received if answer.after else "")
-            if not answer.before:
-                self._end(replace(answer, result=pending.received, after=0))
+        elif response.after in (0, len(pending.received)) and response.after < RESULT_LENGTH_MAX:
+            pending.received = response.result + (pending.received if response.after else "")
+            if not response.before:
+                self._finish(replace(response, result=pending.received, after=0))
 
     def expire(self, is_over: Callable[[Vote], bool] | None = None) -> None:
-        """Give those calls an outcome whose answers did not come; make those again that are due.
+        """Fail the calls that have timed out, and send the retries that are due.
 
         Args:
-            is_over: tells whether a mastership has ended, whose orders are then not repeated.
+            is_over: returns whether a claim as master has ended, so its calls are not repeated.
         """
         if self._clock.now < self._due_s:
             return
         for number, pending in list(self._pending.items()):
             leader = pending.call.leader if pending.call is not None else None
             if leader is not None and is_over is not None and is_over(leader):
-                pending.again_s = FOREVER_S
+                pending.retry_s = FOREVER_S
             if self._clock.now >= pending.deadline_s:
                 where = pending.address.name
                 text = f"{where} did not respond within {pending.patience_s} s: "
                 text += "the command may or may not have been executed"
-                self._end(CallResult(number, "FAILED", text, unheard=True))
-            elif self._clock.now >= pending.again_s and pending.is_void():
-                pending.again_s = FOREVER_S
-            elif self._clock.now >= pending.again_s:
-                self._ask_again(number, pending)
+                self._finish(CallResult(number, "FAILED", text, is_outcome_unknown=True))
+            elif self._clock.now >= pending.retry_s and pending.is_void():
+                pending.retry_s = FOREVER_S
+            elif self._clock.now >= pending.retry_s:
+                self._retry(number, pending)
         self._find_due()
 
     def _find_due(self) -> None:
-        dues_s = (min(each.deadline_s, each.again_s) for each in self._pending.values())
+        dues_s = (min(each.deadline_s, each.retry_s) for each in self._pending.values())
         self._due_s = min(dues_s, default=FOREVER_S)
 
-    def _ask_again(self, number: str, pending: _Pending) -> None:
-        """Repeat a call that may be lost; make one that was refused anew, of who is there now."""
+    def _retry(self, number: str, pending: _Pending) -> None:
+        """Send a call again. A rejected call gets a new ID and goes to the host's current agent."""
         assert pending.call is not None, "our own supervisord does not say 'not yet'"
         address = pending.address
-        pending.again_s = self._again_s
+        pending.retry_s = self._retry_s
         if pending.is_refused:
             del self._pending[number]
             again = self.new_id()
@@ -277,29 +278,29 @@ class PeerCalls:
                 pending.call,
                 call_id=again,
                 agent_boot=address.incarnation,
-                heartbeat=_last_beat(address),
+                heartbeat=_last_heartbeat(address),
             )
             pending.is_refused = False
             self._pending[again] = pending
         self._send(address, pending.call)
 
-    # --- what we are asked -----------------------------------------------------------------
+    # --- incoming calls --------------------------------------------------------------------
 
-    def accept(self, peer: Address, call: Call, obeys: Vote | None) -> bool:
-        """Accept a call of a peer, or answer why not; return whether it is to be done now.
+    def accept(self, peer: Address, call: Call, followed_vote: Vote | None) -> bool:
+        """Return whether to execute a peer's call now. Respond to rejected and repeated calls.
 
-        The result of an accepted call is given to `done`.
+        The caller must pass the result of an accepted call to `done`.
 
         Args:
-            obeys: the mastership that is obeyed here, None without one.
+            followed_vote: the vote for this agent's master, or None if it has no master.
         """
-        if call.call_id in self._answers or call.call_id in self._callers:
-            known = self._answers.get(call.call_id)
+        if call.call_id in self._results or call.call_id in self._callers:
+            known = self._results.get(call.call_id)
             if known is not None:
                 self._send_result(peer.name, known)
             return False
-        why_not = self._why_not(peer, call, obeys)
-        if call.verb not in READS:
+        why_not = self._why_not(peer, call, followed_vote)
+        if call.action not in READS:
             self._remember(call.call_id, None)
         self._callers[call.call_id] = peer.name
         if why_not:
@@ -309,51 +310,51 @@ class PeerCalls:
         self._outbox.note(
             "command received",
             ("by", peer.name),
-            ("action", call.verb),
+            ("action", call.action),
             ("process", call.namespec or None),
             ("id", call.call_id),
-            level="debug" if call.verb in READS else "info",
+            level="debug" if call.action in READS else "info",
         )
         return True
 
-    def done(self, answer: CallResult) -> None:
-        """The local supervisord has taken or refused something, for us or for a peer."""
-        caller = self._callers.pop(answer.call_id, None)
+    def done(self, response: CallResult) -> None:
+        """Deliver the result of a locally executed call to its local or remote caller."""
+        caller = self._callers.pop(response.call_id, None)
         if caller is None:
-            self._end(answer)
+            self._finish(response)
             return
-        if answer.call_id in self._answers:
-            self._remember(answer.call_id, answer)
-        self._send_result(caller, answer)
+        if response.call_id in self._results:
+            self._remember(response.call_id, response)
+        self._send_result(caller, response)
 
-    def _send_result(self, caller: str, answer: CallResult) -> None:
+    def _send_result(self, caller: str, response: CallResult) -> None:
         """Send a result in parts that each fit in one message, the last part first."""
-        if len(answer.result) > RESULT_LENGTH_MAX:
+        if len(response.result) > RESULT_LENGTH_MAX:
             text = (
                 "the response is too large to send between hosts. Hint: run the command on "
                 f"{self._local.name}"
             )
-            answer = CallResult(answer.call_id, "FAILED", text)
-        length = len(answer.result)
+            response = CallResult(response.call_id, "FAILED", text)
+        length = len(response.result)
         for after in range(0, length or 1, PART_LENGTH):
             before = max(0, length - after - PART_LENGTH)
-            part = answer.result[before : length - after]
+            part = response.result[before : length - after]
             self._outbox.emit(
-                SendCallResult(caller, replace(answer, result=part, before=before, after=after))
+                SendCallResult(caller, replace(response, result=part, before=before, after=after))
             )
 
-    def _why_not(self, peer: Address, call: Call, obeys: Vote | None) -> str:
+    def _why_not(self, peer: Address, call: Call, followed_vote: Vote | None) -> str:
         if peer.state is not AddressState.RUNNING:
             return f"it does not see the sender, {peer.name}, as RUNNING"
         if call.agent_boot != self._incarnation:
             return "its agent has restarted since the command was sent"
-        said_s = dict(self._beats).get(call.heartbeat)
-        if said_s is None or self._clock.now > said_s + call.timeout_s:
+        sent_s = dict(self._heartbeats).get(call.heartbeat)
+        if sent_s is None or self._clock.now > sent_s + call.timeout_s:
             return "the command arrived after its deadline"
-        if call.leader is not None and call.leader != obeys:
+        if call.leader is not None and call.leader != followed_vote:
             known = (
-                (f"its master is {obeys.address} (epoch {obeys.epoch})")
-                if obeys
+                (f"its master is {followed_vote.address} (epoch {followed_vote.epoch})")
+                if followed_vote
                 else "it has no master"
             )
             return (
@@ -362,23 +363,23 @@ class PeerCalls:
             )
         return ""
 
-    def _remember(self, number: str, answer: CallResult | None) -> None:
-        self._answers[number] = answer
-        if len(self._answers) > REMEMBERED_MAX:
-            del self._answers[next(iter(self._answers))]
+    def _remember(self, number: str, response: CallResult | None) -> None:
+        self._results[number] = response
+        if len(self._results) > REMEMBERED_MAX:
+            del self._results[next(iter(self._results))]
 
-    def _end(self, answer: CallResult) -> None:
-        pending = self._pending.pop(answer.call_id, None)
+    def _finish(self, response: CallResult) -> None:
+        pending = self._pending.pop(response.call_id, None)
         if pending is None:
             return
         self.load -= self._waiting[pending.address] <= LOAD_PER_ADDRESS
         self._waiting[pending.address] -= 1
-        if answer.fault and not pending.is_read:
+        if response.fault and not pending.is_read:
             self._outbox.note(
-                "command failed", ("id", answer.call_id), ("why", answer.text), level="warn"
+                "command failed", ("id", response.call_id), ("why", response.text), level="warn"
             )
-        pending.outcome(answer)
+        pending.outcome(response)
 
 
-def _last_beat(address: Address) -> int:
+def _last_heartbeat(address: Address) -> int:
     return address.heartbeat.number if address.heartbeat is not None else 0

@@ -1,10 +1,10 @@
-"""The roster: one register for each address that belongs to the site, or did.
+"""The roster: one replicated entry for each current or former host (semantics, section 3).
 
-Invariants: of two registers of one name the higher stamp wins, then the writer's name. Until its
-first change the roster is `address_list`, and nothing of it is told to anybody.
+The entry with the higher stamp wins, and the writer's name breaks a tie. Until its first change,
+the roster equals `address_list` and is not sent to peers.
 
-Source: semantics, section 3. Sets of addresses travel as indexes. So from the first change on, the
-digest of the addresses is one of their order here: agents with another order use names.
+Messages refer to addresses by index. After the first change, the digest of the addresses therefore
+covers their local order, and agents with a different order exchange names instead.
 """
 
 from __future__ import annotations
@@ -15,24 +15,26 @@ from typing import Final
 
 from supvisors.core.messages import FIRST_STAMP, Digests, Heartbeat, RosterEntry
 
-#: Addresses of one site, removed ones included.
+#: The maximum number of hosts in a cluster, including removed ones.
 ENTRIES_MAX: Final = 10_000
 UNCHANGED: Final = (0, 0)
 _PRIME: Final = 2**53 - 111
 
 
 class Roster:
-    """The registers that one agent knows.
+    """The roster entries that this agent knows.
 
     Args:
-        digests: ours.
-        changed_digests: the same where the options depend on the length of the list no longer.
-        without_directors: the same without the option `directors`.
+        digests: this agent's initial digests.
+        changed_digests: the digests to use after a change, when the options no longer depend on the
+            length of the address list.
+        without_directors: the same, without the option `directors`.
 
     Attributes:
-        digests: those that peers compare with theirs now; only addresses and options are kept up.
-        mark: the highest stamp and a checksum, as beats have them.
-        is_reported_removed: a director says that this host was removed. A removed host cannot
+        digests: the digests that peers compare with theirs. Only those of the addresses and the
+            options are kept up to date.
+        mark: the highest stamp and a checksum, as sent in heartbeats.
+        is_reported_removed: a director reports that this host was removed. A removed host cannot
             fetch the roster, and a member never has it.
     """
 
@@ -62,23 +64,23 @@ class Roster:
 
     @property
     def has_changed(self) -> bool:
-        """Whether the site is other than `address_list` has begun it."""
+        """Whether the roster has changed since it was created from `address_list`."""
         return self.mark != UNCHANGED
 
     def get(self, name: str) -> RosterEntry | None:
-        """Return the register of an address, None when it never belonged to the site."""
+        """Return the entry of a host, or None if it never belonged to the cluster."""
         return self._entries.get(name)
 
     def all(self) -> tuple[RosterEntry, ...]:
-        """Return every register, by slot."""
+        """Return all entries, sorted by slot."""
         return tuple(sorted(self._entries.values(), key=lambda entry: (entry.slot, entry.name)))
 
     def is_changing(self, heartbeat: Heartbeat) -> bool:
-        """Tell whether the sender of a beat has another roster."""
+        """Return whether the heartbeat's sender has a different roster."""
         return heartbeat.roster not in (None, self.mark)
 
     def lacks(self, heartbeat: Heartbeat) -> bool:
-        """Tell whether the sender of a beat may have registers that are not known here."""
+        """Return whether the heartbeat's sender may have roster entries that this agent lacks."""
         return (
             heartbeat.roster is not None
             and heartbeat.roster != self.mark
@@ -86,10 +88,12 @@ class Roster:
         )
 
     def stamp(self, entries: Iterable[RosterEntry], wall_ns: int) -> list[RosterEntry]:
-        """Return the registers by which the master changes some addresses.
+        """Return these entries with a new stamp and their slots, for the master to merge.
+
+        The first change also includes the entries that came from `address_list`.
 
         Args:
-            wall_ns: now, in POSIX ns.
+            wall_ns: the current time in POSIX ns.
         """
         stamp = max(wall_ns, self.mark[0] + 1, FIRST_STAMP + 1)
         written = {
@@ -100,14 +104,19 @@ class Roster:
         free = 1 + max((entry.slot for entry in self._entries.values()), default=-1)
         for entry in entries:
             before = self._entries.get(entry.name)
-            slot, free = (before.slot, free) if before is not None else (free, free + 1)
+            if before is not None:
+                slot = before.slot
+            else:
+                slot = free
+                free += 1
             written[entry.name] = replace(entry, slot=slot, stamp=stamp, by=self._local)
         return list(written.values())
 
     def merge(self, entries: Iterable[RosterEntry]) -> list[RosterEntry]:
-        """Take over what is higher than ours; return it, by slot.
+        """Adopt the entries that are newer than the local ones, and return them sorted by slot.
 
-        The first roster of others wins over `address_list`: an address that it lacks is removed.
+        The first roster that is received replaces `address_list`, so hosts that it lacks are
+        removed.
         """
         higher = [entry for entry in entries if self._is_higher(entry)]
         self._entries.update((entry.name, entry) for entry in higher)
@@ -119,10 +128,10 @@ class Roster:
         return sorted(higher, key=lambda entry: (entry.slot, entry.name))
 
     def seal(self, order: Sequence[str]) -> None:
-        """Make `mark` and `digests` true after a change.
+        """Recompute `mark` and `digests` after a change.
 
         Args:
-            order: the names by their indexes here, removed ones included.
+            order: the names in local index order, including removed hosts.
         """
         stamps = [(entry.slot, entry.stamp) for entry in self._entries.values()]
         checksum = sum((slot + 1) * stamp for slot, stamp in stamps) % _PRIME

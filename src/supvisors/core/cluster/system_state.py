@@ -1,6 +1,6 @@
-"""The state of Supvisors as a whole, and every change of it.
+"""The state machine of Supvisors as a whole.
 
-Invariants: the state changes by a row of `TRANSITIONS` only; SHUTDOWN is the last.
+The state changes only through `TRANSITIONS`, and SHUTDOWN is final.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from supvisors.model import SupvisorsState, SupvisorsStatus
 
 
 class StateTrigger(Enum):
-    """A cause that moves the Supvisors state; the value is the reason that a note gives."""
+    """An event that can change the Supvisors state. The value is the reason in the log."""
 
     ASSEMBLED = "this host is running and a master is elected"
     STARTS_DONE = "all automatic starts have finished"
@@ -39,7 +39,7 @@ _RESTARTING = SupvisorsState.RESTARTING
 _SHUTTING_DOWN = SupvisorsState.SHUTTING_DOWN
 #: States in which everything is being stopped.
 ENDING: Final = frozenset({_RESTARTING, _SHUTTING_DOWN})
-#: What the system may be doing when it is told to end.
+#: States from which a restart or shutdown can begin.
 _ALIVE: Final = (_INITIALIZATION, _DEPLOYMENT, _OPERATION, _CONCILIATION)
 
 
@@ -49,8 +49,8 @@ def _from(
     return {(state, trigger): to for state in states}
 
 
-#: Semantics, section 4. A pair that is not listed changes nothing: AGENT_LEFT alone is a
-#: restart of the agent, which is no event in the life of the system.
+#: The next state for each state and trigger (semantics, section 4). Other pairs change nothing. In
+#: particular, AGENT_LEFT alone is only a restart of the agent.
 TRANSITIONS: Final[Mapping[tuple[SupvisorsState, StateTrigger], SupvisorsState]] = {
     (_INITIALIZATION, StateTrigger.ASSEMBLED): _DEPLOYMENT,
     (_DEPLOYMENT, StateTrigger.STARTS_DONE): _OPERATION,
@@ -66,7 +66,7 @@ TRANSITIONS: Final[Mapping[tuple[SupvisorsState, StateTrigger], SupvisorsState]]
     **_from((_RESTARTING, _SHUTTING_DOWN), StateTrigger.AGENT_LEFT, SupvisorsState.SHUTDOWN),
 }
 
-#: What the good-bye of the only supervisord means for the whole.
+#: The trigger for the shutdown or reload of the only supervisord.
 LEAVING: Final[Mapping[Literal["shutdown", "reload"], StateTrigger]] = {
     "shutdown": StateTrigger.SHUTDOWN_BEGAN,
     "reload": StateTrigger.RELOAD_BEGAN,
@@ -86,13 +86,13 @@ _FOLLOWED: Final = (
 
 
 def way(state: SupvisorsState, goal: SupvisorsState) -> tuple[StateTrigger, ...]:
-    """Return the triggers that lead a follower from `state` to its master's, row by row.
+    """Return the shortest sequence of triggers that leads a follower from `state` to `goal`.
 
-    So the clients of a follower hear the states that the master's hear, even when a beat tells
-    of two of them at once. An agent that begins while its master ends everything waits for the
-    next master. A state that has no such way is left to the events that bring it.
+    The follower's clients then see the same states as the master's clients, even if one heartbeat
+    covers two changes. The result is empty if no such sequence exists. It is also empty for an
+    agent that starts during a restart or shutdown of the cluster, which waits for the next master.
     """
-    if goal is state:  # at nearly every turn of a follower
+    if goal is state:  # the usual case
         return ()
     if goal in ENDING and (state is _INITIALIZATION or state in ENDING):
         return ()
@@ -108,11 +108,7 @@ def way(state: SupvisorsState, goal: SupvisorsState) -> tuple[StateTrigger, ...]
 
 
 class SystemState:
-    """The Supvisors state as clients know it.
-
-    Attributes:
-        state: INITIALIZATION at first.
-    """
+    """The Supvisors state that is published to clients. It starts as INITIALIZATION."""
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
@@ -120,11 +116,11 @@ class SystemState:
 
     @property
     def status(self) -> SupvisorsStatus:
-        """The body that clients know."""
+        """The status to publish."""
         return SupvisorsStatus(self.state)
 
     def move(self, trigger: StateTrigger) -> bool:
-        """Move by the table; return whether the state changed."""
+        """Apply a trigger and publish the result. Return whether the state changed."""
         before = self.state
         self.state = TRANSITIONS.get((before, trigger), before)
         if self.state is before:
@@ -139,6 +135,6 @@ class SystemState:
         return True
 
     def follow(self, goal: SupvisorsState) -> None:
-        """Go the way to the master's state."""
+        """Move to the master's state, through all intermediate states."""
         for trigger in way(self.state, goal):
             self.move(trigger)

@@ -1,1 +1,1 @@
-"""The news of processes: from the local tap, and from the streams of peers."""
+"""Applies process snapshots and records from the local tap and from the streams of peers."""

@@ -1,13 +1,12 @@
 """Publishes the process events of each supervisord in order, and asks peers for missing ones.
 
-Invariants: of one life of a supervisord events are told in the order of their numbers, each once;
-its lives are told one after the other. A number is passed over only when nobody has its event, and
-that is said, for good: clients drop what comes after it. No peer is asked more than one thing about
-one source at a time.
+Event numbers are contiguous, so a missing event shows as a gap (truth.md, section 3). It is
+requested first from the agent of that supervisord and then from other peers, with one request per
+source at a time. Newer events are held back meanwhile.
 
-Source: truth.md, section 3. Numbers are contiguous, so that a hole in them is all that has to be
-looked for. What is missing is asked of the agent whose supervisord it was, then of the others: any
-of them may hold it. The events that come meanwhile wait, since they are newer.
+The events of one incarnation of a supervisord are published once each and in order, and
+incarnations are published one after another. A number is skipped only if no host has the event. The
+gap is then announced and is final, because clients drop an event that arrives later.
 """
 
 from __future__ import annotations
@@ -19,27 +18,27 @@ from itertools import chain
 from typing import Final
 
 from supvisors.core.inputs import ProcessChanged
-from supvisors.core.messages import Past, PastEvent, PastWanted
-from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Publish
+from supvisors.core.messages import EventHistory, HistoryQuery, PublishedEvent
+from supvisors.core.outputs import EventGap, EventsBegin, FetchHistory, Publish
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import SHUT_OUT, Address
-from supvisors.core.state.mask import EVERY, Mask, with_member
+from supvisors.core.state.address import ISOLATED_STATES, Address
+from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
 from supvisors.model import AddressState, ProcessEvent, ProcessFacts
 from supvisors.runs import Origin, Phase
 
-#: How long a peer may take to answer: it reads its disk.
+#: The timeout for a response, for which the peer has to read its disk.
 TIMEOUT_S: Final = 5.0
-#: How often a peer that does not answer is asked, before it counts as one that has nothing.
+#: The number of unanswered requests after which a peer is assumed not to have the events.
 TRIES_MAX: Final = 6
-#: How long the end of a host that is gone is waited for: it brings its journal when it returns.
-#: A machine boots within that time. Nothing newer of that host waits meanwhile.
+#: How long to wait for the last events of a silent host, which has them in its journal when it
+#: returns. This is enough for a reboot, and no newer events of that host are held meanwhile.
 RETURN_S: Final = 600.0
-#: Live events of one source that wait for older ones; later ones are asked for again.
+#: The maximum number of held events per source. Further events are dropped and requested later.
 HELD_MAX: Final = 2000
-#: Lives of one supervisord that are told apart, as in the journal.
-LIVES_MAX: Final = 4
+#: The number of incarnations that are tracked per supervisord, as in the journal.
+INCARNATIONS_MAX: Final = 4
 
-#: Of each address its lives, the latest first: boot identity and number of the last event told.
+#: For each address, the boot ID and last published event number of each incarnation, newest first.
 Incarnations = Mapping[str, Sequence[tuple[str, int]]]
 
 _EXPECTED: Final = frozenset({AddressState.UNKNOWN, AddressState.CHECKING})
@@ -55,22 +54,22 @@ _STOPS: Final = frozenset(
 
 
 @dataclass(slots=True, eq=False)
-class _Life:
-    """One life of a supervisord.
+class _Incarnation:
+    """One run of a supervisord.
 
     Attributes:
-        told: up to this number everything was told, or said to be missing.
-        known: up to this number events are known to have happened.
+        published: all events up to this number were published or announced as missing.
+        known: the highest event number that is known to exist.
     """
 
     boot: str
-    told: int
+    published: int
     known: int
 
 
 @dataclass(frozen=True, slots=True)
-class _Question:
-    """A request to a peer for events of one life, with its deadline."""
+class _Request:
+    """A request to a peer for the events of one incarnation, with its deadline."""
 
     number: int
     peer: str
@@ -80,65 +79,73 @@ class _Question:
 
 @dataclass(slots=True, eq=False)
 class _Source:
-    """One address.
+    """The sequencing state for the events of one address.
 
     Attributes:
-        lives: oldest first.
-        unsure: a life of which it is not known whether it went on, or others followed it.
-        held: events of the newest life that wait, by number.
-        had: how often each peer was asked in vain for what is wanted now.
-        nearest: lowest number above the missing ones that one of them has, None for none.
-        asked: the question under way.
-        helper: the peer that had what was wanted last.
-        is_behind: something is missing.
-        is_gone: its host is silent, and the others were asked for the end of its last life.
-        gone_until_s: until when it may return and bring what the others lack, None for any other.
+        incarnations: oldest first.
+        unsure: an incarnation that may have further events or unknown successors.
+        held: events of the newest incarnation that wait for older ones, by number.
+        failed_tries: the unsuccessful requests to each peer for the current gap.
+        nearest: the lowest number after the gap that any peer has, or None.
+        pending: the request in flight.
+        helper: the peer that last supplied missing events.
+        is_behind: some events are missing.
+        is_gone: the host is silent, and peers were asked for its final events.
+        gone_until_s: until when to wait for the silent host to return with the missing events, or
+            None if there is no such wait.
     """
 
-    lives: list[_Life]
-    unsure: _Life | None = None
+    incarnations: list[_Incarnation]
+    unsure: _Incarnation | None = None
     held: dict[int, Publish] = field(default_factory=dict)
-    had: Counter[str] = field(default_factory=Counter)
+    failed_tries: Counter[str] = field(default_factory=Counter)
     nearest: int | None = None
-    asked: _Question | None = None
+    pending: _Request | None = None
     helper: str = ""
     is_behind: bool = False
     is_gone: bool = False
     gone_until_s: float | None = None
 
-    def wanted(self) -> _Life | None:
-        """Return the oldest life of which something is missing, None when nothing is."""
-        for life in self.lives:
-            if life.told < life.known or life is self.unsure:
-                return life
+    def wanted(self) -> _Incarnation | None:
+        """Return the oldest incarnation that may have missing events, or None."""
+        for incarnation in self.incarnations:
+            if incarnation.published < incarnation.known or incarnation is self.unsure:
+                return incarnation
         return None
 
-    def life(self, boot: str) -> _Life | None:
-        """Return the life of this identity, None when it is not known."""
-        return next((life for life in reversed(self.lives) if life.boot == boot), None)
+    def incarnation(self, boot: str) -> _Incarnation | None:
+        """Return the incarnation with this boot ID, or None if it is unknown."""
+        return next(
+            (
+                incarnation
+                for incarnation in reversed(self.incarnations)
+                if incarnation.boot == boot
+            ),
+            None,
+        )
 
     def begin_round(self) -> None:
-        """Ask everybody again: something else is wanted."""
-        self.had.clear()
+        """Reset the failed tries, so that every peer is asked about the next gap."""
+        self.failed_tries.clear()
         self.nearest = None
 
 
 class EventSequencer:
-    """The events of all addresses, on their way to clients.
+    """Orders the events of all addresses before they are published to clients.
 
     Args:
-        keepers: the addresses that hear all events, and so may have those of others.
-        has_stream: a durable stream has the events too; it is asked under our own address.
+        holders: returns the hosts that receive all events, and so may have those of others.
+        has_stream: a durable stream also has the events. It is queried under the local address.
     """
 
     def __init__(
         self,
         shared: Shared,
-        keepers: Callable[[], Mask] = lambda: EVERY,
+        holders: Callable[[], AddressSet] = lambda: EVERY_ADDRESS,
         *,
         has_stream: bool = False,
     ) -> None:
-        self._keepers = keepers
+        self._holders = holders
         self._has_stream = has_stream
         self._clock = shared.clock
         self._addresses = shared.addresses
@@ -147,108 +154,123 @@ class EventSequencer:
         self._sources: dict[str, _Source] = {}
         self._count = 0
         self._began_s = 0.0
-        #: the sources of which something is wanted, and those that were SILENT at the last tick
-        self._behind = 0
-        self._silent = 0
+        #: The sources with missing events, and those that were SILENT at the last tick.
+        self._behind = NO_ADDRESSES
+        self._silent = NO_ADDRESSES
 
     @property
     def due_s(self) -> float | None:
-        """When `retry` is wanted, None for never."""
+        """When `retry` must be called next, or None."""
         if not self._behind:
             return None
-        asked = [self._sources[a.name].asked for a in self._addresses.of(self._behind)]
-        return min((question.due_s for question in asked if question is not None), default=None)
+        pending = [self._sources[a.name].pending for a in self._addresses.of(self._behind)]
+        return min((request.due_s for request in pending if request is not None), default=None)
 
-    def load(self, lives: Incarnations) -> None:
-        """Take up what an agent before this one has told."""
+    def load(self, incarnations: Incarnations) -> None:
+        """Continue from the events that the previous agent has published."""
         self._began_s = self._clock.now
-        for name, told in lives.items():
-            if self._addresses.get(name) is not None and told:
-                known = [_Life(boot, number, number) for boot, number in reversed(told)]
+        for name, published in incarnations.items():
+            if self._addresses.get(name) is not None and published:
+                known = [_Incarnation(boot, number, number) for boot, number in reversed(published)]
                 self._sources[name] = _Source(known)
 
-    # --- what happens ----------------------------------------------------------------------
+    # --- inputs ----------------------------------------------------------------------------
 
-    def listed(
+    def handle_snapshot(
         self, address: Address, boot: str, number: int, recent: Iterable[ProcessChanged] = ()
     ) -> None:
-        """A list was loaded: it includes the events up to `number`, the last ones `recent`."""
+        """Record that a process snapshot was loaded.
+
+        It covers all events up to `number`; `recent` holds the latest of them.
+        """
         source = self._sources.get(address.name)
         if source is None:
-            # what was before we met it is nobody's loss, unless the master has met it first
+            # Events from before the first snapshot do not count as missing, unless a command caused
+            # them while this agent was running.
             ordered = (each.number - 1 for each in recent if self._is_news(address, boot, each))
             begin = min([number, *ordered])
-            source = self._sources[address.name] = _Source([_Life(boot, begin, number)])
-            self._silent &= ~address.bit
+            source = _Source([_Incarnation(boot, begin, number)])
+            self._sources[address.name] = source
+            self._silent -= address.as_set
             self._outbox.emit(EventsBegin(address.name, boot, begin))
-            self._pursue(address, source)
+            self._catch_up(address, source)
             return
-        life = source.life(boot)
-        if life is not None:
-            life.known = max(life.known, number)
-            source.unsure = None if source.unsure is life else source.unsure
+        incarnation = source.incarnation(boot)
+        if incarnation is not None:
+            incarnation.known = max(incarnation.known, number)
+            source.unsure = None if source.unsure is incarnation else source.unsure
         else:
             if source.unsure is None and address is not self._local:
-                source.unsure = source.lives[-1]
-            self._add(source, len(source.lives), [_Life(boot, 0, number)])
-        # its own agent knows best, and may be another one
-        source.asked = None
+                source.unsure = source.incarnations[-1]
+            self._add(source, len(source.incarnations), [_Incarnation(boot, 0, number)])
+        # Start again with the host's own agent, which is the best source and may have restarted.
+        source.pending = None
         source.helper = ""
         source.begin_round()
-        self._pursue(address, source)
+        self._catch_up(address, source)
 
-    def tell(
+    def publish(
         self, address: Address, boot: str, number: int, body: ProcessEvent, facts: ProcessFacts
     ) -> None:
-        """Tell an event, or let it wait for older ones."""
+        """Publish an event, or hold it until the older ones are published."""
         event = Publish(body, (address.name, boot, number), facts)
         source = self._sources[address.name]
-        life = source.lives[-1] if source.lives[-1].boot == boot else source.life(boot)
-        assert life is not None, f"event {number} of {address.name} came before the list of {boot}"
-        if number == life.told + 1 and not source.is_behind:
-            life.told = number
-            life.known = number
+        incarnation = (
+            source.incarnations[-1]
+            if source.incarnations[-1].boot == boot
+            else source.incarnation(boot)
+        )
+        assert incarnation is not None, (
+            f"event {number} of {address.name} came before the list of {boot}"
+        )
+        if number == incarnation.published + 1 and not source.is_behind:
+            incarnation.published = number
+            incarnation.known = number
             self._outbox.emit(event)
-        elif address is self._local and number <= life.told:
-            self._outbox.emit(event)  # an agent that was killed may not have told clients
-        elif number > life.told:
-            life.known = max(life.known, number)
-            if len(source.held) < HELD_MAX and life is source.lives[-1]:
+        elif address is self._local and number <= incarnation.published:
+            self._outbox.emit(event)  # A killed agent may not have published it.
+        elif number > incarnation.published:
+            incarnation.known = max(incarnation.known, number)
+            if len(source.held) < HELD_MAX and incarnation is source.incarnations[-1]:
                 source.held[number] = event
             if not source.is_behind:
-                self._pursue(address, source)
+                self._catch_up(address, source)
 
-    def answered(self, peer: Address, past: Past) -> None:
-        """Take what a peer has of the past."""
+    def handle_history(self, peer: Address, past: EventHistory) -> None:
+        """Handle a peer's response with past events."""
         source = self._sources.get(past.address)
-        asked = source.asked if source is not None else None
+        pending = source.pending if source is not None else None
         if (
             source is None
-            or asked is None
-            or (asked.number, asked.peer) != (past.number, peer.name)
+            or pending is None
+            or (pending.number, pending.peer) != (past.number, peer.name)
         ):
-            return  # it came too late: somebody else was asked
-        source.asked = None
+            return  # The response is late, and the request was replaced.
+        source.pending = None
         address = self._addresses[past.address]
-        life = source.wanted()
-        if SHUT_OUT & {peer.state, address.state} or life is None or life.boot != asked.boot:
+        incarnation = source.wanted()
+        if (
+            ISOLATED_STATES & {peer.state, address.state}
+            or incarnation is None
+            or incarnation.boot != pending.boot
+        ):
             return
-        before = life.told
+        before = incarnation.published
         was_unsure = source.unsure is not None
-        self._learn(source, past.lives)
-        self._tell_late(address, source, life, past.events)
-        if life.told > before or (was_unsure and source.unsure is None):
+        self._learn(source, past.incarnations)
+        self._publish_recovered(address, source, incarnation, past.events)
+        if incarnation.published > before or (was_unsure and source.unsure is None):
             source.helper = peer.name
             source.begin_round()
         else:
-            source.had[peer.name] = TRIES_MAX
-            found = [event.number for event in past.events if event.number > life.told]
+            source.failed_tries[peer.name] = TRIES_MAX
+            found = [event.number for event in past.events if event.number > incarnation.published]
             found += [source.nearest] if source.nearest is not None else []
             source.nearest = min(found, default=None)
-        self._pursue(address, source)
+        self._catch_up(address, source)
 
     def retry(self, *, is_tick: bool) -> None:
-        """Ask again where no answer came, and for the end of who is gone."""
+        """Repeat the requests that timed out, and request the final events of silent hosts."""
         due = self._behind
         if is_tick:
             silent = self._addresses.in_state(AddressState.SILENT)
@@ -258,24 +280,24 @@ class EventSequencer:
             source = self._sources.get(address.name)
             if source is None:
                 continue
-            if source.asked is not None and self._clock.now >= source.asked.due_s:
-                source.had[source.asked.peer] += 1
-                source.asked = None
-                self._pursue(address, source)
+            if source.pending is not None and self._clock.now >= source.pending.due_s:
+                source.failed_tries[source.pending.peer] += 1
+                source.pending = None
+                self._catch_up(address, source)
             elif is_tick:
-                self._look_for_end(address, source)
+                self._request_final_events(address, source)
 
-    def _look_for_end(self, address: Address, source: _Source) -> None:
+    def _request_final_events(self, address: Address, source: _Source) -> None:
         is_gone = address.state is AddressState.SILENT
         if is_gone and not source.is_gone and source.unsure is None:
-            source.unsure = source.lives[-1]
+            source.unsure = source.incarnations[-1]
             source.begin_round()
         source.is_gone = is_gone
-        if source.asked is None and source.wanted() is not None:
-            self._pursue(address, source)
+        if source.pending is None and source.wanted() is not None:
+            self._catch_up(address, source)
 
     def _is_news(self, address: Address, boot: str, change: ProcessChanged) -> bool:
-        """Tell whether somebody has ordered a change while this agent was there to tell it."""
+        """Return whether a command or a stop caused a change after this agent started."""
         if change.boot != boot or change.number < 1:
             return False
         ago_s = address.ago_s(change.wall_ns, self._clock.wall_ns)
@@ -283,126 +305,147 @@ class EventSequencer:
         is_ordered = run is not None and (run.origin is not Origin.AUTOSTART or run.phase in _STOPS)
         return is_ordered and self._clock.now - ago_s >= self._began_s
 
-    # --- what is missing -------------------------------------------------------------------
+    # --- missing events --------------------------------------------------------------------
 
-    def _pursue(self, address: Address, source: _Source) -> None:
-        """Tell what can be told; ask the next peer for the rest, or say that nobody has it."""
+    def _catch_up(self, address: Address, source: _Source) -> None:
+        """Publish the held events that are next, then request missing ones or announce a gap."""
         while True:
-            self._tell_held(source)
-            life = source.wanted()
-            source.is_behind = life is not None
-            is_watched = source.is_behind or source.asked is not None
-            self._behind = with_member(self._behind, address.bit, is_watched)
-            if life is None or address.state in SHUT_OUT or source.asked is not None:
+            self._publish_held(source)
+            incarnation = source.wanted()
+            source.is_behind = incarnation is not None
+            is_watched = source.is_behind or source.pending is not None
+            self._behind = self._behind.with_member(address, is_watched)
+            if (
+                incarnation is None
+                or address.state in ISOLATED_STATES
+                or source.pending is not None
+            ):
                 return
             peer = self._next_peer(address, source)
             if peer is not None:
                 self._count += 1
                 due_s = self._clock.now + TIMEOUT_S
-                source.asked = _Question(self._count, peer.name, life.boot, due_s)
-                wanted = PastWanted(self._count, address.name, life.boot, life.told)
-                self._outbox.emit(FetchPast(peer.name, wanted))
+                source.pending = _Request(self._count, peer.name, incarnation.boot, due_s)
+                wanted = HistoryQuery(
+                    self._count, address.name, incarnation.boot, incarnation.published
+                )
+                self._outbox.emit(FetchHistory(peer.name, wanted))
                 return
-            if self._may_come(address, source, life):
+            if self._may_come(address, source, incarnation):
                 return
-            self._pass_over(address, source, life)
+            self._skip_gap(address, source, incarnation)
 
     def _next_peer(self, address: Address, source: _Source) -> Address | None:
-        """Return whom to ask: who helped last, its own agent, then the others in list order."""
-        if address is self._local:  # what our own tap has lost nobody was told
+        """Return the peer to ask: the last helper, the host itself, then others in list order."""
+        if address is self._local:  # No peer can have events that the local tap has lost.
             return None
         running = self._addresses.in_state(AddressState.RUNNING) & self._addresses.others
         first = [p for name in (source.helper, address.name) if (p := self._addresses.get(name))]
         first += [self._local] if self._has_stream else []
         best = None
-        for peer in chain(first, self._addresses.each(running & self._keepers())):
-            is_able = peer.bit & running and peer.liveness.relay is None
+        for peer in chain(first, self._addresses.each(running & self._holders())):
+            is_able = peer in running and peer.liveness.relay is None
             is_able = is_able or peer is self._local
-            tries = source.had[peer.name]
-            if is_able and tries < (TRIES_MAX if best is None else source.had[best.name]):
+            tries = source.failed_tries[peer.name]
+            if is_able and tries < (TRIES_MAX if best is None else source.failed_tries[best.name]):
                 best = peer
                 if not tries:
                     break
         return best
 
-    def _may_come(self, address: Address, source: _Source, life: _Life) -> bool:
-        """Tell whether somebody is still to come who may have what all others lack."""
+    def _may_come(self, address: Address, source: _Source, incarnation: _Incarnation) -> bool:
+        """Return whether a host that may have the missing events is still expected."""
         if address is self._local:
             return False
-        if self._addresses.in_state(*_EXPECTED) & (self._keepers() | address.bit):
+        if self._addresses.in_state(*_EXPECTED) & (self._holders() | address.as_set):
             return True
         if address.state is not AddressState.SILENT:
             source.gone_until_s = None
         elif source.gone_until_s is None:
             source.gone_until_s = self._clock.now + RETURN_S
         is_awaited = source.gone_until_s is not None and self._clock.now < source.gone_until_s
-        return is_awaited and life.told < life.known
+        return is_awaited and incarnation.published < incarnation.known
 
-    def _pass_over(self, address: Address, source: _Source, life: _Life) -> None:
-        if source.unsure is life:
+    def _skip_gap(self, address: Address, source: _Source, incarnation: _Incarnation) -> None:
+        if source.unsure is incarnation:
             source.unsure = None
-        if life.told < life.known:
+        if incarnation.published < incarnation.known:
             found = [source.nearest] if source.nearest is not None else []
-            if life is source.lives[-1]:
+            if incarnation is source.incarnations[-1]:
                 found += source.held.keys()
-            last = min(found, default=life.known + 1) - 1
+            last = min(found, default=incarnation.known + 1) - 1
             self._outbox.note(
                 "process events were lost; no host has a copy",
                 ("address", address.name),
-                ("first", life.told + 1),
+                ("first", incarnation.published + 1),
                 ("last", last),
                 level="warn",
             )
-            self._outbox.emit(EventGap(address.name, life.boot, life.told + 1, last))
-            life.told = last
+            self._outbox.emit(
+                EventGap(address.name, incarnation.boot, incarnation.published + 1, last)
+            )
+            incarnation.published = last
         source.begin_round()
 
-    def _learn(self, source: _Source, lives: Sequence[tuple[str, int]]) -> None:
-        """Take note of how far an unsure life went, and of those that followed it."""
-        boots = [boot for boot, _ in lives]
+    def _learn(self, source: _Source, incarnations: Sequence[tuple[str, int]]) -> None:
+        """Record where the `unsure` incarnation ended, and which incarnations followed it."""
+        boots = [boot for boot, _ in incarnations]
         if source.unsure is None or source.unsure.boot not in boots:
             return
         last = source.unsure
         source.unsure = None
         followed = boots.index(last.boot)
-        last.known = max(last.known, lives[followed][1])
-        later = [_Life(boot, 0, number) for boot, number in reversed(lives[:followed])]
-        place = source.lives.index(last) + 1
-        self._add(source, place, [life for life in later if source.life(life.boot) is None])
+        last.known = max(last.known, incarnations[followed][1])
+        later = [
+            _Incarnation(boot, 0, number) for boot, number in reversed(incarnations[:followed])
+        ]
+        place = source.incarnations.index(last) + 1
+        self._add(
+            source,
+            place,
+            [incarnation for incarnation in later if source.incarnation(incarnation.boot) is None],
+        )
 
-    def _add(self, source: _Source, place: int, lives: list[_Life]) -> None:
-        newest = source.lives[-1]
-        source.lives[place:place] = lives
-        if source.lives[-1] is not newest:
-            source.held.clear()  # of the life before: it is asked for
-        while len(source.lives) > LIVES_MAX and source.wanted() is not source.lives[0]:
-            del source.lives[0]
+    def _add(self, source: _Source, place: int, incarnations: list[_Incarnation]) -> None:
+        newest = source.incarnations[-1]
+        source.incarnations[place:place] = incarnations
+        if source.incarnations[-1] is not newest:
+            source.held.clear()  # They belong to the previous incarnation, and are requested again.
+        while (
+            len(source.incarnations) > INCARNATIONS_MAX
+            and source.wanted() is not source.incarnations[0]
+        ):
+            del source.incarnations[0]
 
-    # --- what is told ----------------------------------------------------------------------
+    # --- publishing ------------------------------------------------------------------------
 
-    def _tell_late(
-        self, address: Address, source: _Source, life: _Life, events: Iterable[PastEvent]
+    def _publish_recovered(
+        self,
+        address: Address,
+        source: _Source,
+        incarnation: _Incarnation,
+        events: Iterable[PublishedEvent],
     ) -> None:
-        first = life.told + 1
+        first = incarnation.published + 1
         for event in events:
-            if event.number == life.told + 1:
-                life.told = event.number
-                origin = (address.name, life.boot, event.number)
+            if event.number == incarnation.published + 1:
+                incarnation.published = event.number
+                origin = (address.name, incarnation.boot, event.number)
                 self._outbox.emit(Publish(event.body, origin, event.facts))
-        life.known = max(life.known, life.told)
-        if life.told >= first:
+        incarnation.known = max(incarnation.known, incarnation.published)
+        if incarnation.published >= first:
             self._outbox.note(
                 "missed process events were recovered and published",
                 ("address", address.name),
                 ("first", first),
-                ("last", life.told),
+                ("last", incarnation.published),
             )
 
-    def _tell_held(self, source: _Source) -> None:
-        life = source.lives[-1]
-        if not source.held or source.wanted() is not life:
+    def _publish_held(self, source: _Source) -> None:
+        incarnation = source.incarnations[-1]
+        if not source.held or source.wanted() is not incarnation:
             return
-        while (event := source.held.pop(life.told + 1, None)) is not None:
-            life.told += 1
+        while (event := source.held.pop(incarnation.published + 1, None)) is not None:
+            incarnation.published += 1
             self._outbox.emit(event)
-        source.held = {n: event for n, event in source.held.items() if n > life.told}
+        source.held = {n: event for n, event in source.held.items() if n > incarnation.published}

@@ -1,6 +1,6 @@
-"""Takes the process list and the numbered records of the local supervisord.
+"""Applies the process snapshot and the numbered records of the local supervisord.
 
-Invariants: every record that is heard here goes into our stream, and none twice.
+Each record is also appended exactly once to this agent's stream for its peers.
 """
 
 from __future__ import annotations
@@ -26,18 +26,18 @@ from supvisors.core.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import AddressTrigger
 
-#: Records that go with our list, so that a peer who knew the list before them misses none.
+#: The number of recent records in a snapshot, from which a peer can replay the changes it missed.
 RECENT_MAX: Final = 200
 
 
 class LocalTap:
-    """The tap of the supervisord that this agent serves.
+    """The core's end of the tap of the local supervisord.
 
     Attributes:
-        leaving: whether supervisord stops all its programs, and to what end.
-        is_orphaned: supervisord died alone, and what it left running is looked after.
-        troubles: of this host, as the last tick said them.
-        recent: its last changes of processes.
+        leaving: why supervisord is stopping all its programs, or None if it is not.
+        is_orphaned: supervisord has died, and this agent monitors the programs that still run.
+        warnings: this host's warnings from the last tick.
+        recent: the latest process state changes.
     """
 
     def __init__(
@@ -52,56 +52,58 @@ class LocalTap:
         self._outbox = shared.outbox
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_orphaned = False
-        self.troubles: tuple[str, ...] = ()
+        self.warnings: tuple[str, ...] = ()
         self.recent: deque[ProcessChanged] = deque(maxlen=RECENT_MAX)
 
     def heartbeat(self, tick: LocalTick) -> None:
-        """The local address beats, by our own timer."""
-        self._local.date(tick.remote_ms, tick.local_ms)
-        self.troubles = tick.troubles
+        """Treat the local tick as the heartbeat of the local address."""
+        self._local.set_times(tick.remote_ms, tick.local_ms)
+        self.warnings = tick.warnings
         if not self.is_orphaned:
-            self._membership.step(self._local, AddressTrigger.BEAT)
+            self._membership.step(self._local, AddressTrigger.HEARTBEAT)
             if self._local.stream.boot is not None:
                 self._membership.step(self._local, AddressTrigger.CHECKED)
 
-    def hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied) -> None:
-        """Take the list or the next record, or that there are no more of supervisord itself.
+    def handle(self, input_: ProcessListLoaded | TapRecord | SupervisordDied) -> None:
+        """Handle a snapshot, the next record, or the death of supervisord.
 
         Raises:
-            AssertionError: it is not ours, or comes out of its turn.
+            AssertionError: the input is from another address, or is out of sequence.
         """
         local = self._local
-        if isinstance(said, SupervisordDied):
-            # this address can start nothing any more, so that it votes for nobody either
+        if isinstance(input_, SupervisordDied):
+            # This host can no longer start anything, so it must not become master.
             self.is_orphaned = True
             self._membership.step(local, AddressTrigger.ORPHANED)
             return
-        assert said.address == local.name, f"the tap of {local.name} told of {said.address}"
-        if isinstance(said, ProcessListLoaded):
-            self._load(said)
+        assert input_.address == local.name, (
+            f"the tap of {local.name} sent a record of {input_.address}"
+        )
+        if isinstance(input_, ProcessListLoaded):
+            self._load(input_)
             return
-        local.follow(said)
-        self._record(said)
-        self._reports.apply(local, said)
-        match said:
+        local.follow(input_)
+        self._record(input_)
+        self._reports.apply(local, input_)
+        match input_:
             case ReportsChanged():
                 pass
             case ProcessChanged():
-                self._changes.change(local, said)
+                self._changes.change(local, input_)
             case GroupAdded() | GroupRemoved():
-                self._changes.replace(local, said)
+                self._changes.replace(local, input_)
             case GroupsReset():
                 self.leaving = None
-                self._changes.replace(local, said)
+                self._changes.replace(local, input_)
             case SupervisordLeaving():
-                self.leaving = said.mode
-                self._changes.leaving(local, said)
+                self.leaving = input_.mode
+                self._changes.leaving(local, input_)
             case _:
-                assert_never(said)
+                assert_never(input_)
 
     def _load(self, loaded: ProcessListLoaded) -> None:
         local = self._local
-        is_same_life = local.stream.boot == loaded.boot
+        is_same_incarnation = local.stream.boot == loaded.boot
         if local.stream.boot is not None:  # peers follow it already
             reset = GroupsReset(
                 local.name,
@@ -114,8 +116,8 @@ class LocalTap:
             )
             self._record(reset)
         local.load(loaded)
-        self._reports.load(local, loaded, is_same_incarnation=is_same_life)
-        self._changes.sequencer.listed(local, loaded.boot, loaded.number)
+        self._reports.load(local, loaded, is_same_incarnation=is_same_incarnation)
+        self._changes.sequencer.handle_snapshot(local, loaded.boot, loaded.number)
         self._changes.load(local, loaded.processes)
         self._membership.step(local, AddressTrigger.CHECKED)
         self._publisher.loading(local)

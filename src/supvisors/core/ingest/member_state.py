@@ -37,7 +37,6 @@ class MemberState:
     ) -> None:
         self._local = shared.addresses.local
         self._clock = shared.clock
-        self._roster = coordinator.roster
         self._outbox = shared.outbox
         self._membership = coordinator.membership
         self._leadership = coordinator.leadership
@@ -55,17 +54,17 @@ class MemberState:
         self._listed_seq = 0
 
     def load_table(self, saved: SavedTable | None) -> None:
-        """Take the desired state from the table on the disk, so that stops continue to apply."""
+        """Load the desired state from the table on the disk, so that stops continue to apply."""
         if saved is not None:
             self._desired.merge(r for r in saved.table.records if isinstance(r, DesiredState))
             self._must_discard = saved != _NO_TABLE
 
     def finish_write(self, *, is_saved: bool) -> None:
-        """Take the outcome of discarding the table. A failure is retried at the next tick."""
+        """Handle the outcome of discarding the table. A failure is retried at the next tick."""
         self._must_discard = not is_saved
 
-    def greet(self, director: Address) -> None:
-        """Count a director as checked from its first heartbeat: there is no list to wait for."""
+    def mark_checked(self, director: Address) -> None:
+        """Mark a director as checked at its first heartbeat. A member loads no snapshots."""
         if director.is_followed:
             director.stream.loaded_incarnation = director.incarnation
             self._membership.step(director, AddressTrigger.CHECKED)
@@ -81,7 +80,7 @@ class MemberState:
         master = self._leadership.master
         if master is None or master.heartbeat is None:
             return
-        is_promoted = self._directors.may(self._local.name)  # its saved roster is the new one
+        is_promoted = self._directors.includes(self._local.name)  # its saved roster is the new one
         if self._must_discard and master.heartbeat.table_batch and not is_promoted:
             self._must_discard = False
             self._outbox.emit(PersistRoster(self._roster.all() if self._roster.has_changed else ()))
@@ -95,12 +94,12 @@ class MemberState:
             had = HostSets(member=self._local.name, rules_timestamp=self._rules.stored.timestamp)
             self._outbox.emit(FetchStream(master.name, master.incarnation, True, None, had))
 
-    def take(self, response: SnapshotReceived) -> None:
-        """Take a director's response. One that lacks our newest programs is fetched again."""
+    def handle_response(self, response: SnapshotReceived) -> None:
+        """Apply a director's response. Fetch again if it lacks this host's newest programs."""
         self._roster.is_reported_removed = False  # a removed member gets no response
         snapshot = response.peer_list
         if snapshot.roster:  # only a promoted member asks for it
-            self._director_changes.take_roster(response)
+            self._director_changes.handle_roster(response)
             return
         if snapshot.rules is not None:
             self._rules.replace(snapshot.rules)

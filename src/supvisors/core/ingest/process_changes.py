@@ -1,7 +1,6 @@
-"""Applies the lists and records of an address to the process table, and publishes the changes.
+"""Applies the snapshots and records of an address to the process table, and publishes the changes.
 
-Invariants: for one change of a process the order is `event`, `process`, `application`
-(semantics, section 2).
+One state change is published in the order `event`, `process`, `application` (semantics, section 2).
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from supvisors.core.inputs import (
     ProcessChanged,
     SupervisordLeaving,
 )
-from supvisors.core.outputs import Fact
+from supvisors.core.outputs import LogValue
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
@@ -32,24 +31,24 @@ from supvisors.model import (
     namespec,
 )
 
-#: Looked up for every change of a process: `Enum.name` takes five times as long.
+#: Needed for every state change, and five times faster than `Enum.name`.
 _STATE_NAMES: Final = {state: state.name for state in ProcessState}
 
 
 class ProcessObserver(Protocol):
-    """An observer of every change, called after clients were told."""
+    """Receives every process state change after it was published to clients."""
 
     def changed(
         self, address: Address, process: Process, before: ProcessInfo | None, info: ProcessInfo
     ) -> None:
-        """An address told one change of a process."""
+        """Handle one state change of a process on an address."""
 
 
 class ProcessChangeHandler:
-    """Changes of processes, from whatever address.
+    """Applies process changes from the local address and from peers.
 
     Attributes:
-        sequencer: tells their events.
+        sequencer: publishes their events in order.
     """
 
     def __init__(
@@ -62,7 +61,7 @@ class ProcessChangeHandler:
         self._observer = observer
 
     def load(self, address: Address, infos: Iterable[ProcessInfo]) -> None:
-        """Take a whole list, true at the position `address.stream`."""
+        """Apply a complete snapshot, which is valid at the position `address.stream`."""
         listed = tuple(infos)
         touched = self._processes.replace(address, listed)
         self._outbox.note(
@@ -76,8 +75,8 @@ class ProcessChangeHandler:
         self._publisher.processes(touched)
 
     def replace(self, address: Address, record: GroupAdded | GroupRemoved | GroupsReset) -> None:
-        """Take a group that came or went, or a whole configuration that did."""
-        facts: list[tuple[str, Fact]] = [("address", address.name)]
+        """Apply the addition or removal of a group, or a reload of all groups."""
+        facts: list[tuple[str, LogValue]] = [("address", address.name)]
         infos: tuple[ProcessInfo, ...]
         group: str | None
         match record:
@@ -101,7 +100,7 @@ class ProcessChangeHandler:
         self._publisher.loading(address)
 
     def leaving(self, address: Address, record: SupervisordLeaving) -> None:
-        """Say that a supervisord begins to stop all its programs."""
+        """Log that a supervisord has begun to stop all its programs."""
         self._outbox.note(
             "supervisord is shutting down or reloading",
             ("address", address.name),
@@ -109,13 +108,13 @@ class ProcessChangeHandler:
         )
 
     def change(self, address: Address, change: ProcessChanged) -> None:
-        """Take one change of one process."""
+        """Apply and publish one state change of a process."""
         process, before = self._processes.change(address, change)
         self._note_change(address, change, before)
         info = process.infos[address]
         state = info.state
         address.stream.number = change.number
-        self.sequencer.tell(
+        self.sequencer.publish(
             address,
             change.boot,
             address.stream.number,
@@ -155,8 +154,8 @@ class ProcessChangeHandler:
         )
 
 
-def _facts_of(exit_facts: ExitFacts) -> tuple[tuple[str, Fact], ...]:
-    facts: tuple[tuple[str, Fact], ...] = (
+def _facts_of(exit_facts: ExitFacts) -> tuple[tuple[str, LogValue], ...]:
+    facts: tuple[tuple[str, LogValue], ...] = (
         ("code", exit_facts.code),
         ("signal", exit_facts.signal),
         ("run_time_ms", exit_facts.run_time_ms),

@@ -150,7 +150,7 @@ class Backups:
         return is_wanted and (is_open_job or bool(has_arguments))
 
     def _saved(self, record: DesiredState, unrepeatable: set[Key]) -> DesiredState:
-        """Return the commands of a record that are in force and may be restored."""
+        """Return the commands of a record that currently apply and may be restored."""
         is_managed = self._slots.is_managed(application_of(record.name))
         is_started = is_managed and not record.is_stopped and record.key not in unrepeatable
         is_stopped = record.is_stopped
@@ -274,7 +274,7 @@ class Backups:
     def _successor(self, entry: RosterEntry) -> str:
         """Return the host that has reported with the ports or the key of a former one, or ''."""
         # Members in NATS mode open no port to directors, and containers may share an address.
-        if entry.removed or self._coordinator.topology is Topology.HUB:
+        if entry.removed or self._coordinator.topology is Topology.NATS:
             return ""
         for other in self._coordinator.roster.all():
             is_same = shares_ports(entry, other) or (entry.key != "" and entry.key == other.key)
@@ -288,7 +288,7 @@ class Backups:
         return {*self._addresses.names, *added} - removed
 
     def _plan_fences(self, plan: RestorePlan, backup: Backup, rules: RuleBook) -> None:
-        # A host that has a register is fenced already, or was unfenced on purpose.
+        # A host that has a fence record is fenced already, or was unfenced on purpose.
         decided = {each.address for each in self._coordinator.membership.fences.all()}
         master = self._coordinator.leadership.master
         for fence in (each for each in backup.fences if each.address not in decided):
@@ -313,8 +313,8 @@ class Backups:
 
     def _would_lose_quorum(self, name: str, plan: RestorePlan) -> bool:
         quorum = self._coordinator.quorum
-        before = self._coordinator.membership.present & ~self._addresses.mask(plan.fenced)
-        after = before & ~self._addresses.mask([name])
+        before = self._coordinator.membership.present - self._addresses.set_of(plan.fenced)
+        after = before - self._addresses.set_of([name])
         return quorum.is_reached(before) and not quorum.is_reached(after)
 
     def _would_fail_over(self, name: str, rules: RuleBook) -> bool:

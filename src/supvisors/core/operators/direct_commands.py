@@ -82,9 +82,9 @@ class DirectCommands:
         deadline_s = self._clock.now + LIMIT_S
         self._commands.append(_Command(is_start, parts, waits, deadline_s, done, arguments))
         for part in parts:
-            verb: RpcAction = "start" if is_start else "stop"
+            action: RpcAction = "start" if is_start else "stop"
             answered = partial(setattr, part, "answer")
-            self._calls.ask(part.address, verb, part.namespec, arguments, answered, cause=cause)
+            self._calls.call(part.address, action, part.namespec, arguments, answered, cause=cause)
 
     def respond(self) -> None:
         """Complete the commands that have finished or timed out. Called at least at every tick."""

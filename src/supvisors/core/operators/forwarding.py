@@ -162,15 +162,15 @@ class RequestForwarder:
         """Send a request to the master, or execute it here if it needs no master."""
         request = self._signed(asked.wanted, asked)
         master = self._leadership.master
-        if request.verb in MASTERLESS:
+        if request.action in MASTERLESS:
             self._take_without_master(asked, request)
         elif master is None:
             text = "no master. Hint: run 'supvisors status' to see why, then try again"
             self._respond(asked.request, CallResult("", "FAILED", text))
-        elif request.verb in ("promote", "demote"):
+        elif request.action in ("promote", "demote"):
             self._roles.begin(request, partial(self._respond, asked.request))
         else:
-            drained = request.names[0] if request.verb == "drain" else ""
+            drained = request.names[0] if request.action == "drain" else ""
             applications = self._waiting.applications_on(drained)
             self._ask_master(request, partial(self._accepted, asked, request, applications))
 
@@ -182,13 +182,13 @@ class RequestForwarder:
         if master is None or master is self._local:
             self._take_as_master(request, done)
         else:
-            self._calls.ask(master, "request", "", "", done, request=request)
+            self._calls.call(master, "request", "", "", done, request=request)
 
     def _accepted(
         self, asked: MasterRequest, request: Request, applications: list[str], answer: CallResult
     ) -> None:
         timestamp = int(answer.result) if answer.result.isdecimal() else 0
-        if request.verb == "restart_process" and request.address and answer.result == "0":
+        if request.action == "restart_process" and request.address and answer.result == "0":
             self._restart_duplicates(asked, request)
         elif answer.fault or not asked.wait or not timestamp:
             self._respond(asked.request, replace(answer, result=""))
@@ -240,7 +240,7 @@ class RequestForwarder:
             self._respond(asked.request, CallResult("", error.fault, str(error)))
             return
         processes = self._processes.find_all(
-            request.names if request.verb == "stop_process" else ()
+            request.names if request.action == "stop_process" else ()
         )
         direct = [
             (process.namespec, address)
@@ -252,7 +252,7 @@ class RequestForwarder:
         self._desired.write(records)
 
         def stopped(confirmation: CallResult, result: CallResult) -> None:
-            is_awaited = asked.wait and request.verb == "stop_process" and records
+            is_awaited = asked.wait and request.action == "stop_process" and records
             if confirmation.fault == "FAILED" and not result.fault:
                 text = (
                     f"the command applies on the hosts that {self._local.name} can reach, but "
@@ -287,16 +287,16 @@ class RequestForwarder:
             self._respond(query.request, CallResult("", "FAILED", text))
             return
         taken = partial(self._respond, query.request)
-        patience_s = CHECK_TIMEOUT_S if query.verb == "check" else TIMEOUT_S
-        self._calls.ask(
-            address, query.verb, query.namespec, query.argument, taken, patience_s=patience_s
+        patience_s = CHECK_TIMEOUT_S if query.action == "check" else TIMEOUT_S
+        self._calls.call(
+            address, query.action, query.namespec, query.argument, taken, patience_s=patience_s
         )
 
     # --- calls of peers --------------------------------------------------------------------
 
     def serve(self, call: Call) -> None:
         """Serve an accepted call of a peer, or pass it to the local supervisord."""
-        match call.verb:
+        match call.action:
             case "start":
                 self._start(call)
             case "request":
@@ -341,7 +341,7 @@ class RequestForwarder:
 
     def _run(self, call: Call, argument: str) -> None:
         self._outbox.emit(
-            RunLocal(call.call_id, call.verb, call.namespec, argument, call.cause, call.run)
+            RunLocal(call.call_id, call.action, call.namespec, argument, call.cause, call.run)
         )
 
     def _respond(self, request: RequestId, answer: CallResult) -> None:

@@ -27,7 +27,7 @@ _Programs = defaultdict[str, set[str]]
 
 @dataclass(frozen=True, slots=True)
 class RemovalPreview:
-    """What the removal of a host would mean.
+    """The consequences of removing a host.
 
     Attributes:
         is_dead: it was lost or shut down, and neither its agent nor its supervisord responds.
@@ -99,7 +99,7 @@ class HostRemovals:
         self._coordinator.enrolment.remove(names)
 
     def _check_remaining_hosts(self, names: Sequence[str]) -> None:
-        remaining = self._coordinator.membership.present & ~self._addresses.mask(names)
+        remaining = self._coordinator.membership.present - self._addresses.set_of(names)
         if not self._coordinator.quorum.is_reached(remaining):
             raise RequestRejectedError(
                 "FAILED",
@@ -130,7 +130,7 @@ class HostRemovals:
     def _silent_s(self, address: Address) -> float:
         if address is self._addresses.local:
             return 0.0
-        silent_s = self._clock.now - self._coordinator.witnesses.last_sign_s(address)
+        silent_s = self._clock.now - self._coordinator.probes.last_sign_s(address)
         if address.local_time_ms:  # after a leave notice, only this timestamp is kept
             silent_s = min(silent_s, self._clock.wall_ns / 1e9 - address.local_time_ms / 1000)
         return max(0.0, silent_s)
@@ -151,7 +151,7 @@ class HostRemovals:
                 f"host could cause a second copy to start elsewhere. Hint: {fix}"
             )
         is_awaited = address.state in (AddressState.UNKNOWN, AddressState.CHECKING)
-        is_unlisted = self._coordinator.losses.unlisted & address.bit
+        is_unlisted = address in self._coordinator.losses.unlisted
         if is_awaited and is_unlisted and not self._coordinator.absences.is_absent(name):
             return f"the processes of {name} are not known yet. Hint: try again in a few seconds"
         return ""

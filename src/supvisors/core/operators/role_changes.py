@@ -57,14 +57,14 @@ class RoleChanges:
             else:
                 self._ask_master(replace(request, argument=result.result), accepted)
 
-        if request.verb == "demote":
+        if request.action == "demote":
             self._ask_master(request, accepted)
         elif why_not := self._changes.why_not(request):
             done(CallResult("", "FAILED", why_not))
         else:
             host = self._addresses[request.names[0]]
             host_count = str(len(self._addresses))
-            self._coordinator.calls.ask(host, "check_director", "", host_count, checked)
+            self._coordinator.calls.call(host, "check_director", "", host_count, checked)
 
     def respond(self) -> None:
         """Send the responses that are due."""
@@ -78,7 +78,7 @@ class RoleChanges:
 
     def _accepted(self, request: Request, done: _Done, result: CallResult) -> None:
         # A master that failed before its response may have committed the change.
-        if result.fault and not result.unheard:
+        if result.fault and not result.is_outcome_unknown:
             done(result)
         else:
             self._waiting.append(_Waiting(request, done, self._clock.now + TIMEOUT_S))
@@ -88,7 +88,7 @@ class RoleChanges:
         parts = self._coordinator
         (name,) = request.names
         is_director = name in parts.directors.names
-        if is_director != (request.verb == "promote"):
+        if is_director != (request.action == "promote"):
             return f"the master has not confirmed the new role of {name} within {TIMEOUT_S:.0f} s"
         if name == self._addresses.local.name:  # this agent is about to restart
             return ""
@@ -101,11 +101,11 @@ class RoleChanges:
         is_initialising = parts.system_state.state is SupvisorsState.INITIALIZATION
         if not parts.table.is_current or is_initialising:
             return "no master has taken over yet"
-        if parts.heartbeats.said_directors_stamp != parts.directors.stamp:
+        if parts.heartbeats.sent_directors_stamp != parts.directors.stamp:
             return "this host has not confirmed it to the master yet"
         host = self._addresses.get(name)
         is_director = name in parts.directors.names
-        if host is None or not (is_director or host.bit & parts.membership.vouched):
+        if host is None or not (is_director or host in parts.membership.presumed_alive):
             return ""  # a demoted host may be down
         heartbeat = host.heartbeat
         if (
@@ -114,6 +114,6 @@ class RoleChanges:
             or not (heartbeat.follows or heartbeat.leads)
         ):
             return f"{name} has not rejoined the cluster yet"
-        if is_director and not host.bit & parts.quorum.voters:
+        if is_director and host not in parts.quorum.voters:
             return f"{name} does not count for the quorum yet"
         return ""

@@ -133,30 +133,30 @@ class WaitingRequests:
         problems = list(dict.fromkeys(filter(None, (self._problem(wait, o) for o in outcomes))))
         if not problems:
             return CompleteRequest(wait.request_id)
-        if wait.request.verb not in _STOPS and not self._sees_what_master_sees():
+        if wait.request.action not in _STOPS and not self._sees_what_master_sees():
             return None
         if len(problems) > PROBLEMS_MAX:
             problems[PROBLEMS_MAX:] = [f"and {len(problems) - PROBLEMS_MAX} more"]
-        if wait.request.verb == "drain":
+        if wait.request.action == "drain":
             problems.insert(0, f"{wait.request.names[0]} is drained, but not everything has moved")
         return CompleteRequest(wait.request_id, "ABNORMAL_TERMINATION", "; ".join(problems))
 
     def _outcomes(self, wait: _Wait) -> Iterator[Outcome]:
         """Yield the slots that a request concerns."""
         request = wait.request
-        if request.verb == "drain":
+        if request.action == "drain":
             for name in wait.applications:
                 for outcome in self._reconciler.of_application(name):
                     if _is_ours(wait, outcome) or _runs_on(outcome, request.names[0]):
                         yield outcome
-        elif request.verb in ("start_application", "restart_application", "stop_application"):
+        elif request.action in ("start_application", "restart_application", "stop_application"):
             for outcome in self._reconciler.of_application(request.names[0]):
                 is_sequenced = outcome.slot.rule.start_sequence > 0
-                is_restarted = request.verb in _RESTARTS and bool(outcome.slot.live_runs)
+                is_restarted = request.action in _RESTARTS and bool(outcome.slot.live_runs)
                 if (
                     is_sequenced
                     or is_restarted
-                    or request.verb in _STOPS
+                    or request.action in _STOPS
                     or _is_ours(wait, outcome)
                 ):
                     yield outcome
@@ -168,7 +168,7 @@ class WaitingRequests:
         is_managed = self._slots.is_managed(application_of(name))
         for replica, outcome in self._reconciler.of_program(name).items():
             desired = outcome.slot.desired
-            if is_managed and wait.request.verb == "stop_process":
+            if is_managed and wait.request.action == "stop_process":
                 # On a fenced host, a stop leaves out the replicas that it cannot reach.
                 is_requested = desired.stop.timestamp >= wait.timestamp
             else:
@@ -179,31 +179,33 @@ class WaitingRequests:
 
     def _has_arrived(self, wait: _Wait, outcomes: list[Outcome]) -> bool:
         """Return whether this agent has received what the master wrote for a request."""
-        if wait.request.verb == "drain":
+        if wait.request.action == "drain":
             return self._desired.get("", wait.request.names[0]).timestamp >= wait.timestamp
-        if wait.request.verb == "stop_process":
+        if wait.request.action == "stop_process":
             return True  # this agent has written it too
         return any(outcome.slot.desired.timestamp >= wait.timestamp for outcome in outcomes)
 
     def _has_settled(self, wait: _Wait, outcome: Outcome) -> bool:
-        verb = wait.request.verb
+        action = wait.request.action
         slot = outcome.slot
         state = outcome.status.state
         run = slot.run
         if run is not None and not self._is_reported(outcome, run):
             return False
-        if verb in _STOPS:
+        if action in _STOPS:
             is_reachable = any(self._is_reachable(each) for each in slot.live_runs)
             return not (state in IN_PROGRESS and is_reachable and _is_ending(outcome))
-        if state is State.OUTDATED and (verb in _REPLACEMENTS or _is_not_restarted(wait, outcome)):
+        if state is State.OUTDATED and (
+            action in _REPLACEMENTS or _is_not_restarted(wait, outcome)
+        ):
             return run is not None and not self._is_reachable(run)
-        if verb in _MOVES and any(not each.is_active for each in slot.live_runs):
+        if action in _MOVES and any(not each.is_active for each in slot.live_runs):
             return outcome.status.reason is Reason.STOP_OVERDUE
-        if verb == "drain" and state is State.READY:  # a duplicate may still be stopping
+        if action == "drain" and state is State.READY:  # a duplicate may still be stopping
             return all(each.is_active or not self._is_reachable(each) for each in slot.live_runs)
-        if verb in _MOVES and len(slot.live_runs) > 1:
+        if action in _MOVES and len(slot.live_runs) > 1:
             return not all(map(self._is_reachable, slot.live_runs))
-        if state is State.STARTING and verb in ("start_process", "restart_process"):
+        if state is State.STARTING and action in ("start_process", "restart_process"):
             return run is not None and run.has_started  # it does not wait for an init job's end
         return state not in IN_PROGRESS
 
@@ -228,8 +230,8 @@ class WaitingRequests:
         master = self._leadership.master
         if master is None or not self._table.is_current:
             return False
-        missing = self._addresses.all & ~self._addresses.in_state(AddressState.RUNNING)
-        return master is self._addresses.local or not missing & ~master.report.silent
+        missing = self._addresses.all - self._addresses.in_state(AddressState.RUNNING)
+        return master is self._addresses.local or missing <= master.report.silent
 
     def _problem(self, wait: _Wait, outcome: Outcome) -> str:
         """Return why a settled slot is not as the request asks, or '' if it is."""
@@ -238,13 +240,13 @@ class WaitingRequests:
         status = outcome.status
         name = slot.namespec
         hosts = ", ".join(run.address for run in slot.live_runs)
-        if request.verb in _STOPS:
+        if request.action in _STOPS:
             return self._stop_problem(outcome, hosts)
-        left = explain.left_running(slot, is_drain=request.verb == "drain")
-        if left and request.verb in (*_RESTARTS, "drain"):
+        left = explain.left_running(slot, is_drain=request.action == "drain")
+        if left and request.action in (*_RESTARTS, "drain"):
             return left
         is_named = not request.address or slot.replica or hosts in ("", request.address)
-        if not is_named and (request.verb in _MOVES or not _runs_on(outcome, request.address)):
+        if not is_named and (request.action in _MOVES or not _runs_on(outcome, request.address)):
             return self._elsewhere_problem(outcome, request.address, hosts)
         if _is_as_requested(wait, outcome):
             return ""
@@ -301,7 +303,7 @@ def _is_not_restarted(wait: _Wait, outcome: Outcome) -> bool:
     is_old = run is not None and run.is_active and run.generation < wait.timestamp
     # A rolling restart leaves out the programs that were down when it was accepted.
     is_included = outcome.slot.desired.restart.timestamp >= wait.timestamp
-    return is_old and is_included and wait.request.verb in _RESTARTS
+    return is_old and is_included and wait.request.action in _RESTARTS
 
 
 def _is_ending(outcome: Outcome) -> bool:
@@ -311,7 +313,7 @@ def _is_ending(outcome: Outcome) -> bool:
 
 def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
     """Return whether a settled slot is a success for a start, a restart, a move or a drain."""
-    verb = wait.request.verb
+    action = wait.request.action
     slot = outcome.slot
     status = outcome.status
     if _is_not_restarted(wait, outcome):
@@ -320,19 +322,19 @@ def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
         case State.READY:
             return status.reason in (Reason.NONE, Reason.COMPLETED) or not _is_ours(wait, outcome)
         case State.OUTDATED:
-            return verb not in _REPLACEMENTS
+            return action not in _REPLACEMENTS
         case State.STARTING:
             return True
         case State.ABSENT:
             was_stopped = slot.run is not None and slot.run.stop_requested is not None
-            return not wait.request.address and not (verb in _RESTARTS and was_stopped)
+            return not wait.request.address and not (action in _RESTARTS and was_stopped)
         case State.DISABLED:
-            return not slot.rule.required or verb not in ("start_application", *_RESTARTS)
+            return not slot.rule.required or action not in ("start_application", *_RESTARTS)
         case State.STOPPED if status.reason is Reason.NOT_REQUESTED:
             return slot.run is not None and slot.run.has_started
         case State.STOPPED | State.STOPPED_BY_OPERATOR:
             # A restart leaves stopped replicas alone, and renews their stops one timestamp later.
             is_earlier = status.cause.timestamp <= wait.timestamp + 1
             was_stopped = is_earlier and status.cause.kind is not CauseKind.CLUSTER_END
-            return verb in _RESTARTS and bool(slot.replica) and was_stopped
-    return verb == "rolling_restart" and not _is_ours(wait, outcome)
+            return action in _RESTARTS and bool(slot.replica) and was_stopped
+    return action == "rolling_restart" and not _is_ours(wait, outcome)

@@ -14,7 +14,7 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates, overridden
 from supvisors.core.messages import Call, CallResult, Location
 from supvisors.core.orchestration.explain import describe
-from supvisors.core.plausibility import is_stamp
+from supvisors.core.plausibility import is_plausible_timestamp
 from supvisors.core.reconciler.observe import is_operator_stop
 from supvisors.core.records import Assignment, Cause, CauseKind, DesiredState, Key
 from supvisors.core.replication.table import Table
@@ -43,9 +43,9 @@ class DesiredExchange:
         self._desired = desired
         self._table = table
         self._outbox = shared.outbox
-        self._is_first_turn = True
+        self._is_first_iteration = True
 
-    def take_table_changes(self, keys: Iterable[Key]) -> None:
+    def handle_table_changes(self, keys: Iterable[Key]) -> None:
         """Take the records of the table that were committed, received or discarded."""
         for key in keys:
             kind, name, replica = key
@@ -70,11 +70,11 @@ class DesiredExchange:
             return
         # Every member fetches when the version changes, so it must not change without need.
         hosts = {each.address for each in (before, location) if each is not None}
-        members = (host for host in process.infos if not self._directors.may(host.name))
+        members = (host for host in process.infos if not self._directors.includes(host.name))
         if any(hosts != {member.name} for member in members):
             self._desired.version += 1
 
-    def take_reports(self, changes: Iterable[tuple[str, str]]) -> None:
+    def handle_reports(self, changes: Iterable[tuple[str, str]]) -> None:
         """Turn manual starts on trusted hosts into desired state.
 
         Every agent that sees a report derives the same record from it, so none is sent.
@@ -91,7 +91,9 @@ class DesiredExchange:
                 continue
             if run.phase is Phase.STOPPED_BY_COMMAND:
                 continue  # the stop of an unmanaged program leaves no record to override the start
-            if self._directors.is_trusted(host) and is_stamp(run.generation, self._clock.wall_ns):
+            if self._directors.is_trusted(host) and is_plausible_timestamp(
+                run.generation, self._clock.wall_ns
+            ):
                 self._take_manual_start(namespec, host, run.generation)
 
     def _take_manual_start(self, namespec: str, host: str, timestamp: int) -> None:
@@ -102,9 +104,9 @@ class DesiredExchange:
             replica = "" if rules.process(group, name).single else host
             self._desired.merge([DesiredState(namespec, replica, start=cause, arguments=cause)])
 
-    def take_call(self, call: Call) -> bool:
+    def handle_call(self, call: Call) -> bool:
         """Serve a director's call that carries records; return False for any other call."""
-        if call.verb != "desired":
+        if call.action != "desired":
             return False
         self._desired.merge(call.desired)
         self._calls.done(CallResult(call.call_id))
@@ -114,10 +116,11 @@ class DesiredExchange:
         """Store and send what is due. Call this before reconciling in every loop iteration."""
         desired = self._desired
         news = desired.take_news()
-        if not self._is_first_turn:  # the history already has what the first turn reads from disk
+        # The first iteration reads records from disk, which the history already has.
+        if not self._is_first_iteration:
             for before, after in news:
                 self._note(before, after)
-        self._is_first_turn = False
+        self._is_first_iteration = False
         master = self._leadership.master
         if self._table.is_writable:
             desired.copy_to_table()
@@ -130,14 +133,14 @@ class DesiredExchange:
             self._outbox.note(
                 "desired state changed", ("name", _display_name(record)), ("why", why)
             )
-        if not self._directors.may(self._addresses.local.name):
+        if not self._directors.includes(self._addresses.local.name):
             return
         if written and self._directors.has_members:
             self._send_to_members(written)
         if is_tick and master is not None and master is not self._addresses.local:
             batch = next(_batches(desired.unstored()), None)
             if batch is not None:
-                self._calls.tell(master, batch)
+                self._calls.send_desired_state(master, batch)
 
     def _note(self, before: DesiredState, after: DesiredState) -> None:
         """Add the beginning or the end of a stop, disable or drain to the history."""
@@ -169,11 +172,11 @@ class DesiredExchange:
         by_member: dict[Address, list[DesiredState]] = {}
         for record in records:
             for host in self._hosts_of(record):
-                if host.state is AddressState.RUNNING and not self._directors.may(host.name):
+                if host.state is AddressState.RUNNING and not self._directors.includes(host.name):
                     by_member.setdefault(host, []).append(record)
         for member in sorted(by_member):
             for batch in _batches(by_member[member]):
-                self._calls.tell(member, batch)
+                self._calls.send_desired_state(member, batch)
 
     def _hosts_of(self, record: DesiredState) -> set[Address]:
         """Return the hosts that have a program in the scope of a record."""

@@ -188,8 +188,8 @@ def describe(cause: Cause, name: str = "") -> str:
         operator += f" ({cause.operator})"
     if cause.kind is CauseKind.CLUSTER_END and cause.subject:
         return f"{operator}: {cause.subject}"
-    verb = "conciliate" if cause.kind is CauseKind.CONFLICT else cause.kind.value
-    text = f"{operator}: {verb} {cause.subject or cause.address}".rstrip()
+    action = "conciliate" if cause.kind is CauseKind.CONFLICT else cause.kind.value
+    text = f"{operator}: {action} {cause.subject or cause.address}".rstrip()
     if cause.address and cause.subject not in ("", cause.address):
         text += f" {'to' if cause.kind is CauseKind.MOVE else 'on'} {cause.address}"
     return text

@@ -22,7 +22,7 @@ from supvisors.core.outputs import RunLocal
 from supvisors.core.reconciler.model import HostState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 
 #: How often a lease is renewed within the host's shortest `self_fence`; at most once per tick.
 RENEWALS_PER_LEASE: Final = 8
@@ -41,7 +41,7 @@ class _Round:
 
     began_s: float
     heartbeats: dict[Address, tuple[str, int]]
-    acknowledged: Mask = 0
+    acknowledged: AddressSet = NO_ADDRESSES
 
 
 class HostLeases:
@@ -66,7 +66,7 @@ class HostLeases:
         self._rounds: deque[_Round] = deque(maxlen=ROUNDS_MAX)
         self.elected_s: float | None = None
 
-    def take_request(self, host: Address, lease_s: int) -> None:
+    def handle_lease_request(self, host: Address, lease_s: int) -> None:
         """Record the shortest `self_fence` of a host, or 0 if it needs no lease."""
         if not lease_s:
             self._requests_s.pop(host, None)
@@ -81,12 +81,12 @@ class HostLeases:
         if self.elected_s is not None:
             self.elected_s = max(self.elected_s, renewed_s)
 
-    def take_call(self, call: Call) -> bool:
+    def handle_call(self, call: Call) -> bool:
         """Serve an accepted call of the master; return False if it is not about leases."""
-        if call.verb == "renew":
+        if call.action == "renew":
             self._renew_locally(self._calls.heartbeat_sent_s(call.heartbeat))
             self._calls.done(CallResult(call.call_id))
-        elif call.verb == "confirm":
+        elif call.action == "confirm":
             disk = self._coordinator.store.disk_of_promise(call.leader)
             fault = "FAILED" if disk is None else ""
             self._calls.done(CallResult(call.call_id, fault, result=disk or ""))
@@ -134,9 +134,9 @@ class HostLeases:
             return
         if (disk := coordinator.store.disk_of_promise(epoch)) is not None:
             self._acknowledge(round_, self._local, CallResult("", result=disk))
-        voters = coordinator.quorum.voters & coordinator.membership.present & ~self._local.bit
+        voters = (coordinator.quorum.voters & coordinator.membership.present) - self._local.as_set
         for voter in self._addresses.of(voters):
-            self._calls.ask(
+            self._calls.call(
                 voter,
                 "confirm",
                 "",
@@ -148,7 +148,7 @@ class HostLeases:
 
     def _acknowledge(self, round_: _Round, voter: Address, response: CallResult) -> None:
         if not response.fault and self._coordinator.quorum.counts(voter, response.result):
-            round_.acknowledged |= voter.bit
+            round_.acknowledged |= voter.as_set
 
     def _is_confirmed(self, round_: _Round) -> bool:
         master_lease = self._coordinator.lease
@@ -156,8 +156,8 @@ class HostLeases:
             return master_lease.renewed_s >= round_.began_s
         # A lower quorum can elect a master on both sides of a partition.
         quorum = self._coordinator.quorum
-        count = (round_.acknowledged & quorum.voters).bit_count()
-        return quorum.is_reached(round_.acknowledged) and 2 * count > quorum.voters.bit_count()
+        count = round_.acknowledged.count_in(quorum.voters)
+        return quorum.is_reached(round_.acknowledged) and 2 * count > len(quorum.voters)
 
     def _renew(self, epoch: Vote, round_: _Round) -> None:
         for host, heartbeat in round_.heartbeats.items():

@@ -12,8 +12,8 @@ from supvisors.core.messages import HostLost
 from supvisors.core.reconciler.model import Host, HostState
 from supvisors.core.records import Assignment, HostRecord, RunRecord, slot_key
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import SHUT_OUT, Address
-from supvisors.core.state.mask import Mask, with_member
+from supvisors.core.state.address import ISOLATED_STATES, Address
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
 from supvisors.runs import Phase
 
@@ -52,7 +52,7 @@ class Hosts:
         self._unfollowed_since_s: dict[str, float] = {}
         self._orphaned_since_s: dict[str, float] = {}
         self.by_name: dict[str, Host] = {}
-        self.in_transition: Mask = 0
+        self.in_transition = NO_ADDRESSES
         self.renewed_s: dict[str, float] = {}
 
     def get(self, name: str) -> Host:
@@ -86,7 +86,7 @@ class Hosts:
             renewed_s=0.0 if state is HostState.REPORTING else self.renewed_s.get(name, 0.0),
         )
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
-        self.in_transition = with_member(self.in_transition, address.bit, not is_stable)
+        self.in_transition = self.in_transition.with_member(address, not is_stable)
         self.by_name[name] = host
         return host != before
 
@@ -121,7 +121,7 @@ class Hosts:
         return self._clock.now - since_s.setdefault(name, self._clock.now)
 
     def _follows(self, address: Address) -> bool:
-        epoch = self._coordinator.leadership.obeys
+        epoch = self._coordinator.leadership.followed_vote
         # Without a supervisord, no start of an earlier master can take effect on a host.
         if epoch is None or address is self._addresses.local or address.is_orphaned:
             return True
@@ -133,7 +133,7 @@ class Hosts:
         if address is self._addresses.local:
             return HostState.LATE if address.stream.boot is None else HostState.REPORTING
         loss = coordinator.losses.known.get(address.name)
-        is_gone = address.state is AddressState.SILENT or address.state in SHUT_OUT
+        is_gone = address.state is AddressState.SILENT or address.state in ISOLATED_STATES
         # Only the master probes every host, so only it can confirm a loss before acting on it.
         if loss and (detector.is_lost(address) if coordinator.leadership.leads else is_gone):
             return HostState.SHUT_DOWN if loss.left else HostState.LOST
@@ -147,7 +147,7 @@ class Hosts:
         )
         if is_alive or coordinator.leadership.master is None:
             return HostState.UNREACHABLE
-        if coordinator.losses.unlisted & address.bit and not self._needs_verdict(address):
+        if address in coordinator.losses.unlisted and not self._needs_loss_record(address):
             is_absent = coordinator.absences.is_absent(address.name)
             return HostState.SHUT_DOWN if is_absent else HostState.LOST
         return HostState.LATE
@@ -158,22 +158,22 @@ class Hosts:
         record = self._table.get(("host", "", name))
         return record if isinstance(record, HostRecord) else None
 
-    def _needs_verdict(self, address: Address) -> bool:
+    def _needs_loss_record(self, address: Address) -> bool:
         is_absent = self._coordinator.absences.is_absent(address.name)
         return not is_absent and self._record(address.name) is not None
 
-    def introduce_from_table(self, among: Mask) -> None:
+    def introduce_from_table(self, among: AddressSet) -> None:
         """Take the silent hosts that this agent has never met as they were last saved.
 
         The failure detector can then probe them and declare them lost, and their programs are
         shown until it does.
         """
         losses = self._coordinator.losses
-        if not losses.unlisted & among:
+        if not losses.unlisted.intersects(among):
             return
         unknown = self._addresses.of(losses.unknown & losses.unlisted & among)
         infos: dict[str, dict[str, ProcessInfo]] = {
-            address.name: {} for address in unknown if self._needs_verdict(address)
+            address.name: {} for address in unknown if self._needs_loss_record(address)
         }
         for record in self._table if infos else ():
             if isinstance(record, Assignment):
@@ -205,8 +205,8 @@ class Hosts:
             host = self.get(address.name)
             is_local = address is self._addresses.local
             secret = self._probe_secret if is_local else address.secret
-            heard = address.heartbeat.machine if address.heartbeat is not None else None
-            machine = self._coordinator.own_name.machine if is_local else heard
+            reported = address.heartbeat.machine if address.heartbeat is not None else None
+            machine = self._coordinator.own_name.machine if is_local else reported
             record = HostRecord(address.name, host.incarnation, secret, machine)
             if machine is None and address.liveness.relay is not None:
                 record = replace(record, machine=self._coordinator.holders.holder(address))

@@ -1,6 +1,6 @@
 """Keeps the result of `reconcile()` up to date at a cost that does not grow with the cluster.
 
-What happens to a slot depends on its own input, and on whether the other slots of its application
+The outcome of a slot depends on its own input, and on whether the other slots of its application
 include one of a certain kind. Slots of the same kind form a *class*, and are interchangeable in
 that question. So `reconcile()` is given the slots whose input has changed, and a sample of each
 class. If a sample changes, further members of its class follow. The simulator checks that the
@@ -41,7 +41,7 @@ from supvisors.model import ConciliationStrategy
 from supvisors.runs import Phase
 
 #: After this many slots, the other applications wait one loop iteration, so that heartbeats go out.
-SLOTS_PER_TURN: Final = 5_000
+SLOTS_PER_ITERATION: Final = 5_000
 #: An application with at most this many slots starts and stops them in the order of their names.
 ORDERED_SLOTS_MAX: Final = 64
 
@@ -270,7 +270,7 @@ class Reconciler:
         """
         while self._deadlines and self._deadlines[0][0] <= self._clock.now:
             self.mark(heapq.heappop(self._deadlines)[1])
-        budget = SLOTS_PER_TURN
+        budget = SLOTS_PER_ITERATION
         while (self._queue or self._release_throttled()) and budget > 0:
             _, name = heapq.heappop(self._queue)
             self._groups[name].is_queued = False

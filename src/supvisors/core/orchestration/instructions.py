@@ -212,7 +212,7 @@ class HostInstructions:
                 continue
             run, stop = found
             self._stop_calls.add(namespec)
-            self._calls.ask(
+            self._calls.call(
                 self._local,
                 "stop",
                 namespec,

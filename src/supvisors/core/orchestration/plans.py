@@ -36,7 +36,7 @@ class _Plan:
     Attributes:
         application: the one that it starts or stops as a whole, otherwise ''.
         who: its name in the history; '' until its beginning has been logged.
-        verb: "start" or "stop", for the slot that changed last.
+        action: "start" or "stop", for the slot that changed last.
         failure: why the first slot that failed did so.
         overridden_by: a later command that has taken slots from it.
     """
@@ -45,7 +45,7 @@ class _Plan:
     application: str
     slots: dict[Key, Outcome] = field(default_factory=dict)
     who: str = ""
-    verb: str = ""
+    action: str = ""
     failure: str = ""
     overridden_by: Cause | None = None
 
@@ -59,7 +59,7 @@ class Plans:
         self._plan_of: dict[Key, _Plan] = {}
         self._changed: dict[_Plan, None] = {}
 
-    def take(self, cluster: Cluster, outcome: Outcome, *, is_ordered: bool) -> None:
+    def update_slot(self, cluster: Cluster, outcome: Outcome, *, is_ordered: bool) -> None:
         """Record an outcome.
 
         Args:
@@ -75,7 +75,7 @@ class Plans:
         key = status.cause, slot.namespec.partition(":")[0] if is_ordered else ""
         plan = self._plans.get(key) or self._plans.setdefault(key, _Plan(*key))
         plan.slots[slot.key] = outcome
-        plan.verb = _verb([outcome])
+        plan.action = _action_of([outcome])
         self._plan_of[slot.key] = plan
         self._changed[plan] = None
 
@@ -96,7 +96,7 @@ class Plans:
             elif not plan.who:
                 names = sorted({namespec for _, namespec, _ in plan.slots})
                 plan.who = plan.application or ", ".join(names[:NAMES_MAX])
-                plan.verb = _verb(plan.slots.values())
+                plan.action = _action_of(plan.slots.values())
                 self._note("a plan begins", plan)
         self._changed.clear()
 
@@ -113,7 +113,7 @@ class Plans:
     def _note(self, reason: str, plan: _Plan, text: str = "") -> None:
         facts = (
             ("who", plan.who),
-            ("verb", plan.verb),
+            ("verb", plan.action),
             ("why", explain.describe(plan.cause, plan.application)),
             ("text", text),
         )
@@ -139,7 +139,7 @@ def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
         plan.failure = f"{outcome.slot.namespec}: {explain.explain(cluster, outcome)}"
 
 
-def _verb(outcomes: Iterable[Outcome]) -> Literal["start", "stop"]:
+def _action_of(outcomes: Iterable[Outcome]) -> Literal["start", "stop"]:
     return "stop" if any(each.status.state in BEING_STOPPED for each in outcomes) else "start"
 
 
@@ -152,7 +152,7 @@ def _status(plan: _Plan) -> PlanStatus:
     waiting = {each.slot.namespec: each.slot.rule.start_sequence for each in plan.slots.values()}
     return PlanStatus(
         "/".join(filter(None, parts)),
-        _verb(plan.slots.values()),
+        _action_of(plan.slots.values()),
         plan.application,
         tuple(sorted(waiting.keys() - active, key=lambda name: (waiting[name], name))),
         tuple(sorted(active)),

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.cluster.diagnosis import lasting
+from supvisors.core.cluster.diagnosis import format_duration
 from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.progress import is_missing_replica
 from supvisors.core.reconciler.model import FAILURES, IN_PROGRESS, Cluster, Outcome, Reason, State
@@ -18,7 +18,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state import crash_loop, history
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.core.view import HELD, Intent, SlotStatus, copy_name
+from supvisors.core.view import HELD, Intent, SlotStatus, replica_name
 from supvisors.model import AddressState, ProcessInfo, ProcessState
 
 #: A warning names at most this many processes.
@@ -52,7 +52,7 @@ class ProcessDiagnosis:
     def dead_supervisords(self) -> Iterator[str]:
         """Yield a warning for each supervisord that died without stopping its programs."""
         for address in self._addresses:
-            if address.liveness.is_forsaken:
+            if address.liveness.is_abandoned:
                 yield (
                     f"the supervisord on {address.name} died and its agent is unreachable, so "
                     "programs that it left running may now run on another host too: start "
@@ -83,7 +83,7 @@ class ProcessDiagnosis:
             intent = intents.get(name)
             outcomes = self._views.outcomes(name)
             for address in process.awake if intents else ():
-                own = intents.get(copy_name(name, address.name), intent)
+                own = intents.get(replica_name(name, address.name), intent)
                 if own is not None and own.wanted == "stopped":
                     unstopped.setdefault(own.why, []).append(f"{name} on {address.name}")
             held = intent if intent is not None and intent.wanted in HELD else None
@@ -122,8 +122,10 @@ class ProcessDiagnosis:
         """Return the warning about a conflict."""
         awake = process.awake
         # in the order that conciliation uses
-        oldest, *_, newest = sorted(awake, key=lambda a: (a.here_ms(process.infos[a].event_ns), a))
-        age = lasting(self._age_s(newest, process.infos[newest].event_ns))
+        oldest, *_, newest = sorted(
+            awake, key=lambda a: (a.to_local_ms(process.infos[a].event_ns), a)
+        )
+        age = format_duration(self._age_s(newest, process.infos[newest].event_ns))
         where = " and ".join(a.name for a in awake)
         return (
             f"{process.namespec} has been running on {where} for {age}, but its rule allows only "
@@ -155,7 +157,7 @@ class ProcessDiagnosis:
             replica = by_host.get(where)
             fix = f"to start it, run 'supvisors start {name} --address {where}'"
             if info.state is ProcessState.FATAL or (process.managed and _has_crashed(info)):
-                since = lasting(self._age_s(address, info.event_ns))
+                since = format_duration(self._age_s(address, info.event_ns))
                 state = f"{info.state.name} on {where} for {since}"
                 yield f"{name} is {state}: {history.why(info)}. Hint: {fix}"
             elif replica is not None and _is_lacking(cluster, replica):
@@ -228,9 +230,13 @@ class ProcessDiagnosis:
         state = process.status.state.name
         lost = process.forced.get(address)
         if lost is not None:
-            return f"{state} for {lasting((self._clock.wall_ns - lost.since_ns) / NS_PER_S)}"
+            return (
+                f"{state} for {format_duration((self._clock.wall_ns - lost.since_ns) / NS_PER_S)}"
+            )
         event_ns = process.infos[address].event_ns
-        return f"{state} for {lasting(self._age_s(address, event_ns))}" if event_ns else state
+        return (
+            f"{state} for {format_duration(self._age_s(address, event_ns))}" if event_ns else state
+        )
 
     def _age_s(self, address: Address, date_ns: int) -> float:
         """Return the age of a timestamp that was taken with the clock of a host."""

@@ -58,7 +58,7 @@ class ProgressTracker:
         self._incomplete: set[str] = set()
         self._fatal: set[str] = set()
 
-    def take(self, outcome: Outcome, *, is_ordered: bool) -> None:
+    def update_slot(self, outcome: Outcome, *, is_ordered: bool) -> None:
         """Record an outcome.
 
         Args:

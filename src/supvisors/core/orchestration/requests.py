@@ -16,7 +16,7 @@ from supvisors.core.reconciler.model import Outcome, Reason, Slot, State
 from supvisors.core.reconciler.placement import LOADING_MAX, Obstacle, obstacle, place
 from supvisors.core.records import NO_CAUSE, Cause, CauseKind, DesiredState, slot_key
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import SHUT_OUT
+from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
 from supvisors.model import AddressState
 from supvisors.runs import Phase
@@ -41,9 +41,9 @@ class RequestRejectedError(Exception):
 
 def cause_of(request: Request, timestamp: int) -> Cause:
     """Return the cause that a request gives to the starts and stops that follow from it."""
-    if request.verb in ("restart", "shutdown"):
-        return Cause(timestamp, CauseKind.CLUSTER_END, request.by, request.operator, request.verb)
-    kind = CauseKind.MOVE if request.verb == "keep" else CauseKind(request.verb)
+    if request.action in ("restart", "shutdown"):
+        return Cause(timestamp, CauseKind.CLUSTER_END, request.by, request.operator, request.action)
+    kind = CauseKind.MOVE if request.action == "keep" else CauseKind(request.action)
     names = request.names
     is_host = kind in (CauseKind.DRAIN, CauseKind.UNDRAIN)
     return Cause(
@@ -69,7 +69,7 @@ class Requests:
         self._desired = desired
         self._slots = slots
         self._reconciler = reconciler
-        self._by_verb: dict[str, Callable[[Request, Cause], _Records]] = {
+        self._by_action: dict[str, Callable[[Request, Cause], _Records]] = {
             "start_application": self._start_application,
             "stop_application": self._stop_application,
             "restart_application": self._restart_application,
@@ -103,7 +103,7 @@ class Requests:
         for name in request.names if request.argument else ():
             if refused := rejections.extra_arguments(name, self._desired.allowed(name)):
                 raise RequestRejectedError("FAILED", refused)
-        records = list(self._by_verb[request.verb](request, cause))
+        records = list(self._by_action[request.action](request, cause))
         if arriving := [record.name for record in records if record.move.timestamp]:
             self._check_fit_together(arriving, cause.address)
         return records
@@ -321,7 +321,7 @@ class Requests:
     def _reachable_replicas(self) -> list[str]:
         """Return [''] for all replicas, or the hosts on this side of a fence if they are few."""
         near = self._addresses.of(self._addresses.in_state(AddressState.RUNNING))
-        is_fenced = self._addresses.in_state(*SHUT_OUT) & self._addresses.all
+        is_fenced = self._addresses.in_state(*ISOLATED_STATES) & self._addresses.all
         is_cut_off = is_fenced and 2 * len(near) <= len(self._addresses)
         return [address.name for address in near] if is_cut_off else [""]
 

@@ -93,11 +93,11 @@ class CommandSender:
             self._repeats.append((self._clock.now + REPEAT_S, identity))
 
         self._sent.add(identity)
-        self._calls.ask(
+        self._calls.call(
             self._addresses[run.address],
-            command.verb,
+            command.action,
             namespec,
-            self._desired.arguments(namespec, run.address) if command.verb == "start" else "",
+            self._desired.arguments(namespec, run.address) if command.action == "start" else "",
             answered,
             self._leadership.vote,
             cause=describe(run.stop_requested or run.cause, namespec),
@@ -110,4 +110,4 @@ class CommandSender:
 
 def _identity(key: Key, command: Command) -> _Identity:
     run = command.run
-    return key, command.verb, run.address, run.incarnation, run.run_id
+    return key, command.action, run.address, run.incarnation, run.run_id

@@ -20,7 +20,7 @@ from supvisors.core.records import (
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
 from supvisors.model import (
-    USUAL_TIMING,
+    DEFAULT_TIMING,
     AddressMarker,
     ApplicationRule,
     ConciliationStrategy,
@@ -139,7 +139,7 @@ class Slots:
         assignment = self.assignment(key)
         address = self._addresses.get(assignment.run.address) if assignment is not None else None
         info = process.infos.get(address) if process is not None and address is not None else None
-        stop_wait_s = (info.timing if info is not None else USUAL_TIMING).stopwaitsecs
+        stop_wait_s = (info.timing if info is not None else DEFAULT_TIMING).stopwaitsecs
         candidates = self._replica_candidates(namespec, replica) if replica else self._all(namespec)
         reports = self._reports_of(key)
         if process is not None and process.rule.self_fence:
@@ -204,4 +204,4 @@ class Slots:
 
 
 def _start_times_ms(process: Process) -> dict[str, int]:
-    return {each.name: each.here_ms(process.infos[each].event_ns) for each in process.alive}
+    return {each.name: each.to_local_ms(process.infos[each].event_ns) for each in process.alive}

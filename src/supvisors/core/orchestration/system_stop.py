@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.messages import CallResult, Ending, Vote
+from supvisors.core.messages import CallResult, ClusterStop, Vote
 from supvisors.core.orchestration.explain import describe
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -57,7 +57,7 @@ class SystemStop:
         self._awaited: set[str] = set()
         self._follow_by_s = 0.0
 
-    def advance(self, ending: Ending, *, has_stopped: bool) -> None:
+    def advance(self, ending: ClusterStop, *, has_stopped: bool) -> None:
         """Continue until a step has to wait.
 
         Args:
@@ -75,7 +75,7 @@ class SystemStop:
             self._phase = Phase.LOCAL_ENDS
             self._order(self._addresses.local, ending)
 
-    def step_down(self, ending: Ending) -> None:
+    def step_down(self, ending: ClusterStop) -> None:
         """End the local supervisord on losing the mastership, if the peers are already ending.
 
         Their leave notices may cost this master its quorum before their responses arrive.
@@ -93,27 +93,27 @@ class SystemStop:
         }
         self._phase = Phase.APPLICATIONS_STOP
 
-    def _end_peers(self, ending: Ending) -> None:
+    def _end_peers(self, ending: ClusterStop) -> None:
         """Send the command to the peers once all have published the new state to their clients."""
         peers = self._addresses.running_peers()
-        # a supervisord that was started meanwhile is left alone
-        told = [peer for peer in peers if self._boots.get(peer.name, "") == peer.stream.boot]
-        heartbeats = [peer.heartbeat for peer in told]
-        is_said = all(
+        # A supervisord that was started meanwhile is left alone.
+        targets = [peer for peer in peers if self._boots.get(peer.name, "") == peer.stream.boot]
+        heartbeats = [peer.heartbeat for peer in targets]
+        is_acknowledged = all(
             heartbeat is not None and heartbeat.state in ENDING for heartbeat in heartbeats
         )
-        if not is_said and self._clock.now < self._follow_by_s:
+        if not is_acknowledged and self._clock.now < self._follow_by_s:
             return
         self._phase = Phase.PEERS_END
-        self._awaited = {peer.name for peer in told}
-        for peer in told:
+        self._awaited = {peer.name for peer in targets}
+        for peer in targets:
             self._order(peer, ending)
 
-    def _order(self, address: Address, ending: Ending) -> None:
+    def _order(self, address: Address, ending: ClusterStop) -> None:
         taken = partial(self._taken, address.name)
         leader = self._leader()
         cause = describe(ending.cause)
-        self._calls.ask(address, ending.verb, "", "", taken, leader, cause=cause)
+        self._calls.call(address, ending.action, "", "", taken, leader, cause=cause)
 
     def _taken(self, name: str, _answer: CallResult) -> None:
         self._awaited.discard(name)

@@ -18,7 +18,14 @@ from supvisors.core.records import Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.core.view import Intent, PlanStatus, SlotStatus, Wanted, Why, copy_name
+from supvisors.core.view import (
+    Intent,
+    IntentState,
+    PlanStatus,
+    ProcessExplanation,
+    SlotStatus,
+    replica_name,
+)
 from supvisors.model import AddressState, ProcessState
 
 _ORDERED: Final = APPLICATION_STARTS | {
@@ -74,7 +81,7 @@ class Views:
                 self._plans.forget(slot.key)
                 self._unplanned.pop(slot.key, None)
             else:
-                self._progress.take(outcome, is_ordered=self._is_ordered(outcome))
+                self._progress.update_slot(outcome, is_ordered=self._is_ordered(outcome))
                 self._unplanned[slot.key] = outcome
                 self._show_fenced_runs(slot)
         self._publish()
@@ -116,7 +123,7 @@ class Views:
             self._progress.publish(cluster, is_current=self.is_current)
             if has_plans:
                 for outcome in self._unplanned.values():
-                    self._plans.take(cluster, outcome, is_ordered=self._is_ordered(outcome))
+                    self._plans.update_slot(cluster, outcome, is_ordered=self._is_ordered(outcome))
                 self._unplanned.clear()
             self._plans.log()
 
@@ -183,12 +190,12 @@ class Views:
         replicas.update(r for r, each in outcomes.items() if r and _is_stopped_locally(each))
         for replica in sorted(replicas):
             desired = self._desired.of_slot(name, replica)
-            intent = _intent_of(copy_name(name, replica), desired, outcomes.get(replica))
+            intent = _intent_of(replica_name(name, replica), desired, outcomes.get(replica))
             if intent is not None and (program is None or program.wanted != intent.wanted):
                 found.append(intent)
         return found
 
-    def why(self, namespec: str) -> Why | None:
+    def why(self, namespec: str) -> ProcessExplanation | None:
         """Return all that is known about a process, or None if no host has it."""
         process = self._processes.find(namespec)
         if process is None or process.status is None:
@@ -205,7 +212,7 @@ class Views:
             failed_hosts = explain.failed_hosts_of(outcome) if outcome else ()
             places.append((address.name, _why_not(cluster, slot, process, address, failed_hosts)))
         newest = process.newest_info
-        return Why(
+        return ProcessExplanation(
             process.status,
             process.managed,
             process.rule,
@@ -275,7 +282,7 @@ def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Int
     return _intent(desired.start, name, "started")
 
 
-def _intent(cause: Cause, name: str, wanted: Wanted) -> Intent:
+def _intent(cause: Cause, name: str, wanted: IntentState) -> Intent:
     by = cause.request.rpartition("#")[0] or cause.address
     kind: Literal["address", "process"] = "address" if wanted == "drained" else "process"
     return Intent(kind, name, wanted, cause.timestamp, by, explain.describe(cause))

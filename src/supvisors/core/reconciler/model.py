@@ -26,7 +26,7 @@ PENDING_PER_HOST_MAX: Final = 16
 
 
 class HostState(StrEnum):
-    """What the failure detector knows about a host."""
+    """The state of a host according to the failure detector."""
 
     #: Its reports are up to date.
     REPORTING = "reporting"
@@ -168,7 +168,7 @@ class Application:
 
 
 class State(StrEnum):
-    """What is happening to a slot."""
+    """The current state of a slot."""
 
     STOPPED = "stopped"
     STOPPED_BY_OPERATOR = "stopped_by_operator"
@@ -254,7 +254,7 @@ class Status:
 class Command:
     """A command for the host of a run. It may be sent once the assignment is committed."""
 
-    verb: Literal["start", "cancel", "stop"]
+    action: Literal["start", "cancel", "stop"]
     run: RunRecord
 
 

@@ -318,7 +318,7 @@ def _request_stop(
 
 
 def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outcome) -> Outcome:
-    """Stop the duplicates of a slot, as far as a command or the conciliation strategy says."""
+    """Stop the duplicates of a slot, as required by a command or the conciliation strategy."""
     slot = outcome.slot
     if slot.assignment is None or not slot.assignment.others:
         return outcome

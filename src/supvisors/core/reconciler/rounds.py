@@ -47,7 +47,7 @@ _AWAITING_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREAC
 
 
 def update_halt(cluster: Cluster, application: Application, outcome: Outcome) -> Slot:
-    """Return a slot whose `halted_at` says whether its failure keeps the application stopped."""
+    """Return a slot whose `halted_at` shows whether its failure keeps the application stopped."""
     slot = outcome.slot
     assignment = slot.assignment
     if assignment is None:

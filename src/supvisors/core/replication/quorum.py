@@ -10,8 +10,8 @@ from typing import Final
 
 from supvisors.core.records import VoterRecord
 from supvisors.core.state.address import Address
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable
-from supvisors.core.state.mask import Mask, lowest
 from supvisors.model import Topology
 
 #: With fewer directors the default quorum is 1, because one of two could never continue alone.
@@ -65,13 +65,15 @@ class Quorum:
     def _recount(self) -> None:
         addresses = self._addresses
         self._roster = addresses.all
-        self.directors = addresses.mask(self._names) if self._names else addresses.all
+        self.directors = addresses.set_of(self._names) if self._names else addresses.all
         if self.record is None:
             self._disks = {each.name: ANY_DISK for each in addresses.of(self.directors)}
         else:
             self._disks = dict(self.record.voters)
-        self._listed = addresses.mask(self._disks) & self.directors
-        self._former = [name for name in self._disks if not addresses.mask([name]) & self._listed]
+        self._listed = addresses.set_of(self._disks) & self.directors
+        self._former = [
+            name for name in self._disks if not addresses.set_of([name]).intersects(self._listed)
+        ]
         self.size = self._size_for(len(self._disks))
         self.is_low = 2 * self.size <= len(self._disks) or self._is_pair
         self.voters = self.directors if self.is_low else self._listed
@@ -79,30 +81,30 @@ class Quorum:
     @property
     def _is_pair(self) -> bool:
         is_default = self._option is None and self._topology is Topology.MESH
-        return is_default and self.directors.bit_count() < MAJORITY_DIRECTOR_COUNT
+        return is_default and len(self.directors) < MAJORITY_DIRECTOR_COUNT
 
     def _size_for(self, voter_count: int) -> int:
         majority = voter_count // 2 + 1
         if self._option is None:
             # The NATS servers provide the majority.
-            return 1 if self._topology is Topology.HUB or self._is_pair else majority
+            return 1 if self._topology is Topology.NATS or self._is_pair else majority
         size = min(self._option, voter_count)
         # The members of a star would receive commands from both sides of a partition.
         return max(size, majority) if self._topology is Topology.STAR else size
 
-    def is_reached(self, hosts: Mask) -> bool:
+    def is_reached(self, hosts: AddressSet) -> bool:
         """Return whether these hosts include a quorum."""
-        return (hosts & self.voters).bit_count() >= self.size
+        return hosts.count_in(self.voters) >= self.size
 
-    def may_elect(self, hosts: Mask) -> bool:
+    def may_elect(self, hosts: AddressSet) -> bool:
         """Return whether these hosts include a quorum, or may replace the voters."""
-        return self.is_reached(hosts) or self.is_forced or not self.directors & ~hosts
+        return self.is_reached(hosts) or self.is_forced or self.directors <= hosts
 
-    def survives_without(self, host: Address, reachable: Mask) -> bool:
+    def survives_without(self, host: Address, reachable: AddressSet) -> bool:
         """Return whether these hosts would still include a quorum after one is demoted."""
         voter_count = len(self._disks) - (host.name in self._disks)
-        remaining = reachable & self.voters & ~host.bit
-        return remaining.bit_count() >= max(1, self._size_for(voter_count))
+        remaining = (reachable & self.voters) - host.as_set
+        return len(remaining) >= max(1, self._size_for(voter_count))
 
     def without_demoted(self, directors: Sequence[str]) -> VoterRecord | None:
         """Return the voters without one that is not among these directors, or None if all are."""
@@ -114,16 +116,16 @@ class Quorum:
     def counts(self, host: Address, disk: str) -> bool:
         """Return whether a host votes with this disk. A new disk lacks the old one's promises."""
         is_known = self.is_low or self._disks.get(host.name) in (ANY_DISK, disk)
-        return is_known and host.bit & self.voters != 0
+        return is_known and host in self.voters
 
     def lacks(self, host: Address, disk: str) -> bool:
         """Return whether there is a record of the voters, and it lacks this host with this disk."""
         return self.record is not None and self._disks.get(host.name) != disk
 
-    def replaced(self, applicants: Mapping[Address, str]) -> Mask:
+    def replaced(self, applicants: Mapping[Address, str]) -> AddressSet:
         """Return the voters among these hosts that have lost the disk with which they voted."""
         hosts = (host for host, disk in applicants.items() if not self.counts(host, disk))
-        return sum(host.bit for host in hosts) & self.voters
+        return AddressSet.of(hosts) & self.voters
 
     def with_disks(self, disks: Mapping[Address, str]) -> VoterRecord:
         """Return the same voters, with these disks for those that had reported none."""
@@ -132,19 +134,19 @@ class Quorum:
             {name: disk or known.get(name, ANY_DISK) for name, disk in self._disks.items()}
         )
 
-    def should_shrink(self, away: Mask) -> bool:
+    def should_shrink(self, away: AddressSet) -> bool:
         """Return whether removing the absent voters lowers the quorum.
 
         One absent voter of an odd number stays: the quorum is the same without it, and it counts
         at once when it returns.
         """
-        absent_count = (away & self._listed).bit_count()
-        if self._option is not None or self.record is None or not self._listed & ~away:
+        absent_count = away.count_in(self._listed)
+        if self._option is not None or self.record is None or self._listed <= away:
             return False
         return absent_count > len(self._disks) % 2
 
     def next_change(
-        self, applicants: Mapping[Address, str], present: Mask, away: Mask
+        self, applicants: Mapping[Address, str], present: AddressSet, away: AddressSet
     ) -> VoterRecord | None:
         """Return the voters with one host added or removed, or None if no change is due.
 
@@ -160,27 +162,32 @@ class Quorum:
         if (name := self._next_removal(applicants, present, away)) is not None:
             return VoterRecord.of({each: disk for each, disk in disks.items() if each != name})
         for host, disk in applicants.items():
-            if host.name not in disks and not host.bit & away:
+            if host.name not in disks and host not in away:
                 return VoterRecord.of({**disks, host.name: disk})
-        spare = self.directors & away & ~self._listed
-        if spare and self._option is None and len(disks) % 2 == 0 and not away & self._listed:
-            (host,) = self._addresses.of(lowest(spare))  # an odd number has the same quorum
+        spare = (self.directors & away) - self._listed
+        if (
+            spare
+            and self._option is None
+            and len(disks) % 2 == 0
+            and not away.intersects(self._listed)
+        ):
+            (host,) = self._addresses.of(spare.first())  # an odd number has the same quorum
             return VoterRecord.of({**disks, host.name: ANY_DISK})
         return None
 
     def _next_removal(
-        self, applicants: Mapping[Address, str], present: Mask, away: Mask
+        self, applicants: Mapping[Address, str], present: AddressSet, away: AddressSet
     ) -> str | None:
-        replaced = self._addresses.mask(host.name for host in applicants) & self._listed
-        leaving = away & self._listed if self.should_shrink(away) else 0
-        first = lowest(replaced or leaving & ~present or leaving)
+        replaced = self._addresses.set_of(host.name for host in applicants) & self._listed
+        leaving = away & self._listed if self.should_shrink(away) else NO_ADDRESSES
+        first = (replaced or leaving - present or leaving).first()
         if self._former:
             name = self._former[0]
-            first = 0
+            first = NO_ADDRESSES
         elif first:
             name = self._addresses.of(first)[0].name
         else:
             return None
-        remaining = self._listed & present & ~replaced & ~first
-        can_commit = remaining.bit_count() >= max(1, self._size_for(len(self._disks) - 1))
+        remaining = (self._listed & present) - replaced - first
+        can_commit = len(remaining) >= max(1, self._size_for(len(self._disks) - 1))
         return name if can_commit else None

@@ -12,7 +12,7 @@ from supvisors.core.messages import NO_VERSION, Batch, TableProbe, TableState, T
 from supvisors.core.records import DIRECTORS_KEY, DirectorRecord, TableRecord, VoterRecord
 from supvisors.core.replication.store import RETRY_S, Store
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 
 #: A recovery skips this many epochs, to exceed those that only the lost hosts knew.
 RECOVERY_EPOCH_STEP: Final = 1000
@@ -28,7 +28,7 @@ class ReplicatedStore(Store):
 
     def _reset(self) -> None:
         super()._reset()
-        self._acknowledged: Mask = 0
+        self._acknowledged = NO_ADDRESSES
         self._applicants: dict[Address, str] = {}
         self._is_incumbent = self._is_incumbent and self._led is not None
 
@@ -47,14 +47,15 @@ class ReplicatedStore(Store):
             self._outbox.note("voters changed", ("voters", voters.names), level="debug")
         if records := self.table.begin_batch():
             self._propose(epoch, records)
-            if self._batch is None:  # no disk and no peer: the orchestration needs another turn
+            # With no disk and no peer, the orchestration needs another iteration.
+            if self._batch is None:
                 self._retry_s = self._clock.now
 
     def _next_voters(self) -> VoterRecord | None:
         quorum = self._quorum
         queued = None if self.table.is_committed(DIRECTORS_KEY) else self.table.get(DIRECTORS_KEY)
         if quorum.record is None:
-            is_single = quorum.directors == self._local.bit and queued is None
+            is_single = quorum.directors == self._local.as_set and queued is None
             return (
                 None if is_single else VoterRecord.of({self._local.name: self._replica.saved.disk})
             )
@@ -64,7 +65,7 @@ class ReplicatedStore(Store):
         self._applicants = {
             host: disk
             for host, disk in self._applicants.items()
-            if host.bit & self._present & quorum.directors and quorum.lacks(host, disk)
+            if host in self._present & quorum.directors and quorum.lacks(host, disk)
         }
         return quorum.next_change(self._applicants, self._present, self._away)
 
@@ -72,7 +73,7 @@ class ReplicatedStore(Store):
         self._batch = Batch(self._replica.version, self._next_version(epoch), records)
         self._replica.append(self._batch)
         self.count_voters()  # new voters apply from their own batch on
-        self._acknowledged = 0
+        self._acknowledged = NO_ADDRESSES
         self._waiting_s = self._clock.now
         self._retry_s = self._clock.now + RETRY_S
         self._send(None, TableUpdate(epoch, self._batch))
@@ -85,7 +86,7 @@ class ReplicatedStore(Store):
         if self._batch is None or state.version != self._batch.version:
             return
         if quorum.counts(host, state.disk):
-            self._acknowledged |= host.bit
+            self._acknowledged |= host.as_set
         if quorum.is_reached(self._acknowledged):
             self._commit()
             self._is_incumbent = True
@@ -103,7 +104,7 @@ class ReplicatedStore(Store):
             return
         self.table.problem = self._explain()
         replaced = quorum.replaced(self._applicants)
-        if replaced and not quorum.is_reached(quorum.voters & ~replaced):
+        if replaced and not quorum.is_reached(quorum.voters - replaced):
             self._give_up(epoch.epoch)  # only a new epoch can replace the voters
 
     def _prepare(self, epoch: Vote) -> None:
@@ -122,11 +123,11 @@ class ReplicatedStore(Store):
         disks = {host: state.disk for host, state in self._answers.items()}
         records: tuple[TableRecord, ...]
         if quorum.is_reached(self._promised()):
-            is_first = quorum.record is None and quorum.directors != self._local.bit
+            is_first = quorum.record is None and quorum.directors != self._local.as_set
             records = (quorum.with_disks(disks),) if is_first or self._is_from_nats else ()
         elif self._fetch_newest(epoch, quorum.directors):
             return
-        elif disks and (quorum.is_forced or not quorum.directors & ~self._answered):
+        elif disks and (quorum.is_forced or quorum.directors <= self._answered):
             records = self._replace_voters(disks)
         else:
             return
@@ -139,18 +140,18 @@ class ReplicatedStore(Store):
     def _is_from_other_store(self) -> bool:
         return self._is_from_nats
 
-    def _promised(self) -> Mask:
+    def _promised(self) -> AddressSet:
         """Return the voters whose promise counts."""
         is_blank = self._replica.version == NO_VERSION and not self._quorum.is_low
-        return sum(
-            host.bit
+        return AddressSet.of(
+            host
             for host, state in self._answers.items()
             # A damaged file proves that the cluster is not new.
             if self._quorum.counts(host, state.disk) and not (is_blank and state.is_lost)
         )
 
     def _replace_voters(self, disks: dict[Address, str]) -> tuple[TableRecord, ...]:
-        if self._quorum.directors == self._local.bit and self._quorum.record is None:
+        if self._quorum.directors == self._local.as_set and self._quorum.record is None:
             return ()
         voters = VoterRecord.of({host.name: disk for host, disk in disks.items()})
         quorum = self._quorum
@@ -167,7 +168,7 @@ class ReplicatedStore(Store):
     def _explain(self) -> str:
         quorum = self._quorum
         done = self._acknowledged if self._has_batch else self._promised()
-        missing = [host.name for host in self._addresses.of(quorum.voters & ~done)]
+        missing = [host.name for host in self._addresses.of(quorum.voters - done)]
         cause = "the newest copy has not arrived from another host"
         if missing and not quorum.is_reached(done):
             cause = (

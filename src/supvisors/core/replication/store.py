@@ -28,7 +28,7 @@ from supvisors.core.replication.replica import Replica
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 
 #: The time after which a master repeats its request, until it has waited for `PATIENCE_S`.
 RETRY_S: Final = 0.25
@@ -73,8 +73,8 @@ class Store(ABC):
         self._replica = Replica(shared)
         self.table = Table()
         self.is_departing = False
-        self._present: Mask = self._local.bit
-        self._away: Mask = 0
+        self._present = self._local.as_set
+        self._away = NO_ADDRESSES
         self._reported: TableState | None = None
         self._fetched_s = NEVER
         self._notice = ""
@@ -89,7 +89,7 @@ class Store(ABC):
         self._batch: Batch | None = None
         self._batch_count = 0
         self._answers: dict[Address, TableState] = {}
-        self._answered: Mask = 0
+        self._answered = NO_ADDRESSES
         self._waiting_s = self._clock.now
         self._retry_s: float | None = None
 
@@ -106,7 +106,7 @@ class Store(ABC):
 
     @property
     def due_s(self) -> float | None:
-        """When a turn is needed, or None."""
+        """The monotonic time at which the next iteration is needed, or None."""
         dues = (self._retry_s, self._replica.due_s)
         return min((at_s for at_s in dues if at_s is not None), default=None)
 
@@ -117,7 +117,7 @@ class Store(ABC):
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """What operators should know about the table."""
+        """The messages for operators about problems with the table."""
         notice = self._notice if self._clock.now < self._notice_s + NOTICE_S else ""
         return tuple(filter(None, (self.table.problem, notice)))
 
@@ -126,7 +126,7 @@ class Store(ABC):
         """Whether the cluster would keep its quorum as well as it can if this agent exited now."""
         if not self.is_departing or self._election.master is None:
             return True
-        is_voter = self._quorum.voters & self._local.bit != 0
+        is_voter = self._local in self._quorum.voters
         return self._batch is None and not (is_voter and self._quorum.should_shrink(self._away))
 
     def disk_of_promise(self, epoch: Vote | None) -> str | None:
@@ -138,7 +138,7 @@ class Store(ABC):
         record = self._replica.records.get(VOTERS_KEY)
         self._quorum.update(record if isinstance(record, VoterRecord) else None)
 
-    def advance(self, present: Mask, away: Mask, *, is_tick: bool) -> None:
+    def advance(self, present: AddressSet, away: AddressSet, *, is_tick: bool) -> None:
         """Act on the result of the election, before the orchestration acts.
 
         Args:
@@ -195,7 +195,7 @@ class Store(ABC):
 
     @property
     def _is_director(self) -> bool:
-        return self._quorum.directors & self._local.bit != 0
+        return self._local in self._quorum.directors
 
     @property
     def _has_batch(self) -> bool:
@@ -275,7 +275,7 @@ class Store(ABC):
         self._report()
 
     def _report(self) -> None:
-        """Tell the master what is on the disk, if that has changed."""
+        """Send the master the state of the local disk, if that has changed."""
         saved = self._replica.saved
         if saved is self._reported or saved.promise is None:
             return
@@ -337,7 +337,7 @@ class Store(ABC):
         if state.promise == epoch:
             if not self.table.is_writable:
                 self._answers[host] = state
-                self._answered |= host.bit
+                self._answered |= host.as_set
             self._take_acknowledgement(epoch, host, state)
         elif state.promise.epoch >= epoch.epoch:
             self._give_up(state.promise.epoch)
@@ -349,8 +349,8 @@ class Store(ABC):
     @property
     def _awaits_directors(self) -> bool:
         """Whether a reachable director has not reported its table, and may still do so."""
-        return (
-            not self._is_overdue and self._present & self._quorum.directors & ~self._answered != 0
+        return not self._is_overdue and bool(
+            (self._present & self._quorum.directors) - self._answered
         )
 
     def _is_retry_due(self) -> bool:
@@ -360,9 +360,9 @@ class Store(ABC):
         self._retry_s = self._clock.now + (SLOW_RETRY_S if self._is_overdue else RETRY_S)
         return True
 
-    def _fetch_newest(self, epoch: Vote, hosts: Mask) -> bool:
+    def _fetch_newest(self, epoch: Vote, hosts: AddressSet) -> bool:
         """Fetch the newest table of these hosts; return False if ours is as new."""
-        found = [(s.version, host) for host, s in self._answers.items() if host.bit & hosts]
+        found = [(s.version, host) for host, s in self._answers.items() if host in hosts]
         version, host = max(found, default=(NO_VERSION, self._local))
         if version <= self._replica.version:
             return False

@@ -23,7 +23,7 @@ from supvisors.core.records import VOTERS_KEY, VoterRecord
 from supvisors.core.replication.quorum import ANY_DISK
 from supvisors.core.replication.store import MOVE_EPOCH_STEP, PATIENCE_S, RETRY_S, Store
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 
 #: The stream is replaced by one snapshot when it has this many messages.
 STREAM_LENGTH_MAX: Final = 1000
@@ -42,7 +42,7 @@ class StreamStore(Store):
         self._length = 0
         self._stored = NO_VERSION
         self._error = ""
-        self._recorded_directors: Mask = 0
+        self._recorded_directors = NO_ADDRESSES
 
     def count_voters(self) -> None:
         """Let all directors count, whichever voters the table lists."""
@@ -68,7 +68,7 @@ class StreamStore(Store):
             self._waiting_s = self._clock.now
             self._operate()
 
-    def take(self, result: TableStreamRead | TableStreamWritten | TableStreamLost) -> None:
+    def handle_result(self, result: TableStreamRead | TableStreamWritten | TableStreamLost) -> None:
         """Handle the outcome of an operation, or the news that the stream was deleted."""
         epoch = self._epoch
         if isinstance(result, TableStreamLost):
@@ -165,9 +165,9 @@ class StreamStore(Store):
         return self._replica.version != NO_VERSION and not self._is_from_nats
 
     @property
-    def _missing_directors(self) -> Mask:
+    def _missing_directors(self) -> AddressSet:
         """The directors whose copies cannot be fetched yet. A response can precede heartbeats."""
-        return self._quorum.directors & ~(self._answered & self._present) & ~self._local.bit
+        return self._quorum.directors - (self._answered & self._present) - self._local.as_set
 
     @property
     def _needs_more_directors(self) -> bool:
@@ -175,7 +175,7 @@ class StreamStore(Store):
         directors = self._quorum.directors
         missing = self._missing_directors
         if self._is_from_other_store:
-            return 2 * missing.bit_count() >= directors.bit_count()
+            return 2 * len(missing) >= len(directors)
         return self._replica.version == NO_VERSION and self._replica.saved.is_lost and missing != 0
 
     def _is_outdated(self, stored: Version) -> bool:

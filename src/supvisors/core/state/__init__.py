@@ -1,1 +1,1 @@
-"""The known state: addresses, processes, applications."""
+"""The known state of addresses, processes and applications."""

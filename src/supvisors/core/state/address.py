@@ -1,10 +1,10 @@
-"""One machine per address of the list: is it there, and do we know its processes?
+"""The state machine of an address, and everything that this agent knows about the address.
 
-Invariants: an address changes state by a row of `TRANSITIONS` only; the records of the local
-tap are followed in one unbroken sequence per boot.
+An address changes state only through `TRANSITIONS`, and `cluster/membership.py` decides when to
+fire a trigger. A process snapshot can be loaded before the first heartbeat. In that case `CHECKED`
+is fired again after the heartbeat.
 
-What does not fit the table: a list may be loaded before the first beat. It is remembered, and
-`CHECKED` is fired again after the beat. When a trigger is due is `membership.py`'s to say.
+The records of the local tap must arrive in one unbroken sequence for each run of supervisord.
 """
 
 from __future__ import annotations
@@ -16,20 +16,20 @@ from typing import Final, Literal, NamedTuple
 
 from supvisors.core.inputs import ProcessListLoaded, TapRecord
 from supvisors.core.messages import Heartbeat, HostLost
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import AddressState, AddressStatus
 
 NEVER: Final = float("-inf")
 
 
 class AddressTrigger(Enum):
-    """A cause that moves an address; the value is the reason that a note gives."""
+    """An event that can change the state of an address. The value is the reason in the log."""
 
-    BEAT = "heartbeat received"
+    HEARTBEAT = "heartbeat received"
     CHECKED = "its process list was loaded"
     CHECK_FAILED = "its process list was not received in time"
     ABSENT = "no heartbeat arrived during startup"
-    TOLD = "the master cannot reach it either"
+    SILENT_FOR_MASTER = "the master cannot reach it either"
     NOT_EXPECTED = "it was shut down on purpose, so the cluster does not wait for it"
     INACTIVE = "heartbeat timed out and no other host can reach it"
     DIED = "its supervisord is dead and no host can reach its agent"
@@ -38,14 +38,14 @@ class AddressTrigger(Enum):
         "its supervisord died, but its agent is alive and monitors the programs that still run"
     )
     FENCED = "it was fenced"
-    LINK_CUT = "the connection to it was closed"
-    NAMES_US = "it has fenced this host, and isolation applies in both directions"
+    LINK_CLOSED = "the connection to it was closed"
+    FENCED_BY_PEER = "it has fenced this host, and isolation applies in both directions"
     UNFENCED = "it was unfenced"
-    FORGIVES_US = "it has unfenced this host"
+    UNFENCED_BY_PEER = "it has unfenced this host"
     REMOVED = "it was removed from the cluster"
 
 
-def _rows(
+def _transitions(
     trigger: AddressTrigger, after: AddressState, *befores: AddressState
 ) -> dict[tuple[AddressState, AddressTrigger], AddressState]:
     return {(before, trigger): after for before in befores}
@@ -53,51 +53,57 @@ def _rows(
 
 _UNKNOWN, _CHECKING, _RUNNING, _SILENT, _ISOLATING, _ISOLATED = AddressState
 
-#: Semantics, section 3. A pair that is not listed changes nothing.
+#: The next state for each state and trigger (semantics, section 3). Other pairs change nothing.
 TRANSITIONS: Final[Mapping[tuple[AddressState, AddressTrigger], AddressState]] = {
-    **_rows(AddressTrigger.BEAT, _CHECKING, _UNKNOWN, _SILENT),
-    **_rows(AddressTrigger.CHECKED, _RUNNING, _CHECKING),
-    **_rows(AddressTrigger.CHECK_FAILED, _SILENT, _CHECKING),
-    **_rows(AddressTrigger.ABSENT, _SILENT, _UNKNOWN),
-    **_rows(AddressTrigger.TOLD, _SILENT, _UNKNOWN),
-    **_rows(AddressTrigger.NOT_EXPECTED, _SILENT, _UNKNOWN),
-    **_rows(AddressTrigger.INACTIVE, _SILENT, _CHECKING, _RUNNING),
-    **_rows(AddressTrigger.DIED, _SILENT, _RUNNING),
-    **_rows(AddressTrigger.LEFT, _SILENT, _UNKNOWN, _CHECKING, _RUNNING),
-    **_rows(AddressTrigger.ORPHANED, _SILENT, _UNKNOWN, _CHECKING, _RUNNING),
-    **_rows(AddressTrigger.FENCED, _ISOLATING, _UNKNOWN, _CHECKING, _RUNNING, _SILENT),
-    **_rows(AddressTrigger.LINK_CUT, _ISOLATED, _ISOLATING),
-    **_rows(AddressTrigger.NAMES_US, _ISOLATED, _UNKNOWN, _CHECKING, _RUNNING, _SILENT, _ISOLATING),
-    **_rows(AddressTrigger.UNFENCED, _UNKNOWN, _ISOLATING, _ISOLATED),
-    **_rows(AddressTrigger.FORGIVES_US, _UNKNOWN, _ISOLATED),
-    **_rows(AddressTrigger.REMOVED, _ISOLATED, _UNKNOWN, _CHECKING, _RUNNING, _SILENT, _ISOLATING),
+    **_transitions(AddressTrigger.HEARTBEAT, _CHECKING, _UNKNOWN, _SILENT),
+    **_transitions(AddressTrigger.CHECKED, _RUNNING, _CHECKING),
+    **_transitions(AddressTrigger.CHECK_FAILED, _SILENT, _CHECKING),
+    **_transitions(AddressTrigger.ABSENT, _SILENT, _UNKNOWN),
+    **_transitions(AddressTrigger.SILENT_FOR_MASTER, _SILENT, _UNKNOWN),
+    **_transitions(AddressTrigger.NOT_EXPECTED, _SILENT, _UNKNOWN),
+    **_transitions(AddressTrigger.INACTIVE, _SILENT, _CHECKING, _RUNNING),
+    **_transitions(AddressTrigger.DIED, _SILENT, _RUNNING),
+    **_transitions(AddressTrigger.LEFT, _SILENT, _UNKNOWN, _CHECKING, _RUNNING),
+    **_transitions(AddressTrigger.ORPHANED, _SILENT, _UNKNOWN, _CHECKING, _RUNNING),
+    **_transitions(AddressTrigger.FENCED, _ISOLATING, _UNKNOWN, _CHECKING, _RUNNING, _SILENT),
+    **_transitions(AddressTrigger.LINK_CLOSED, _ISOLATED, _ISOLATING),
+    **_transitions(
+        AddressTrigger.FENCED_BY_PEER, _ISOLATED, _UNKNOWN, _CHECKING, _RUNNING, _SILENT, _ISOLATING
+    ),
+    **_transitions(AddressTrigger.UNFENCED, _UNKNOWN, _ISOLATING, _ISOLATED),
+    **_transitions(AddressTrigger.UNFENCED_BY_PEER, _UNKNOWN, _ISOLATED),
+    **_transitions(
+        AddressTrigger.REMOVED, _ISOLATED, _UNKNOWN, _CHECKING, _RUNNING, _SILENT, _ISOLATING
+    ),
 }
 
-#: States in which nothing that an address says changes anything.
-SHUT_OUT: Final = frozenset({_ISOLATING, _ISOLATED})
-#: States in which the stream of a peer counts, whatever it says of its supervisord.
+#: States in which the messages of an address are ignored.
+ISOLATED_STATES: Final = frozenset({_ISOLATING, _ISOLATED})
+#: States in which a peer's stream is applied, whether or not its supervisord is alive.
 _FOLLOWED: Final = frozenset({_CHECKING, _RUNNING})
-#: States in which nobody waits for an address any more.
-JUDGED: Final = frozenset({_RUNNING, _SILENT, _ISOLATED})
+#: States in which the cluster no longer waits for an address.
+SETTLED_STATES: Final = frozenset({_RUNNING, _SILENT, _ISOLATED})
 
 
 @dataclass(slots=True)
 class Liveness:
-    """The signs of life of an address; `Membership` writes them. Times are those of `now`, in s.
+    """The timestamps from which `Membership` decides whether an address is alive.
+
+    Times are values of `Clock.now`, in seconds.
 
     Attributes:
-        received_s: when it was heard last.
-        shared_s: when two peers or more heard it last, while it was not heard here.
-        reaches_us_s: when it last said that it hears this address.
-        renewed_s: when its agent was started again, while each of us heard the other.
-        unknown_s: since when it is waited for.
-        checking_s: since when its list is waited for.
-        asked_s: when that list was asked for; infinite while other lists come first.
-        grace_s: until when it is not judged.
-        gone_incarnation: of the agent that said good-bye for its supervisord.
-        is_forsaken: its supervisord died without an agent to report the programs that it left.
-        relay: the peer that we follow it through, None when we hear it ourselves.
-        is_isolated_mutually: it is isolated only because it fences this address.
+        received_s: when its last heartbeat arrived.
+        shared_s: when two or more peers last reached it while this host could not.
+        reaches_us_s: when it last reported that it receives this host's heartbeats.
+        renewed_s: when its agent restarted, if the address was usable at that time.
+        unknown_s: when this agent began to wait for it.
+        checking_s: when this agent began to wait for its process snapshot.
+        asked_s: when that snapshot was requested; infinite while the request is queued.
+        grace_s: the end of the grace period in which it is not marked as SILENT.
+        gone_incarnation: the agent that sent a leave notice for its supervisord.
+        is_abandoned: its supervisord died, and no agent reports the programs that still run.
+        relay: the peer that forwards its stream, or None if it is directly reachable.
+        is_isolated_mutually: it is isolated only because it has fenced this host.
     """
 
     received_s: float = NEVER
@@ -109,12 +115,12 @@ class Liveness:
     asked_s: float = NEVER
     grace_s: float = NEVER
     gone_incarnation: str | None = None
-    is_forsaken: bool = False
+    is_abandoned: bool = False
     relay: str | None = None
     is_isolated_mutually: bool = False
 
     def postpone(self, pause_s: float) -> None:
-        """Judge it as if the time in which we did not look had not passed."""
+        """Move the timeouts back by the length of a pause of this agent."""
         self.received_s += pause_s
         self.shared_s += pause_s
         self.reaches_us_s += pause_s
@@ -125,32 +131,32 @@ class Liveness:
 
 
 class PeerReport(NamedTuple):
-    """The word of a peer's last beat on other addresses; the sets are those of `PeerSets`.
+    """The state of other addresses according to a peer's last heartbeat; see `PeerSets`.
 
     Attributes:
-        heard_count: how many addresses it hears, its own included.
+        reachable_count: the number of addresses that the peer can reach, including itself.
     """
 
-    unheard: Mask = 0
-    late: Mask = 0
-    unlisted: Mask = 0
-    silent: Mask = 0
-    unknown: Mask = 0
-    heard_count: int = 1
+    unreachable: AddressSet = NO_ADDRESSES
+    late: AddressSet = NO_ADDRESSES
+    unlisted: AddressSet = NO_ADDRESSES
+    silent: AddressSet = NO_ADDRESSES
+    unknown: AddressSet = NO_ADDRESSES
+    reachable_count: int = 1
 
 
 @dataclass(slots=True)
 class StreamPosition:
-    """How far the records of an address were heard; `core/ingest/` writes it.
+    """How far the record stream of an address has been applied. `core/ingest/` updates it.
 
     Attributes:
-        boot: supervisord whose records are followed, None before its list is loaded.
-        seq: number of the last record seen of that supervisord.
-        number: number of its last process event that was seen, or that its list includes.
-        loaded_incarnation: of the agent whose list is loaded, None when none is.
-        reports_seq: number of the last record that its reports and `leaving` include.
+        boot: the ID of the supervisord run that is followed, or None before the first snapshot.
+        seq: the sequence number of the last record from that supervisord.
+        number: the number of the last process event that was received or covered by a snapshot.
+        loaded_incarnation: the agent whose snapshot is loaded, or None if there is none.
+        reports_seq: the last record that the address's reports and `leaving` include.
         leaving: why its supervisord is stopping all programs, or None if it is not.
-        has_gap: records of it are missing, and it was asked for them.
+        has_gap: records are missing and have been requested.
     """
 
     boot: str | None = None
@@ -162,16 +168,16 @@ class StreamPosition:
     has_gap: bool = False
 
     def invalidate(self) -> None:
-        """Let no record count until the whole list is fetched again."""
+        """Ignore further records until a new process snapshot is loaded."""
         self.loaded_incarnation = None
 
 
 @dataclass(slots=True)
 class Claims:
-    """The decisions that the agent of an address has announced; they count while it leads.
+    """The decisions that a peer has announced. They apply only while it is the master.
 
     Attributes:
-        lost: hosts by name; `HostLosses` writes them.
+        lost: the hosts that it has declared lost, by name. `HostLosses` updates it.
     """
 
     lost: dict[str, HostLost] = field(default_factory=dict)
@@ -179,17 +185,21 @@ class Claims:
 
 @dataclass(slots=True, eq=False)
 class Address:
-    """One entry of the address list. It is a key by its identity, and sorts in list order.
+    """One entry of the address list. Addresses are hashed by identity and sort in list order.
 
-    `StatusPublisher` writes `status`, and `Membership` the fields that come from heartbeats.
+    `StatusPublisher` updates `status`, and `Membership` updates the fields that come from
+    heartbeats.
 
     Attributes:
-        index, bit: its place in the address list, and the `Mask` of it alone.
-        remote_time_ms, local_time_ms: dates of its newest beat, in POSIX ms, 0 before the first.
-        status: the body that clients know, None before the first.
-        incarnation: identity of its agent, '' before its first beat; always so for the local one.
-        secret: of the witness of its supervisord, '' when none is known.
-        heartbeat: the last one, None before the first; always so for the local one.
+        index: the position in the address list.
+        as_set: the set that contains only this address.
+        remote_time_ms, local_time_ms: the time of its last heartbeat by its own clock and by the
+            local clock, in POSIX ms; 0 before the first.
+        status: the last published status, or None before the first.
+        incarnation: the ID of its agent's run; '' before its first heartbeat, and for the local
+            address.
+        secret: the secret for liveness probes of its supervisord, or '' if it is unknown.
+        heartbeat: its last heartbeat; None before the first, and for the local address.
     """
 
     name: str
@@ -205,21 +215,21 @@ class Address:
     liveness: Liveness = field(default_factory=Liveness)
     stream: StreamPosition = field(default_factory=StreamPosition)
     claims: Claims = field(default_factory=Claims)
-    bit: Mask = field(init=False)
+    as_set: AddressSet = field(init=False)
 
     def __post_init__(self) -> None:
-        self.bit = 1 << self.index
+        self.as_set = AddressSet(1 << self.index)
 
     def __lt__(self, other: Address) -> bool:
         return self.index < other.index
 
     def after(self, trigger: AddressTrigger) -> AddressState:
-        """Return the state to which a trigger leads; `AddressTable.fire` goes there."""
+        """Return the state to which a trigger would lead. `AddressTable.fire` makes the change."""
         return TRANSITIONS.get((self.state, trigger), self.state)
 
     @property
     def is_orphaned(self) -> bool:
-        """Whether its agent said last that its supervisord is dead and what still runs there."""
+        """Whether its agent last reported that it has outlived its supervisord."""
         heartbeat = self.heartbeat
         return heartbeat is not None and heartbeat.orphaned and heartbeat.leaving != "supervisord"
 
@@ -230,34 +240,34 @@ class Address:
 
     @property
     def is_followed(self) -> bool:
-        """Whether its list and its records count."""
+        """Whether its snapshots and records are applied."""
         return self.state in _FOLLOWED or (self.state is _SILENT and self.is_orphaned)
 
     @property
     def has_left(self) -> bool:
-        """Whether its supervisord said good-bye, and nothing was heard since."""
+        """Whether its supervisord was shut down, and no new agent has appeared since."""
         return self.liveness.gone_incarnation == self.incarnation
 
     @property
     def ahead_ms(self) -> int:
-        """How far its clock is ahead of the one here, or seemed to be when it was heard last."""
+        """How far its clock was ahead of the local clock at its last heartbeat."""
         return self.remote_time_ms - self.local_time_ms
 
-    def here_ms(self, date_ns: int) -> int:
-        """Return a date by its clock, in POSIX ns, as one by the clock here, in POSIX ms."""
-        return date_ns // 1_000_000 - self.ahead_ms
+    def to_local_ms(self, remote_ns: int) -> int:
+        """Convert a time by its clock, in POSIX ns, to a time by the local clock, in POSIX ms."""
+        return remote_ns // 1_000_000 - self.ahead_ms
 
-    def ago_s(self, date_ns: int, wall_ns: int) -> float:
-        """Return how long ago a date by its clock is, at a date by ours; both in POSIX ns."""
-        return (wall_ns // 1_000_000 - self.here_ms(date_ns)) / 1000
+    def ago_s(self, remote_ns: int, wall_ns: int) -> float:
+        """Return the age of a time by its clock, given the local time. Both are in POSIX ns."""
+        return (wall_ns // 1_000_000 - self.to_local_ms(remote_ns)) / 1000
 
-    def date(self, remote_ms: int, local_ms: int) -> None:
-        """Remember the dates of its newest beat, by its clock and by ours, in POSIX ms."""
+    def set_times(self, remote_ms: int, local_ms: int) -> None:
+        """Record the time of its last heartbeat by its own and the local clock, in POSIX ms."""
         self.remote_time_ms = remote_ms
         self.local_time_ms = local_ms
 
     def forget(self) -> None:
-        """Know nothing of its agent any more: the next one under this name is another host's."""
+        """Discard all data about its agent, because another host may use the name next."""
         self.remote_time_ms = 0
         self.local_time_ms = 0
         self.status = None
@@ -269,17 +279,17 @@ class Address:
         self.claims = Claims()
 
     def introduce(self, incarnation: str, secret: str) -> None:
-        """Take from a peer the identity of an agent whose beats were not heard here."""
+        """Set the identity of its agent from another peer's report instead of a heartbeat."""
         self.incarnation = incarnation
         self.secret = secret
         if self.heartbeat is not None:
             self.heartbeat = replace(self.heartbeat, number=0)
 
     def load(self, loaded: ProcessListLoaded) -> None:
-        """Follow the supervisord of a process list, from the record that the list includes.
+        """Set the stream position to the last record that a process snapshot covers.
 
         Raises:
-            AssertionError: the list is older than what was seen of the same supervisord.
+            AssertionError: the snapshot is older than a record of the same supervisord run.
         """
         assert loaded.boot != self.stream.boot or loaded.seq >= self.stream.seq, (
             f"the process list of {self.name} is true at record {loaded.seq}, "
@@ -290,11 +300,11 @@ class Address:
         self.stream.number = loaded.number
 
     def follow(self, record: TapRecord) -> None:
-        """Accept the next record of the local supervisord.
+        """Advance the stream position to the next record of the local supervisord.
 
         Raises:
-            AssertionError: it is not the next one. The link promises order, and says what is
-                lost by a new list, so that a hole here is a mistake of ours.
+            AssertionError: the record is out of sequence. The tap preserves order and sends a new
+                snapshot after any loss, so a gap is an internal error.
         """
         assert self.stream.boot is not None, (
             f"record {record.seq} of {self.name} came before its process list was loaded"
@@ -309,10 +319,10 @@ class Address:
         self.stream.seq = record.seq
 
     def body(self, loading: int) -> AddressStatus:
-        """Return its status, with the dates of its newest beat.
+        """Return its status, with the times of its last heartbeat.
 
         Args:
-            loading: in percent, in [0;100].
+            loading: a percentage from 0 to 100.
         """
         return AddressStatus(
             self.name, self.state, self.remote_time_ms, self.local_time_ms, loading

@@ -1,6 +1,6 @@
-"""All addresses of the site.
+"""The table of all addresses of the cluster.
 
-Invariants: an address keeps its index for the life of the agent, also while it is removed.
+An address keeps its index as long as the agent runs, even while it is removed.
 """
 
 from __future__ import annotations
@@ -8,16 +8,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from supvisors.core.state.address import Address, AddressTrigger
-from supvisors.core.state.mask import Mask, indexes
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import AddressState
 
 
 class AddressTable:
-    """The addresses in list order. Names come from outside; inside, the `Address` is the key.
+    """The addresses in list order. Inputs use names; within the core, the `Address` is the key.
 
     Attributes:
-        local: the address whose agent this is.
-        all, others: the sets of all addresses, and of the peers.
+        local: the address of this agent.
+        all: the set of all addresses.
+        others: the set of all peers.
         is_alone: there has never been a peer.
 
     Raises:
@@ -29,13 +30,14 @@ class AddressTable:
         assert local in names, f"{local} is not in the address list: {names}"
         self._by_index = [Address(name, index) for index, name in enumerate(names)]
         self._by_name = {address.name: address for address in self._by_index}
-        #: with those that were removed: an answer or a plan may still name one
+        #: Includes removed addresses, because a response or a plan may still refer to them.
         self._ever = dict(self._by_name)
         self.local = self._by_name[local]
-        self.all: Mask = (1 << len(names)) - 1
-        self.others: Mask = self.all & ~self.local.bit
+        self.all = AddressSet.below(len(names))
+        self.others = self.all - self.local.as_set
         self.is_alone = not self.others
-        self._by_state = [self.all if s is AddressState.UNKNOWN else 0 for s in AddressState]
+        self._by_state = [NO_ADDRESSES] * len(AddressState)
+        self._by_state[AddressState.UNKNOWN] = self.all
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -44,7 +46,7 @@ class AddressTable:
 
     @property
     def peers(self) -> tuple[Address, ...]:
-        """The addresses that are not ours."""
+        """All addresses except the local one."""
         return tuple(address for address in self if address is not self.local)
 
     @property
@@ -53,25 +55,29 @@ class AddressTable:
         return self._by_index
 
     def add(self, name: str) -> Address:
-        """List an address as UNKNOWN: at the end, or where it stood before it was removed."""
+        """Add an address as UNKNOWN, at its former index if it had one, otherwise at the end."""
         assert name not in self._by_name, f"{name} is listed already"
         address = self._ever.get(name)
         if address is None:
-            address = self._ever[name] = self._by_name[name] = Address(name, len(self._by_index))
+            address = Address(name, len(self._by_index))
+            self._ever[name] = address
+            self._by_name[name] = address
             self._by_index.append(address)
         else:
             address.forget()
-            self._by_name = {a.name: a for a in self.of(self.all | address.bit)}
-        self.all, self.others = self.all | address.bit, self.others | address.bit
+            self._by_name = {a.name: a for a in self.of(self.all | address.as_set)}
+        self.all |= address.as_set
+        self.others |= address.as_set
         self.is_alone = False
         self.put(address, AddressState.UNKNOWN)
         return address
 
     def remove(self, peer: Address) -> None:
-        """List a peer no more; no set has it from now on."""
+        """Remove a peer from the table and its sets. The index stays reserved."""
         del self._by_name[peer.name]
-        self.all, self.others = self.all & ~peer.bit, self.others & ~peer.bit
-        self._by_state[peer.state] &= ~peer.bit
+        self.all -= peer.as_set
+        self.others -= peer.as_set
+        self._by_state[peer.state] -= peer.as_set
 
     def __iter__(self) -> Iterator[Address]:
         return iter(self._by_name.values())
@@ -83,11 +89,11 @@ class AddressTable:
         return self._ever[name]
 
     def get(self, name: str) -> Address | None:
-        """Return an address by its name, None when it is not listed."""
+        """Return the address with this name, or None if it is not listed."""
         return self._by_name.get(name)
 
     def peer(self, name: str) -> Address | None:
-        """Return a peer by its name, None for the local address and for one that is not listed."""
+        """Return the peer with this name, or None if the name is local or not listed."""
         address = self._by_name.get(name)
         return address if address is not self.local else None
 
@@ -95,39 +101,41 @@ class AddressTable:
         """Return the peers that are RUNNING."""
         return self.of(self.in_state(AddressState.RUNNING) & self.others)
 
-    def of(self, mask: Mask) -> list[Address]:
+    def of(self, addresses: AddressSet) -> list[Address]:
         """Return the addresses of a set, in list order."""
-        return [self._by_index[index] for index in indexes(mask)] if mask else []
+        if addresses is NO_ADDRESSES:  # the usual case
+            return []
+        return [self._by_index[index] for index in addresses.indexes()]
 
-    def each(self, mask: Mask) -> Iterator[Address]:
-        """Yield what `of` returns, for a caller that may need only the first ones."""
-        return map(self._by_index.__getitem__, indexes(mask))
+    def each(self, addresses: AddressSet) -> Iterator[Address]:
+        """Like `of`, but lazy, for callers that may need only the first addresses."""
+        return map(self._by_index.__getitem__, addresses.indexes())
 
-    def mask(self, names: Iterable[str]) -> Mask:
-        """Return the set of those names that are listed."""
-        mask = 0
+    def set_of(self, names: Iterable[str]) -> AddressSet:
+        """Return the set of the addresses with these names, ignoring unknown names."""
+        addresses = NO_ADDRESSES
         for name in names:
             if (address := self._by_name.get(name)) is not None:
-                mask |= address.bit
-        return mask
+                addresses |= address.as_set
+        return addresses
 
-    def in_state(self, *states: AddressState) -> Mask:
-        """Return the addresses that are in one of these states, ours included."""
-        mask = 0
-        for state in states:
-            mask |= self._by_state[state]
-        return mask
+    def in_state(self, state: AddressState, *more_states: AddressState) -> AddressSet:
+        """Return the addresses that are in one of these states, including the local one."""
+        addresses = self._by_state[state]
+        for other in more_states:
+            addresses |= self._by_state[other]
+        return addresses
 
     def fire(self, address: Address, trigger: AddressTrigger) -> bool:
-        """Move an address by its table; return whether its state changed."""
+        """Apply a trigger to an address, and return whether its state changed."""
         state = address.after(trigger)
-        if state is address.state or not address.bit & self.all:
+        if state is address.state or address not in self.all:
             return False
         self.put(address, state)
         return True
 
     def put(self, address: Address, state: AddressState) -> None:
-        """Let an address be in a state; without `fire` that is for copies of a view."""
-        self._by_state[address.state] &= ~address.bit
-        self._by_state[state] |= address.bit
+        """Set the state of an address. Only dry runs should call this directly; use `fire`."""
+        self._by_state[address.state] -= address.as_set
+        self._by_state[state] |= address.as_set
         address.state = state

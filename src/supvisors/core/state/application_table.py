@@ -1,6 +1,6 @@
-"""The state of each application, from the states of its processes.
+"""Derives the state of each application from the states of its processes.
 
-It is kept in counters, so that a change costs the same whatever the size of the application.
+The table keeps counters, so the cost of a change does not depend on the size of the application.
 """
 
 from __future__ import annotations
@@ -49,8 +49,8 @@ class Progress(NamedTuple):
     """The part of a program's status that is derived from its slots.
 
     Attributes:
-        ordered: STARTING or STOPPING while it has its part to do in a start or a stop of the whole
-            application, otherwise None.
+        ordered: STARTING or STOPPING while a start or stop of the whole application is waiting for
+            this program, otherwise None.
         has_completed: it has exited as expected, even if its supervisord has since forgotten that.
         lacks_replica: it runs, but not on every host on which it should.
     """
@@ -72,7 +72,7 @@ class Share(NamedTuple):
     is_minor_failure: bool
 
 
-#: There are few different shares, and tens of thousands of processes.
+#: Instances are reused, because tens of thousands of processes have only a few distinct shares.
 _share: Final = cache(Share)
 
 
@@ -101,7 +101,7 @@ class Tally:
         return not any(self.by_state)
 
     def add(self, share: Share, number: int) -> None:
-        """Count a process in (`number` = 1) or out (-1)."""
+        """Add a process to the sums (`number` is 1) or subtract it (`number` is -1)."""
         self.by_state[share.state] += number
         if share.ordered is not None:
             self.ordered[share.ordered] += number
@@ -122,7 +122,7 @@ class Tally:
         return ApplicationState.STOPPED
 
     def refresh(self, name: str) -> bool:
-        """Bring the status up to date, `name` being the application's; return if it changed."""
+        """Update the status of the application `name`, and return whether it changed."""
         state = self._state()
         can_fail = state in _CAN_FAIL
         major = can_fail and self.major_failures > 0
@@ -145,19 +145,20 @@ class ApplicationTable:
         self._tallies: dict[str, Tally] = {}
 
     def count(self, name: str, before: Share | None, after: Share | None) -> None:
-        """Replace the share of a process. None stands for a process that is new, or gone."""
+        """Replace the share of a process. `before` is None if it is new, `after` if it is gone."""
         tally = self._tallies.get(name)
         if tally is None:
-            tally = self._tallies[name] = Tally()
+            tally = Tally()
+            self._tallies[name] = tally
         if before is not None:
             tally.add(before, -1)
         if after is not None:
             tally.add(after, 1)
 
     def refresh(self, name: str) -> ApplicationStatus | None:
-        """Return the status of an application when it changed or is new, else None.
+        """Return the status of an application if it is new or has changed, otherwise None.
 
-        An application without a process is forgotten, its last status being STOPPED.
+        An application without processes is removed, and its last status is STOPPED.
         """
         tally = self._tallies[name]
         changed = tally.refresh(name)
@@ -166,11 +167,11 @@ class ApplicationTable:
         return tally.status if changed else None
 
     def exists(self, name: str) -> bool:
-        """Tell whether an application has a process."""
+        """Return whether an application has a process."""
         return name in self._tallies
 
     def statuses(self) -> list[ApplicationStatus]:
-        """Return what clients know of each application, by name."""
+        """Return the last published status of each application, sorted by name."""
         known = (tally.status for tally in self._tallies.values())
         return sorted(
             (status for status in known if status is not None),

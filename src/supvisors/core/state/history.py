@@ -1,9 +1,7 @@
-"""The last changes of each process, with their causes in words.
+"""Records the last `TRANSITIONS_MAX` state changes of each process, oldest first.
 
-Invariants: the last `TRANSITIONS_MAX` changes of a process are kept, oldest first.
-
-The words come from the supervisord of the address: who started or stopped it (`ProcessInfo.cause`)
-and how its run ended (`ExitFacts`).
+Each change has a readable cause, which is built from the data that supervisord reports: who started
+or stopped the process (`ProcessInfo.cause`) and how it exited (`ExitFacts`).
 """
 
 from __future__ import annotations
@@ -21,19 +19,19 @@ TRANSITIONS_MAX: Final = 8
 def remember(
     process: Process, address: Address, before: ProcessInfo | None, info: ProcessInfo
 ) -> None:
-    """Take note of a change of a process on an address."""
+    """Record a state change of a process on an address."""
     state_before = before.state if before is not None else None
     _add(process, Transition(info.event_ns, address.name, state_before, info.state, why(info)))
 
 
 def remember_loss(process: Process, address: Address, before: ProcessState) -> None:
-    """Take note that an address where a process was present is lost.
+    """Record that a host on which the process was present is lost.
 
     Args:
-        before: its state there until then.
+        before: the last state of the process on that host.
     """
     lost = process.forced[address]
-    at_ns = lost.since_ns + address.ahead_ms * NS_PER_MS  # as that address would date it
+    at_ns = lost.since_ns + address.ahead_ms * NS_PER_MS  # by the lost host's clock
     _add(process, Transition(at_ns, address.name, before, ProcessState.UNKNOWN, lost.why))
 
 
@@ -42,7 +40,7 @@ def _add(process: Process, change: Transition) -> None:
 
 
 def why(info: ProcessInfo) -> str:
-    """Return in words why an address tells this of a process."""
+    """Return the reason for a process's state as readable text."""
     if info.state is ProcessState.EXITED:
         return describe_exit(info.exit) + (", Supervisor starts it again" if info.again else "")
     if info.state is ProcessState.BACKOFF:
@@ -57,9 +55,9 @@ def describe_exit(facts: ExitFacts | None) -> str:
     if facts is None:
         return "it ended"
     if facts.signal is not None:
-        words = f"signal {facts.signal}"
+        text = f"signal {facts.signal}"
     elif facts.code is not None:
-        words = f"exit code {facts.code}"
+        text = f"exit code {facts.code}"
     else:
         return facts.spawn_error or "it was not spawned"
-    return words if facts.run_time_ms is None else f"{words} after {facts.run_time_ms / 1000:.1f} s"
+    return text if facts.run_time_ms is None else f"{text} after {facts.run_time_ms / 1000:.1f} s"

@@ -1,7 +1,8 @@
-"""One process: what each address says of it, and what follows from all of that.
+"""One process: the information from each address, and the state that is merged from it.
 
-Invariants: the merged state depends on the set of infos alone, not on the order in which they
-came (semantics, section 5). So agents that heard the same in another order agree.
+The merged state depends only on the latest `ProcessInfo` of each address, not on the order of
+arrival (semantics, section 5). Agents that receive the same records in a different order therefore
+agree.
 """
 
 from __future__ import annotations
@@ -15,11 +16,11 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.state.address import Address
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.application_table import Share
-from supvisors.core.state.mask import Mask, lowest, with_member
 from supvisors.model import (
+    DEFAULT_TIMING,
     PRESENT_STATES,
-    USUAL_TIMING,
     ProcessInfo,
     ProcessRule,
     ProcessState,
@@ -36,12 +37,12 @@ _PRECEDENCE: Final = (
     ProcessState.STOPPING,
 )
 
-#: States in which there is a UNIX process. Supervisor clears a pid only after it has told the
-#: end, so that a pid in another state is the one of a process that is gone.
+#: States in which a UNIX process exists. Supervisor clears the PID only after it has reported the
+#: exit, so a PID in any other state is stale.
 SPAWNED_STATES: Final = PRESENT_STATES - {ProcessState.BACKOFF}
 
 _COUNT_BITS: Final = 20
-#: What one address in such a state adds to the counts, which share one number.
+#: `Process._counts` packs one counter per state into an integer. This is each counter's unit.
 _UNITS: Final = {state: 1 << _COUNT_BITS * place for place, state in enumerate(_PRECEDENCE)}
 _NOWHERE: Final[frozenset[Address]] = frozenset()
 _NOT_FORCED: Final[Mapping[Address, LostHostState]] = {}
@@ -54,13 +55,13 @@ NEVER_NS: Final = -1
 
 @dataclass(frozen=True, slots=True)
 class LostHostState:
-    """A state that was concluded, not reported: its host was lost.
+    """The state that is assumed for a process because its host was lost.
 
     Attributes:
-        at_ns: what it counts as in POSIX ns, whatever the clock of the host says: a newer event
-            of the process elsewhere counts more.
-        since_ns: date of the conclusion in POSIX ns.
-        why: in words.
+        at_ns: the POSIX time, in ns, that is compared with events of the process on other hosts.
+            The newest one determines the merged state.
+        since_ns: when the host was declared lost, in POSIX ns.
+        why: a readable reason.
     """
 
     state: ProcessState
@@ -74,7 +75,8 @@ class Override:
     """Why a process that runs nowhere is shown as FATAL, although no supervisord reports that.
 
     Attributes:
-        after_ns: the POSIX time of its newest info when this was concluded. A newer one prevails.
+        after_ns: the POSIX time of its newest info when the override was set. A newer info cancels
+            the override.
     """
 
     why: str
@@ -83,10 +85,10 @@ class Override:
 
 @dataclass(frozen=True, slots=True)
 class ProcessOnAddress:
-    """The info of one address on one process.
+    """The information about a process on one address.
 
     Attributes:
-        lost: what was concluded since it is lost, None for nothing.
+        lost: the assumed state if the host is lost, otherwise None.
         decided: why the process is shown as FATAL, if no supervisord reports that; otherwise ''.
     """
 
@@ -98,26 +100,26 @@ class ProcessOnAddress:
 
 @dataclass(slots=True, eq=False)
 class Process:
-    """One process with all that is known of it.
+    """Everything that is known about one process, across all addresses.
+
+    `present`, `absent`, `returning` and `newest` are derived from `infos`. They are stored so that
+    the cost of a change does not depend on the number of addresses. Empty collections are shared,
+    because a director has tens of thousands of processes and an empty set takes 200 bytes.
 
     Attributes:
-        rule: what the operator declares about it, or the default.
-        managed: the rules name its application.
-        infos: the last info of each address that knows it.
-        present: the addresses where it is present, ascending.
-        absent: the addresses that know it and where it is not present.
-        returning: those where it has ended, and its supervisord is about to start it again.
-        newest_ns, newest: POSIX date and address of the newest info; None without any.
-        forced: for the hosts that are lost, what counts in the place of their
-            infos. What such a host says itself ends it.
-        decided: applies while it runs nowhere.
-        history: its last changes, oldest first; empty until the first is heard.
-        status: the body that clients know, None before the first.
-        counted: as what its application counts it, None for nothing.
-
-    `present`, `absent`, `returning` and `newest` follow from `infos`. They are kept so that a
-    change costs the same however many addresses know the process. A director has tens of thousands
-    of these objects, and each empty set of their own would take 200 bytes.
+        rule: its rule from the rules file, or the default rule.
+        managed: whether the rules name its application.
+        infos: the last info from each address that has the process.
+        present: the addresses where it is in one of `PRESENT_STATES`, in list order.
+        absent: the other addresses that have the process.
+        returning: the addresses where it has exited and supervisord is about to restart it.
+        newest_ns, newest: the POSIX time and the address of the newest info. `newest` is None if
+            there is no info.
+        forced: the assumed state on each lost host, until that host reports again.
+        decided: an override that applies while the process runs nowhere.
+        history: its last state changes, oldest first.
+        status: the last published status, or None before the first.
+        counted: its current share in its application's counters, or None if it has none.
     """
 
     group: str
@@ -126,7 +128,7 @@ class Process:
     managed: bool = False
     infos: dict[Address, ProcessInfo] = field(init=False, default_factory=dict)
     present: list[Address] = field(init=False, default_factory=list)
-    absent: Mask = field(init=False, default=0)
+    absent: AddressSet = field(init=False, default=NO_ADDRESSES)
     returning: frozenset[Address] = field(init=False, default=_NOWHERE)
     _names: tuple[str, ...] = field(init=False, default=())
     _counts: int = field(init=False, default=0)
@@ -149,21 +151,21 @@ class Process:
 
     @property
     def in_conflict(self) -> bool:
-        """Whether it runs more often than its rule wants (semantics, section 5)."""
+        """Whether it runs on more hosts than its rule allows (semantics, section 5)."""
         return self.managed and self.rule.single and len(self.awake) > 1
 
     @property
     def alive(self) -> list[Address]:
-        """The addresses where it is present, or will be again by itself, ascending."""
+        """The addresses where it is present or about to be restarted, in list order."""
         return sorted([*self.present, *self.returning]) if self.returning else self.present
 
     def is_alive_at(self, address: Address) -> bool:
-        """Tell whether an address is among `alive`."""
+        """Return whether an address is in `alive`."""
         return _is_present(self.infos.get(address)) or address in self.returning
 
     @property
     def awake(self) -> list[Address]:
-        """The addresses where it is alive and not about to be stopped, ascending."""
+        """The addresses where it is alive and not STOPPING, in list order."""
         if self._counts < _UNITS[ProcessState.STOPPING]:
             return list(self.alive)
         infos = self.infos
@@ -179,7 +181,7 @@ class Process:
 
     @property
     def cause(self) -> str:
-        """Why it is in its state: decided by the master, lost with its host, or as was told."""
+        """The reason for its state: an override, the loss of its host, or the reported cause."""
         if self.decision or self.newest is None:
             return self.decision
         address = self.newest if self.present else self._last
@@ -188,21 +190,21 @@ class Process:
 
     @property
     def _last(self) -> Address:
-        """The address whose word is the newest: that it is lost counts as one."""
+        """The address with the newest event. The loss of a host counts as an event."""
         assert self.newest is not None, f"no address knows {self.namespec}"
         if not self.forced:
             return self.newest
-        said = [(forced.at_ns, address) for address, forced in self.forced.items()]
-        return max((self.newest_ns, self.newest), *said)[1]
+        losses = [(forced.at_ns, address) for address, forced in self.forced.items()]
+        return max((self.newest_ns, self.newest), *losses)[1]
 
     def put(self, address: Address, info: ProcessInfo | None) -> int:
-        """Set what an address says, None for nothing.
+        """Set the info from an address, or remove it if `info` is None.
 
-        Infos of one address come in the sequence of its records: the last one replaces the one
-        before, whatever its date.
+        The infos of one address arrive in order, so each replaces the previous one regardless of
+        its timestamp.
 
         Returns:
-            on how many addresses more it is present now: 1, 0 or -1.
+            the change in the number of addresses where the process is present: 1, 0 or -1.
         """
         before = self.infos.pop(address, None)
         if address in self.forced:
@@ -216,7 +218,7 @@ class Process:
             self.present[place : place + was] = [address] * now
             self._names = self._names[:place] + (address.name,) * now + self._names[place + was :]
         if (before is not None and not was) != (info is not None and not now):
-            self.absent = with_member(self.absent, address.bit, info is not None and not now)
+            self.absent = self.absent.with_member(address, info is not None and not now)
         if before is not None:
             self._counts -= _UNITS.get(before.state, 0)
         if info is not None:
@@ -233,14 +235,14 @@ class Process:
         return now - was
 
     def _is_newest(self, address: Address, info: ProcessInfo) -> bool:
-        """Tell whether no info is newer; of one date, the last in list order counts."""
+        """Return whether no other info is newer. In a tie, the last address in the list wins."""
         newest = self.newest.index if self.newest is not None else -1
         return (info.event_ns, address.index) >= (self.newest_ns, newest)
 
     def body(self) -> ProcessStatus:
-        """Return its status; UNKNOWN and nowhere when no address knows it any more."""
+        """Return its status. It is UNKNOWN if no address has the process any more."""
         if not self.infos:
-            assert self.status is not None, f"nobody ever knew {self.group}:{self.name}"
+            assert self.status is not None, f"no host ever had {self.group}:{self.name}"
             last_s = self.status.last_event_time_s
             return ProcessStatus(self.group, self.name, ProcessState.UNKNOWN, True, last_s)
         state, expected = self._merged()
@@ -254,13 +256,14 @@ class Process:
         )
 
     def _merged(self) -> tuple[ProcessState, bool]:
-        """Return its state over all addresses, and whether its exit is expected.
+        """Return the merged state, and whether its exit was expected (semantics, section 5).
 
-        Source: semantics, section 5. It is the state where it is present, the most alive first;
-        when it is nowhere, that of the newest info, a forced one in its place.
+        If the process is present anywhere, `_PRECEDENCE` selects the state. Otherwise the newest
+        info or assumed state applies.
         """
         if self._counts:
-            return _PRECEDENCE[(lowest(self._counts).bit_length() - 1) // _COUNT_BITS], True
+            lowest_bit = self._counts & -self._counts
+            return _PRECEDENCE[(lowest_bit.bit_length() - 1) // _COUNT_BITS], True
         if self.decided is not None and self.newest_ns <= self.decided.after_ns:
             return ProcessState.FATAL, True
         last = self._last
@@ -269,19 +272,14 @@ class Process:
         return self.infos[last].state, self.infos[last].expected
 
 
-def date_ns(info: ProcessInfo | None) -> int:
-    """Return the POSIX date of an info, 0 without one."""
-    return info.event_ns if info is not None else 0
-
-
 def _is_present(info: ProcessInfo | None) -> bool:
     return info is not None and info.state in PRESENT_STATES
 
 
 def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInfo:
-    """Return what an address says of a process after a change of it.
+    """Return the info of a process after a state change.
 
-    How its last run ended is kept through the next one.
+    The details of the previous exit are kept during the next run.
     """
     state = change.state
     exit_facts = change.exit
@@ -298,5 +296,5 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
         change.cause,
         change.restarts,
         change.again,
-        before.timing if before is not None else USUAL_TIMING,
+        before.timing if before is not None else DEFAULT_TIMING,
     )

@@ -1,7 +1,7 @@
-"""All processes that any address knows, as all addresses together see them.
+"""The table of all processes on all addresses.
 
-Invariants: the loading of an address is the sum over what is present there; the conflicts are
-those whose rule says so, whatever came before.
+The table also maintains the loading of each address, which is the sum over the processes present
+there, and the set of conflicts. Both depend only on the current infos and rules.
 """
 
 from __future__ import annotations
@@ -36,30 +36,27 @@ from supvisors.model import (
 
 
 class ChangeFeed:
-    """The managed processes that have changed, for one reader."""
+    """Collects the namespecs of changed managed processes for one consumer."""
 
     def __init__(self) -> None:
         self._names: set[str] = set()
 
     def add(self, namespec: str) -> None:
-        """Take note that a process has changed, or is gone."""
+        """Record that a process has changed or was removed."""
         self._names.add(namespec)
 
     def take(self) -> set[str]:
-        """Return the namespecs since the last call."""
+        """Return and clear the collected namespecs."""
         names = self._names
         self._names = set()
         return names
 
 
 class ProcessTable:
-    """All processes that any address knows.
-
-    Args:
-        rules: what operators declare.
+    """All processes that exist on any address.
 
     Attributes:
-        conflicts: those that run more often than their rule wants, in no order.
+        conflicts: the processes that run on more hosts than their rule allows.
     """
 
     def __init__(self, addresses: AddressTable, rules: RuleBook) -> None:
@@ -67,7 +64,7 @@ class ProcessTable:
         self._rules = rules
         self._groups: dict[str, dict[str, Process]] = {}
         self._loadings: defaultdict[Address, int] = defaultdict(int)
-        #: a set would take three times the memory
+        #: The inner dicts are used as sets, because a set would take three times the memory.
         self._known: defaultdict[Address, dict[Process, None]] = defaultdict(dict)
         self._feeds: list[ChangeFeed] = []
         self._listed: dict[tuple[Address, str], None] = {}
@@ -98,26 +95,26 @@ class ProcessTable:
         return in_order(self._known[address])
 
     def find(self, named: str) -> Process | None:
-        """Return a process by its namespec, None when nobody knows it."""
+        """Return the process with this namespec, or None if no host has it."""
         group, _, name = named.partition(":")
         return self._groups.get(group, {}).get(name)
 
     def find_all(self, names: Iterable[str]) -> list[Process]:
-        """Return the processes of those namespecs that anybody knows, by application and name."""
+        """Return the known processes with these namespecs, sorted by application and name."""
         return in_order(filter(None, map(self.find, names)))
 
     def loading(self, address: Address) -> int:
-        """Return the sum of the expected loadings of what is present there, in [0;100] %."""
+        """Return the total expected loading of an address in percent, capped at 100."""
         return min(100, self._loadings[address])
 
     def override(self, namespec: str, why: str) -> None:
-        """Show a process as FATAL until a newer event of it arrives, or with '' no longer."""
+        """Show a process as FATAL until its next event. An empty `why` removes the override."""
         process = self.find(namespec)
         if process is not None:
             process.decided = Override(why, process.newest_ns) if why else None
 
     def reread(self, rules: RuleBook) -> None:
-        """Let other rules be in force. Callers that keep counters must recount."""
+        """Switch to new rules. Callers that keep counters must recount."""
         self._rules = rules
         self._loadings.clear()
         self.conflicts.clear()
@@ -128,10 +125,10 @@ class ProcessTable:
             self._touch(process)
             for address in process.present:
                 self._loadings[address] += process.rule.expected_loading
-            self._judge_conflict(process)
+            self._update_conflict(process)
 
     def load_of(self, address: Address) -> int:
-        """Return the sum of the expected loadings of what is present there, in %, over 100 too."""
+        """Return the total expected loading of an address in percent, which may exceed 100."""
         return self._loadings[address]
 
     @property
@@ -151,7 +148,7 @@ class ProcessTable:
         return self._rules.process(application, name)
 
     def replica_at(self, namespec: str, host: str) -> str:
-        """Return the replica that a program's copy on a host is, or '' for a single instance."""
+        """Return the replica name of a program on a host, or '' for a single-instance program."""
         is_managed = self._rules.is_managed(namespec.partition(":")[0])
         return "" if is_managed and self.program_rule(namespec).single else host
 
@@ -161,16 +158,16 @@ class ProcessTable:
 
     @property
     def applications(self) -> list[str]:
-        """The applications that anybody knows, by name."""
+        """The names of all known applications, sorted."""
         return sorted(self._groups)
 
     def change(
         self, address: Address, change: ProcessChanged
     ) -> tuple[Process, ProcessInfo | None]:
-        """Take note of a change on an address.
+        """Apply a state change on an address.
 
         Returns:
-            the process, and what the address said of it before, None when it did not know it.
+            the process, and its previous info on that address, or None if it had none.
         """
         process = self._find_or_create(change.group, change.name)
         before = process.infos.get(address)
@@ -182,15 +179,15 @@ class ProcessTable:
     def replace(
         self, address: Address, infos: Iterable[ProcessInfo], group: str | None = None
     ) -> list[Process]:
-        """Replace all that an address says, or all that it says of one group.
+        """Replace all infos of an address, or only those of one group.
 
         Returns:
-            the processes of which it says something else now, those that it no longer knows
-            included. They come in the order of `infos`, then by application and name.
+            the processes whose info changed, in the order of `infos`, followed by those that the
+            address no longer has, sorted by application and name.
         """
         touched = []
         kept = set()
-        for info in map(_as_kept, infos):
+        for info in map(_normalised, infos):
             process = self._find_or_create(info.group, info.name)
             if address in process.forced or process.infos.get(address) != info:
                 self._put(address, process, info)
@@ -206,28 +203,28 @@ class ProcessTable:
         return touched
 
     def take_listed(self) -> Iterable[tuple[Address, str]]:
-        """Return the host and namespec of all that `replace` has changed since the last call."""
+        """Return the host and namespec of each change made by `replace` since the last call."""
         listed = self._listed
         self._listed = {}
         return listed
 
     def infos_of(self, address: Address) -> tuple[ProcessInfo, ...]:
-        """Return what an address says of its processes, by application and name."""
+        """Return the infos of an address, sorted by application and name."""
         return tuple(process.infos[address] for process in self.known_to(address))
 
     def lose(self, address: Address, at_ns: int, left: bool = False) -> list[Process]:
-        """Take note that a host is lost, with all that was alive there.
+        """Set the assumed state of every process that was alive on a lost host.
 
-        What was not keeps its last state. A process that has no address left is FATAL
-        when it was running, STOPPED when it was stopping (semantics, section 5).
+        Such a process becomes FATAL, or STOPPED if it was stopping (semantics, section 5). Other
+        processes keep their last state.
 
         Args:
-            at_ns: date of the loss in POSIX ns. No event of the lost host is later than that,
-                whatever the clocks of the hosts say.
-            left: its supervisord said good-bye: what ran there was stopped.
+            at_ns: the time of the loss in POSIX ns. The loss counts as later than every event of
+                that host, even if the clocks differ.
+            left: its supervisord was shut down, so all its processes become STOPPED.
 
         Returns:
-            the processes that were alive there.
+            the processes that were alive on the host.
         """
         touched = []
         name = address.name
@@ -251,9 +248,9 @@ class ProcessTable:
         process.forced = {**process.forced, address: lost}
 
     def refresh(self, process: Process) -> ProcessStatus:
-        """Return the status of a process, which is known to clients from now on.
+        """Update and return the status to publish for a process.
 
-        A process that no address knows any more is forgotten.
+        A process that no address has any more is removed from the table.
         """
         process.status = process.body()
         if not process.infos:
@@ -266,23 +263,25 @@ class ProcessTable:
     def _find_or_create(self, group: str, name: str) -> Process:
         members = self._groups.get(group)
         if members is None:
-            members = self._groups[group] = {}
+            members = {}
+            self._groups[group] = members
         process = members.get(name)
         if process is None:
             rule = self._rules.process(group, name)
             managed = self._rules.is_managed(group)
-            process = members[name] = Process(group, name, rule, managed)
+            process = Process(group, name, rule, managed)
+            members[name] = process
         return process
 
     def _put(self, address: Address, process: Process, info: ProcessInfo | None) -> None:
-        """Set what an address says of a process, None for nothing; keep its loading right."""
+        """Set or remove the info from an address, and update the loading and the conflicts."""
         self._loadings[address] += process.put(address, info) * process.rule.expected_loading
         if info is None:
             self._known[address].pop(process, None)
         else:
             self._known[address][process] = None
         if process.managed:
-            self._judge_conflict(process)
+            self._update_conflict(process)
             self._touch(process)
 
     def _track_crashes(
@@ -295,15 +294,15 @@ class ProcessTable:
         if crashes := update(self.crashes.pop((process, address), ()), info):
             self.crashes[process, address] = crashes
 
-    def _judge_conflict(self, process: Process) -> None:
+    def _update_conflict(self, process: Process) -> None:
         if process.in_conflict:
             self.conflicts.add(process)
         else:
             self.conflicts.discard(process)
 
 
-def _as_kept(info: ProcessInfo) -> ProcessInfo:
-    """Return an info of a list without the pid of what is gone, and with its usual parts shared."""
+def _normalised(info: ProcessInfo) -> ProcessInfo:
+    """Return an info without a stale PID, and with common values shared to save memory."""
     group, cause, timing = _shared(info.group, info.cause, info.timing)
     pid = info.pid if info.state in SPAWNED_STATES else 0
     return replace(info, group=group, pid=pid, cause=cause, timing=timing)
@@ -315,12 +314,12 @@ def _shared(group: str, cause: str, timing: Timing) -> tuple[str, str, Timing]:
 
 
 def in_order(processes: Iterable[Process]) -> list[Process]:
-    """Return processes by application and name."""
+    """Return the processes sorted by application and name."""
     return sorted(processes, key=attrgetter("group", "name"))
 
 
 def reports_on(processes: Iterable[Process]) -> tuple[ProcessOnAddress, ...]:
-    """Return what each address says of these processes."""
+    """Return the information about these processes on each address."""
     return tuple(
         ProcessOnAddress(address.name, info, process.forced.get(address), process.decision)
         for process in processes
