@@ -1,1 +1,1 @@
-"""The agent: one process per address, a program of the supervisord that it serves."""
+"""The agent: the Supvisors process of one host, which runs as a program of its supervisord."""

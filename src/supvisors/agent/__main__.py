@@ -1,4 +1,4 @@
-"""`python -m supvisors.agent` is the program of the agent."""
+"""The entry point of the agent: `python -m supvisors.agent`."""
 
 import gc
 import importlib
@@ -10,6 +10,6 @@ if sys.argv[1:] == ["--check-imports"]:  # used by `supvisors check`
     importlib.import_module("supvisors.rules.document")  # otherwise loaded with a rules file
     sys.exit(0)
 
-gc.freeze()  # what the imports made stays, and costs no later collection any time
-gc.set_threshold(20_000)  # the lists of a large site are many objects, and no garbage
+gc.freeze()  # imported objects are permanent, so later collections can skip them
+gc.set_threshold(20_000)  # process snapshots allocate many objects but create no cycles
 sys.exit(main())

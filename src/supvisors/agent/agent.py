@@ -1,6 +1,7 @@
-"""The agent: one process per address, a program of the supervisord that it serves.
+"""The event loop of the agent, which connects the adapters to the core.
 
-`agent/startup.py` turns the options into what is composed here.
+Adapters convert I/O into inputs and pass them to `Agent.handle`. It calls `Core.handle`, and passes
+each output to the adapter that executes it. `agent/factory.py` builds the agent.
 """
 
 from __future__ import annotations
@@ -8,10 +9,10 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import os
-import secrets
 import signal
 import time
 from functools import partial
+from typing import Any
 
 import msgspec
 import zmq
@@ -20,62 +21,41 @@ from supvisors import __version__
 from supvisors.agent import handlers
 from supvisors.agent.backup_file import BackupFile
 from supvisors.agent.command_runner import CommandRunner, Invocation
-from supvisors.agent.control_socket import ControlSocket, ControlSocketServices, order_facts
-from supvisors.agent.director_role import check_director, with_public_keys
-from supvisors.agent.engines import interest_of, make_engine
-from supvisors.agent.handlers.queries import board, metrics
-from supvisors.agent.input_limits import input_limit
+from supvisors.agent.control_socket import ControlSocket, command_log_fields
+from supvisors.agent.director_role import check_director
+from supvisors.agent.handlers.queries import cluster_summary, metrics
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.join import JoinService
-from supvisors.agent.liveness_monitor import LivenessMonitor
 from supvisors.agent.local_actions import LocalActions
 from supvisors.agent.maintenance import HostMaintenance
 from supvisors.agent.orphan_keeper import OrphanKeeper, OrphanProbeServer
 from supvisors.agent.own_machine import OwnMachine
 from supvisors.agent.peers import PeerBus
-from supvisors.agent.router import Router, RouterServices
+from supvisors.agent.router import Router
 from supvisors.agent.rules_source import RulesSource
-from supvisors.agent.startup import (
-    StartupError,
-    keys_in,
-    lock_state_dir,
-    make_room,
-    open_engine,
-    open_events,
-    open_log,
-    read_directors,
-    read_roster,
-    read_rules,
-    read_settings,
-    security_of,
-)
 from supvisors.agent.statistics import LocalStatistics
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapLink
-from supvisors.agent.tick_phase import until_next_tick_s
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
 from supvisors.api.roles import CALLER_NAME
 from supvisors.api.table import ROUTED
-from supvisors.bus import Answered, LocalAgent, NatsFact
-from supvisors.config import Settings, digests, shared_options
-from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
+from supvisors.bus import ResponseCallback
+from supvisors.bus.engine import EventStore
+from supvisors.config import Settings
+from supvisors.core import ClusterView, Core
 from supvisors.core.inputs import (
     AgentLeaving,
-    BusFact,
     ExtraArgsChanged,
-    HolderResponded,
     Input,
     LocalTick,
     NatsLink,
-    PeerSnapshot,
-    ProbeReport,
     ProcessChanged,
     ProcessListLoaded,
     TableSaved,
     TapRecord,
     Wake,
 )
-from supvisors.core.messages import Digests, HostSets
+from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import (
     CompleteRequest,
     DirectorsChanged,
@@ -89,92 +69,164 @@ from supvisors.core.outputs import (
     RunLocal,
     SaveTable,
 )
-from supvisors.core.view import Why
+from supvisors.core.records import DirectorRecord
+from supvisors.core.view import ProcessExplanation
 from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
-from supvisors.rules import ClusterRules
+from supvisors.publisher.service import EventService
+from supvisors.storage.directory_lock import StateDirLock
 from supvisors.storage.roster_file import with_directors, with_roster
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.storage.table_file import TableWriter
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
 from supvisors.system.receive_guard import ReceiveGuard
 
-#: From binding the event port to the first publication, so that subscribers that wait for
-#: the port hear INITIALIZATION.
-FIRST_PUBLICATION_DELAY_S = 0.3
-#: Supervisord hears from the agent this often, whatever `tick_period` is.
+#: The interval between heartbeats to supervisord, which does not depend on `tick_period`.
 HEARTBEAT_PERIOD_S = 1.0
-#: How long an agent that is told to end waits for the last records, and to leave the voters.
+#: How long the agent waits after a stop signal to receive supervisord's last records, and to give
+#: up its place among the voters.
 LAST_RECORDS_TIMEOUT_S = 1.0
-#: From a change of this host's role to the restart, so that responses and heartbeats still leave.
+#: The delay between a change of this host's role and the restart, so that pending responses and
+#: heartbeats are still sent.
 ROLE_RESTART_DELAY_S = 1.0
 
+#: The exit status when supervisord has died or cannot be reached.
 EXIT_GONE = 1
 
 
-class Agent:
-    """One agent: its adapters, its core, and the ring between them."""
+@dataclasses.dataclass(slots=True)
+class CurrentConfig:
+    """The configuration that the agent shares with its adapters.
 
-    def __init__(
+    Attributes:
+        settings: replaced whenever the roster or the directors change.
+        roster: replaced whenever a host is added, changed or removed.
+        saved_directors: the record that was loaded from `state_dir` at start-up, if any.
+    """
+
+    settings: Settings
+    roster: tuple[RosterEntry, ...]
+    saved_directors: DirectorRecord | None
+
+
+class Agent:
+    """Owns the core and the adapters of one host, and passes inputs and outputs between them.
+
+    Use `factory.start_agent` to create one. It requires a running event loop.
+
+    Args:
+        hello: the first frame that supervisord has sent.
+        event_store: the NATS event stream, or None in the other topologies.
+        has_keys: the agent was started with keys for the bus.
+        trace: records all inputs, if tracing is enabled.
+        exit_status: receives the exit status of the process when the agent has to exit.
+    """
+
+    def __init__(  # noqa: PLR0915 - it only assigns attributes
         self,
-        tap: str,
-        position: MappedPosition,
+        *,
+        hello: HelloFrame,
+        link: TapLink,
+        config: CurrentConfig,
+        core: Core,
+        records: SavedRecords,
+        rules: RulesSource,
+        events: EventService,
+        peers: PeerBus,
+        event_store: EventStore | None,
+        zmq_context: zmq.Context[Any],
+        guard: ReceiveGuard,
+        state_lock: StateDirLock | None,
+        has_keys: bool,
         trace: InputTrace | None,
         log: Log,
-        end: asyncio.Future[int],
+        exit_status: asyncio.Future[int],
     ) -> None:
+        settings = config.settings
+        self._hello = hello
+        self._link = link
+        self._config = config
+        self._core = core
+        self._records = records
+        self._rules = rules
+        self._events = events
+        self._peers = peers
+        self._zmq_context = zmq_context
+        self._guard = guard
+        self._state_lock = state_lock
         self._trace = trace
         self._log = log
-        self._end = end
+        self._exit_status = exit_status
         self._loop = asyncio.get_running_loop()
-        self._link = TapLink(tap, position, log, self._called, self._gone, end.done)
-        self._context = zmq.Context()
+
         self._timer: asyncio.TimerHandle | None = None
         self._due_s: float | None = None
-        self._is_started = False
-        self._leaving = False
-        #: what the engine has said of its hub before the core could hear it
-        self._early_link: NatsLink | None = None
-        self._keeper: OrphanKeeper | None = None
-        self._table: TableWriter | None = None
+        self._runs_as_member = settings.is_member
+        self._restarts = False
+        self._is_stopping = False
         #: supervisord has sent its last record, and this agent exits as soon as the core allows
         self._is_last_to_stop = False
-        self._restarts = False
-        self._stand_in: OrphanProbeServer | None = None
-        self._desk = ControlSocket(
-            ControlSocketServices(self._name, self._run, self._board, self._metrics, self._perform)
+        #: These two exist only after supervisord has died.
+        self._orphan_keeper: OrphanKeeper | None = None
+        self._orphan_probe_server: OrphanProbeServer | None = None
+
+        self._control_socket = ControlSocket(
+            address=settings.local.name,
+            run=self._run,
+            summary=self._summary_update,
+            metrics=self._metrics,
+            write_log=self._perform,
         )
         self._commands = CommandRunner(
-            self._command_context, self._turn, self._desk.call_http_server, lambda: self._registers
+            self._command_context, self.handle, self._control_socket.call_http_server, records
+        )
+        self._actions = LocalActions(
+            link,
+            self.handle,
+            LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read,
+            HostMaintenance(hello).perform,
+            lambda host_count: check_director(config.settings, host_count, log),
+        )
+        self._join_service = JoinService(
+            lambda: config.settings,
+            lambda: config.roster,
+            self._commands.defer,
+            has_keys,
+            log,
+            stored_rules=rules.stored_text,
+        )
+        self._router = self._make_router(event_store)
+        self._machine = OwnMachine(peers.liveness.secret, settings)
+        self._table_writer: TableWriter | None = None
+        if settings.state_dir is not None:
+            self._table_writer = TableWriter(settings.state_dir, log, self._on_table_saved)
+
+    def _make_router(self, event_store: EventStore | None) -> Router:
+        if self._config.settings.topology is Topology.MESH:
+            return Router(events=self._events, run=self._commands.run, summary=self._local_summary)
+        # Imported here to save memory, because a mesh needs nothing of the relay package.
+        from supvisors.agent.relay.router import RelayRouter
+
+        return RelayRouter(
+            settings=self._config.settings,
+            core=self._core,
+            events=self._events,
+            peers=self._peers,
+            store=event_store,
+            control_socket=self._control_socket,
+            run=self._commands.run,
+            summary=self._local_summary,
+            write_log=self._perform,
+            log=self._log,
         )
 
-    async def serve(self, desk: str | None) -> None:
-        """Connect, check the options, open the ports, and let the ring turn.
-
-        Args:
-            desk: path of the socket for the door, None without a door.
-
-        Raises:
-            TapError: supervisord does not answer.
-            StartupError: the options cannot be served; supervisord was told.
-        """
-        hello = await self._link.open()
-        try:
-            await self._compose(hello)
-        except StartupError as refusal:
-            self._link.refuse(str(refusal), is_temporary=refusal.is_temporary)
-            await asyncio.sleep(0)  # the line leaves before the process does
-            self._link.close()
-            raise
-        self._link.serves()
-        self._machine = OwnMachine(self._peers.witnesses.secret, self._settings_in_use)
-        self._runs_as_member = self._settings_in_use.is_member
-        self._open_table(self._settings_in_use)
-        self._loop.add_signal_handler(signal.SIGTERM, self._told_to_end)
-        self._loop.add_signal_handler(signal.SIGINT, self._told_to_end)
-        settings = self._settings_in_use
+    def report_ready(self) -> None:
+        """Report to supervisord that the agent is ready, and begin to send it heartbeats."""
+        self._link.report_ready()
+        self._loop.add_signal_handler(signal.SIGTERM, self._on_stop_signal)
+        self._loop.add_signal_handler(signal.SIGINT, self._on_stop_signal)
+        settings = self._config.settings
         self._log.write(
             "info",
             "agent ready",
@@ -182,151 +234,58 @@ class Agent:
                 ("version", __version__),
                 ("address", settings.local.name),
                 ("event_port", f"{HOST}:{settings.event_port}"),
-                ("supervisord_pid", hello.supervisord_pid),
-                ("boot", hello.boot),
+                ("supervisord_pid", self._hello.supervisord_pid),
+                ("boot", self._hello.boot),
             ],
         )
-        self._beat()
-        await asyncio.sleep(FIRST_PUBLICATION_DELAY_S)
-        self._is_started = True
-        table = self._table.load() if self._table is not None else None
-        started = self._registers.load(self._events.told)
-        self._turn(
+        self._send_heartbeat()
+
+    async def start(self, nats_link: NatsLink | None, control_socket_path: str | None) -> None:
+        """Start the core with the saved state, and begin to handle ticks, records and commands.
+
+        Args:
+            nats_link: the latest state of the NATS connection, if one was reported before now.
+            control_socket_path: None if this host has no HTTP server.
+        """
+        table = self._table_writer.load() if self._table_writer is not None else None
+        started = self._records.load(self._events.journal_incarnations)
+        self.handle(
             dataclasses.replace(
                 started,
-                roster=self._roster,
+                roster=self._config.roster,
                 table=table,
                 rules=self._rules.stored,
-                directors=self._saved_directors,
+                directors=self._config.saved_directors,
             )
         )
-        if self._early_link is not None:
-            self._turn(self._early_link)
+        if nats_link is not None:
+            self.handle(nats_link)
         self._tick()
-        self._link.start(settings.local.name, self._from_tap)
-        if desk is not None:
-            await self._desk.open(desk)
+        self._link.start(self._name(), self._on_tap_input)
+        if control_socket_path is not None:
+            await self._control_socket.open(control_socket_path)
 
-    async def _compose(self, hello: HelloFrame) -> None:
-        settings = read_settings(hello, self._log)
-        open_log(settings, hello, self._log)
-        self._hello = hello
-        self._registers = SavedRecords(settings.state_dir, self._log)
-        # before `state_dir` is believed
-        written = settings
-        found = security_of(settings, hello)
-        self._state_lock = lock_state_dir(settings, hello)
-        settings, self._saved_directors = read_directors(written, self._registers, self._log)
-        settings, self._roster = read_roster(settings, hello, self._registers, self._log)
-        self._settings_in_use = settings
-        name = settings.local.name
-        self._start_guard()
-        rules = self._open_rules(settings, hello)
-        measure = LocalStatistics(name, settings.statistics, self._local_infos).read
-        self._actions = LocalActions(
-            self._link,
-            self._turn,
-            measure,
-            HostMaintenance(hello).perform,
-            lambda host_count: check_director(self._settings_in_use, host_count, self._log),
-        )
-        if settings is not written:  # other hosts need other keys
-            found = security_of(settings, hello)
-        keys = keys_in(found, self._log)
-        self._newcomers = JoinService(
-            lambda: self._settings_in_use,
-            lambda: self._roster,
-            self._commands.defer,
-            keys is not None,
-            self._log,
-            stored_rules=self._rules.stored_text,
-        )
-        make_room(settings, hello, self._context, keys)
-        incarnation = secrets.token_hex(8)
-        witnesses = LivenessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
-        self._core = Core(
-            [entry.name for entry in self._roster],
-            name,
-            _core_options(settings),
-            incarnation=incarnation,
-            digests=dataclasses.replace(_digests(settings), rules=rules.digest),
-            rules=rules,
-            parse_rules=self._rules.rules_for_core,
-            witness=witnesses.secret,
-        )
-        self._events = events = await open_events(settings, hello, keys, self._log)
-        agent = LocalAgent(
-            incarnation,
-            self._peer_list,
-            self._from_bus,
-            events.recall,
-            self._serve_member,
-            self._from_hub,
-            interest_of(settings),
-            settings.directors,
-            self._core.own_name,
-        )
-        engine, store = await open_engine(
-            settings, hello, lambda: make_engine(settings, self._context, keys, agent, self._log)
-        )
-        self._peers = PeerBus(name, engine, store, agent, witnesses)
-        services = RouterServices(
-            self._core,
-            events,
-            self._commands.run,
-            self._own_board,
-            self._perform,
-            self._desk.has_door,
-            self._desk.changed,
-            lambda: self._core.rules,
-        )
-        self._outlet = Router(services)
-        if settings.topology is not Topology.MESH:
-            from supvisors.agent.relay.router import RelayRouter  # a mesh starts without it
-
-            self._outlet = RelayRouter(settings, services, self._peers, store, self._log)
-
-    def _open_rules(self, settings: Settings, hello: HelloFrame) -> ClusterRules:
-        """Load the stored rules, and return those of the local file."""
-        stored = self._registers.load_rules()
-        file_rules = read_rules(settings, hello, self._log, is_needed=not stored.timestamp)
-        self._rules = RulesSource(lambda: self._settings_in_use, file_rules, stored)
-        return file_rules
-
-    def _open_table(self, settings: Settings) -> None:
-        def done(is_saved: bool) -> None:
-            self._loop.call_soon_threadsafe(self._turn, TableSaved(is_saved))
-
-        if settings.state_dir is not None:
-            self._table = TableWriter(settings.state_dir, self._log, done)
-
-    def _start_guard(self) -> None:
-        self._guard = ReceiveGuard(lambda *ends: input_limit(self._settings_in_use, *ends))
-        self._guard.start(self._guard_failed)
-
-    def _guard_failed(self, error: Exception) -> None:
-        context = {
-            "message": "the thread that limits how much memory incoming messages use failed",
-            "exception": error,
-        }
-        self._loop.call_soon_threadsafe(self._loop.call_exception_handler, context)
+    def _on_table_saved(self, is_saved: bool) -> None:
+        """Pass the result of a save from the writer's thread to the core."""
+        self._loop.call_soon_threadsafe(self.handle, TableSaved(is_saved))
 
     async def close(self) -> None:
-        """Let the last messages leave and close everything."""
+        """Send the pending messages and close all adapters."""
         self._guard.close()
         self._link.close()
-        self._newcomers.close()
-        self._outlet.close()
+        self._join_service.close()
+        self._router.close()
         await self._peers.close()
-        self._registers.close()
+        self._records.close()
         self._events.close()
-        self._context.term()
-        self._desk.close()
+        self._zmq_context.term()
+        self._control_socket.close()
 
-    # --- the ring --------------------------------------------------------------------------
+    # --- inputs and outputs of the core ----------------------------------------------------
 
-    def _turn(self, input_: Input) -> None:
-        if self._end.done():  # what still comes in while we close is our successor's
+    def handle(self, input_: Input) -> None:
+        """Pass one input to the core, and execute the outputs that it returns."""
+        if self._exit_status.done():  # the next agent handles what arrives during shutdown
             return
         now = _now_s()
         outputs = self._core.handle(now, input_)
@@ -341,23 +300,23 @@ class Agent:
     def _perform(self, output: Output) -> None:
         match output:
             case _ if isinstance(output, EventOutput):
-                self._outlet.publish(output)
-                self._desk.changed()
+                self._router.publish(output)
+                self._control_socket.changed()
             case LogEntry():
                 self._log.write(output.level, output.reason, output.facts)
-                self._events.history.take(output)
+                self._events.history.add(output)
                 if output.level != "debug":
-                    self._desk.changed()
+                    self._control_socket.changed()
             case _ if isinstance(output, Persist):
                 self._persist(output)
             case SaveTable(saved):
-                assert self._table is not None, "the core saves only if it has a disk"
-                self._table.save(saved)
+                assert self._table_writer is not None, "the core saves only if it has a disk"
+                self._table_writer.save(saved)
             case RosterChanged() | DirectorsChanged():
-                self._take_membership(output)
+                self._apply_membership(output)
             case InstructPlugin(instructions):
                 self._link.instruct(instructions)
-                self._registers.save_instructions(instructions)
+                self._records.save_instructions(instructions)
             case RunLocal():
                 self._actions.perform(output)
             case CompleteRequest():
@@ -365,43 +324,44 @@ class Agent:
             case _:
                 self._peers.perform(output)
 
-    def _take_membership(self, changed: RosterChanged | DirectorsChanged) -> None:
+    def _apply_membership(self, changed: RosterChanged | DirectorsChanged) -> None:
         if isinstance(changed, RosterChanged):
-            self._take_roster(changed)
+            self._apply_roster(changed)
         else:
-            self._take_directors(changed)
+            self._apply_directors(changed)
 
     def _persist(self, output: Persist) -> None:
-        self._registers.keep(output)
+        self._records.save(output)
         if isinstance(output, PersistRules):
-            self._rules.take(output.record)
+            self._rules.set_stored(output.record)
 
-    def _take_roster(self, changed: RosterChanged) -> None:
-        self._registers.keep(changed)
-        self._roster = changed.entries
-        before = self._settings_in_use
-        self._settings_in_use = settings = with_roster(before, changed.entries)
+    def _apply_roster(self, changed: RosterChanged) -> None:
+        self._records.save(changed)
+        self._config.roster = changed.entries
+        before = self._config.settings
+        settings = with_roster(before, changed.entries)
+        self._config.settings = settings
         self._peers.perform(changed)
-        self._newcomers.look()
+        self._join_service.poll()
         if settings.extra_args is not before.extra_args:
-            self._loop.call_soon(self._turn, ExtraArgsChanged(settings.extra_args))
+            self._loop.call_soon(self.handle, ExtraArgsChanged(settings.extra_args))
 
-    def _take_directors(self, changed: DirectorsChanged) -> None:
-        self._registers.keep(changed)
-        self._settings_in_use = with_directors(self._settings_in_use, changed.record)
+    def _apply_directors(self, changed: DirectorsChanged) -> None:
+        self._records.save(changed)
+        self._config.settings = with_directors(self._config.settings, changed.record)
         self._peers.change_directors(changed)
         self._loop.call_later(ROLE_RESTART_DELAY_S, self._restart_in_new_role)
 
     @property
     def _has_new_role(self) -> bool:
-        return self._settings_in_use.is_member != self._runs_as_member
+        return self._config.settings.is_member != self._runs_as_member
 
     def _restart_in_new_role(self) -> None:
-        """Restart if this host was promoted or demoted, as soon as the next agent will know."""
-        if not self._has_new_role or self._keeper is not None:
+        """Restart if this host was promoted or demoted, as soon as the new role is saved."""
+        if not self._has_new_role or self._orphan_keeper is not None:
             return
-        if self._registers.is_role_saved:
-            role = "member" if self._settings_in_use.is_member else "director"
+        if self._records.is_role_saved:
+            role = "member" if self._config.settings.is_member else "director"
             self._log.write("info", "the agent is restarting in its new role", [("role", role)])
             self._restarts = True
             self._leave()
@@ -410,22 +370,16 @@ class Agent:
 
     @property
     def restarts(self) -> bool:
-        """Whether this agent has ended only to start again in another role."""
-        return self._restarts and not self._leaving
+        """Whether the agent has stopped only in order to restart in another role."""
+        return self._restarts and not self._is_stopping
 
     def _role_warnings(self) -> tuple[str, ...]:
-        if not self._has_new_role or self._registers.is_role_saved:
+        if not self._has_new_role or self._records.is_role_saved:
             return ()
         return (
             "this host was promoted or demoted, but cannot take up its new role, because the role "
             "cannot be saved. Hint: set state_dir, or check its disk",
         )
-
-    def _peer_list(self, address: str, had: HostSets | None = None, /) -> PeerSnapshot | None:
-        snapshot = self._core.peer_list(address, had)
-        if snapshot is not None and snapshot.roster and had is not None and had.member:
-            return with_public_keys(self._settings_in_use, snapshot)
-        return snapshot
 
     def _set_timer(self, now: float) -> None:
         due_s = self._core.deadline()
@@ -440,83 +394,74 @@ class Agent:
 
     def _wake(self) -> None:
         self._timer = None
-        self._turn(Wake())
+        self.handle(Wake())
 
-    # --- what comes in ---------------------------------------------------------------------
+    # --- timers, adapter callbacks and commands --------------------------------------------
 
     def _tick(self) -> None:
-        settings = self._settings_in_use
+        settings = self._config.settings
         wall_ms = time.time_ns() // 1_000_000
-        self._peers.look()
-        self._outlet.look()
-        self._newcomers.look()
+        self._peers.poll()
+        self._router.poll()
+        self._join_service.poll()
         if self._state_lock is not None:
             self._state_lock.refresh_in_background()
         self._log.retry()
         machine = self._machine.describe(settings)
-        self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles(), machine))
-        count = None if settings.is_member else len(settings.addresses)
-        delay_s = until_next_tick_s(settings.tick_period_s, time.time(), count)
-        self._loop.call_later(delay_s, self._tick)
+        self.handle(
+            LocalTick(settings.local.name, wall_ms, wall_ms, self._host_warnings(), machine)
+        )
+        self._loop.call_later(settings.tick_period_s, self._tick)
 
-    def _beat(self) -> None:
-        self._link.heartbeat()
-        self._loop.call_later(HEARTBEAT_PERIOD_S, self._beat)
+    def _send_heartbeat(self) -> None:
+        self._link.send_heartbeat()
+        self._loop.call_later(HEARTBEAT_PERIOD_S, self._send_heartbeat)
 
-    def _from_tap(self, input_: ProcessListLoaded | TapRecord) -> None:
-        self._turn(input_)
-        if self._leaving and _is_own_stop(input_):
+    def _on_tap_input(self, input_: ProcessListLoaded | TapRecord) -> None:
+        self.handle(input_)
+        if self._is_stopping and _is_own_stop(input_):
             self._is_last_to_stop = True
             if self._core.may_exit:
                 self._leave()
 
-    def _from_bus(self, fact: BusFact | ProbeReport | HolderResponded) -> None:
-        if self._is_started:  # what comes before is told again at the next beat
-            self._turn(fact)
-
-    def _from_hub(self, fact: NatsFact) -> None:
-        if self._is_started:
-            self._turn(fact)
-        elif isinstance(fact, NatsLink):
-            self._early_link = fact
-
-    def _serve_member(self, member: str, request: bytes, answer: Answered) -> None:
-        if self._is_started and not self._end.done():
-            self._outlet.serve(member, request, answer)
+    def serve_member(self, member: str, request: bytes, respond: ResponseCallback) -> None:
+        """Pass the request of a member to the relay, unless the agent is exiting."""
+        if not self._exit_status.done():
+            self._router.serve(member, request, respond)
 
     def _view(self) -> ClusterView:
         view = self._core.view()
-        # A suspended member does not use the directors, which is no fault of the network.
-        relay_warnings = () if self._core.own_name.is_suspended else self._outlet.warnings()
-        warnings = (*relay_warnings, *view.warnings, *self._troubles())
-        warnings = (*warnings, *self._peers.warnings(view), *self._newcomers.warnings())
+        # A suspended member ignores the directors, so do not warn that they are unreachable.
+        relay_warnings = () if self._core.own_name.is_suspended else self._router.warnings()
+        warnings = (*relay_warnings, *view.warnings, *self._host_warnings())
+        warnings = (*warnings, *self._peers.warnings(view), *self._join_service.warnings())
         warnings = (*warnings, *self._rules.host_warnings())
         return dataclasses.replace(view, warnings=warnings, notes=tuple(self._peers.engine.notes()))
 
-    def _troubles(self) -> tuple[str, ...]:
-        """Return what is wrong on this very host, for the operators of all."""
-        found = (*self._registers.warnings(), *self._events.warnings(), *near_limits())
+    def _host_warnings(self) -> tuple[str, ...]:
+        """Return the warnings about this host, which are shown on all hosts of the cluster."""
+        found = (*self._records.warnings(), *self._events.warnings(), *near_limits())
         return (
             *found,
-            *(self._table.warnings() if self._table is not None else ()),
+            *(self._table_writer.warnings() if self._table_writer is not None else ()),
             *self._rules.file_warnings(),
             *self._guard.warnings(),
             *self._role_warnings(),
             *self._log.warnings(),
-            *self._peers.engine.troubles(),
-            *self._outlet.troubles(),
-            *self._desk.warnings,
+            *self._peers.engine.shared_warnings(),
+            *self._router.host_warnings(),
+            *self._control_socket.warnings,
             *self._link.warnings,
             *(self._state_lock.warnings() if self._state_lock is not None else ()),
         )
 
     def _command_context(self) -> handlers.CommandContext:
-        settings = self._settings_in_use
+        settings = self._config.settings
         return handlers.CommandContext(
-            lambda: self._outlet.completed(self._view()),
+            lambda: self._router.complete_view(self._view()),
             self._core.addresses(),
             self._core.infos,
-            self._why,
+            self._explain,
             self._core.snapshot,
             self._core.rules,
             self._events.history.since,
@@ -527,116 +472,97 @@ class Agent:
                 settings.extra_args,
             ),
             self._events.stream,
-            self._outlet.cluster(),
-            newcomers=self._newcomers,
+            self._router.cluster_info(),
+            join_handler=self._join_service,
             rules_checker=self._rules,
             preview_removal=self._core.preview_removal,
             backups=BackupFile(self._core.backups, settings.cluster_name),
         )
 
-    def _why(self, namespec: str) -> Why | None:
+    def _explain(self, namespec: str) -> ProcessExplanation | None:
         found = self._core.why(namespec)
-        if found is None or not self._settings_in_use.is_member:
+        if found is None or not self._config.settings.is_member:
             return found
-        about = found.status.application_name, found.status.process_name
-        shown = self._outlet.completed(self._core.view()).processes
-        status = next(each for each in shown if (each.application_name, each.process_name) == about)
+        process_key = found.status.application_name, found.status.process_name
+        shown = self._router.complete_view(self._core.view()).processes
+        status = next(
+            each for each in shown if (each.application_name, each.process_name) == process_key
+        )
         return dataclasses.replace(found, status=status)
 
-    def _called(self, call: CallFrame) -> None:
+    def handle_call(self, call: CallFrame) -> None:
+        """Run a command that was received through supervisord's XML-RPC interface."""
         params = [msgspec.json.decode(param) for param in call.params]
         by = call.by if CALLER_NAME.fullmatch(call.by) else ""
-        send = partial(self._link.answer, call.id)
-        asked = Invocation(call.id, call.method, params, send, by, call.role)
-        if by and call.method in ROUTED and ROUTED[call.method].acts:
-            self._perform(LogEntry("command received on the unix socket", order_facts(asked)))
-        self._run(asked)
+        send = partial(self._link.respond, call.id)
+        invocation = Invocation(call.id, call.method, params, send, by, call.role)
+        if by and call.method in ROUTED and ROUTED[call.method].is_mutating:
+            self._perform(
+                LogEntry("command received on the unix socket", command_log_fields(invocation))
+            )
+        self._run(invocation)
 
     def _run(self, call: Invocation) -> None:
-        self._outlet.run(call)
+        self._router.run(call)
 
     def _name(self) -> str:
-        return self._settings_in_use.local.name
+        return self._config.settings.local.name
 
-    def _board(self) -> SummaryUpdate:
-        return SummaryUpdate(self._outlet.board(), self._settings_in_use.event_port)
+    def _summary_update(self) -> SummaryUpdate:
+        return SummaryUpdate(self._router.summary(), self._config.settings.event_port)
 
-    def _own_board(self) -> ClusterSummary:
-        return board(self._view(), self._events.stream)
+    def _local_summary(self) -> ClusterSummary:
+        return cluster_summary(self._view(), self._events.stream)
 
     def _metrics(self) -> AgentMetrics:
         return metrics(
-            self._local_infos(), self._events.journal_counts(), self._outlet.nats_metrics()
+            self._local_infos(), self._events.journal_counts(), self._router.nats_metrics()
         )
 
     def _local_infos(self) -> tuple[ProcessInfo, ...]:
         snapshot = self._core.peer_list(self._name())
         return snapshot.processes if snapshot is not None else ()
 
-    # --- the end ---------------------------------------------------------------------------
+    # --- shutdown --------------------------------------------------------------------------
 
-    def _told_to_end(self) -> None:
-        """Supervisord stops us last: what it has told before is heard before we go."""
-        if not self._leaving:
-            self._leaving = True
-            last_s = LAST_RECORDS_TIMEOUT_S if self._keeper is None else 0
+    def _on_stop_signal(self) -> None:
+        """Begin to shut down, but first wait for the records that supervisord has already sent.
+
+        Supervisord stops the agent last, so these records report the stops of all other programs.
+        """
+        if not self._is_stopping:
+            self._is_stopping = True
+            last_s = LAST_RECORDS_TIMEOUT_S if self._orphan_keeper is None else 0
             self._loop.call_later(last_s, self._leave)
 
     def _leave(self, with_supervisord: bool = False) -> None:
-        if not self._end.done():
-            self._turn(AgentLeaving(with_supervisord))
-            if self._stand_in is not None:
-                self._stand_in.close(hands_over=not with_supervisord)
-            self._end.set_result(0 if self._keeper is None else EXIT_GONE)
+        if not self._exit_status.done():
+            self.handle(AgentLeaving(with_supervisord))
+            if self._orphan_probe_server is not None:
+                self._orphan_probe_server.close(hands_over=not with_supervisord)
+            self._exit_status.set_result(0 if self._orphan_keeper is None else EXIT_GONE)
 
-    def _gone(self) -> None:
-        """Supervisord died alone: what it left running is looked after until it ends."""
-        self._log.write("critical", "supervisord has died")
-        local = self._settings_in_use.local.name
+    def handle_supervisord_death(self) -> None:
+        """Watch the programs that a dead supervisord has left running, until they exit."""
+        local = self._config.settings.local.name
         snapshot = self._core.peer_list(local)
-        if self._end.done():
+        if self._exit_status.done():
             return
-        if snapshot is None:  # it never told us what it runs
-            self._end.set_result(EXIT_GONE)
+        if snapshot is None:  # supervisord died before it sent its process list
+            self._exit_status.set_result(EXIT_GONE)
             return
-        self._stand_in = OrphanProbeServer(
-            self._hello.boot, self._peers.witnesses.place(), self._log
+        self._orphan_probe_server = OrphanProbeServer(
+            self._hello.boot, self._peers.liveness.endpoint(), self._log
         )
-        self._keeper = OrphanKeeper(
-            local, snapshot, self._turn, self._leave, self._log, self._link.instructions
+        self._orphan_keeper = OrphanKeeper(
+            local, snapshot, self.handle, self._leave, self._log, self._link.instructions
         )
-        self._actions.hand_over(self._keeper)
-        self._keeper.begin(self._hello.roll, self._hello.supervisord_pid)
-
-
-def _core_options(settings: Settings) -> CoreOptions:
-    return CoreOptions(
-        PeerLimits(
-            settings.tick_period_s,
-            settings.inactivity_ticks,
-            settings.synchro_timeout_s,
-            settings.auto_fence,
-        ),
-        None if settings.quorum_follows else settings.quorum,
-        settings.directors,
-        Policy(settings.starting_strategy, settings.conciliation_strategy, settings.extra_args),
-        is_batched=True,
-        topology=settings.topology,
-        endpoint=(settings.local.host, settings.internal_port) if settings.servers else None,
-        changed_digests=_digests(settings, is_growing=True),
-        consoles=settings.consoles,
-        digests_without_directors=_digests(dataclasses.replace(settings, directors=())),
-    )
-
-
-def _digests(settings: Settings, *, is_growing: bool = False) -> Digests:
-    hashes = digests(settings, is_growing=is_growing)
-    options = shared_options(settings, is_growing=is_growing)
-    return Digests(*hashes, options=options, version=__version__)
+        self._actions.replace_supervisord(self._orphan_keeper)
+        self._orphan_keeper.start(self._hello.pid_table_path, self._hello.supervisord_pid)
 
 
 def _now_s() -> float:
-    """Time that goes on while the machine is suspended (semantics, section 3), in s."""
+    """Return monotonic seconds that include time spent in suspend (semantics, section 3)."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 

@@ -1,4 +1,4 @@
-"""Runs the commands of all callers, and gives each its one answer."""
+"""Runs the commands from all interfaces, and sends exactly one reply for each."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SAVE_POLL_S: Final = 0.05
 
 
 class Reply(Protocol):
-    """Takes the result of a command, or the name and the words of its fault."""
+    """A callback that receives the result of a command, or the name and message of its fault."""
 
     def __call__(self, *, result: object = None, fault: str = "", text: str = "") -> None: ...
 
@@ -33,7 +33,7 @@ class Invocation:
 
     Attributes:
         send: delivers the outcome to the caller. Use `reply`, which filters the result first.
-        by: the caller, '' where it has no name.
+        by: the name of the caller, or '' if it is unknown.
         role: decides which parts of the result the caller may see. The interface that received
             the call has already checked that the caller may run the command.
     """
@@ -51,71 +51,73 @@ class Invocation:
 
 
 class CommandRunner:
-    """The commands under way.
+    """Calls the handler of each command, and tracks the commands that are still in progress.
 
     Args:
-        context: returns what a command sees now.
-        turn: takes an input of the core.
-        call_http_server: passes a command on to the door, with its parameters.
-        registers: returns the state that commands change and that has to be saved.
+        context: returns the current context for a handler.
+        handle_input: passes an input to the core.
+        call_http_server: forwards a command and its parameters to the HTTP server.
+        records: the saved state. A command is confirmed only after its changes are on disk.
     """
 
     def __init__(
         self,
         context: Callable[[], handlers.CommandContext],
-        turn: Callable[[Input], None],
+        handle_input: Callable[[Input], None],
         call_http_server: Callable[[str, Sequence[str], Reply], None],
-        registers: Callable[[], SavedRecords],
+        records: SavedRecords,
     ) -> None:
-        self._registers = registers
+        self._records = records
         self._context = context
-        self._turn = turn
-        self._ask_door = call_http_server
+        self._handle_input = handle_input
+        self._call_http_server = call_http_server
         self._waiting: dict[RequestId, tuple[handlers.Deferred, Reply]] = {}
         self._worker = ForkedWorker()
-        self._computing: set[asyncio.Task[None]] = set()
+        self._computations: set[asyncio.Task[None]] = set()
 
     def run(self, call: Invocation) -> None:
-        """Begin a command; its reply is called once, now or later."""
+        """Start a command. Its reply is sent exactly once, now or later."""
         try:
             result = handlers.perform(self._context(), call.method, call.params)
-        except handlers.CommandRejectedError as refused:
-            call.reply(fault=refused.fault, text=refused.text)
+        except handlers.CommandRejectedError as error:
+            call.reply(fault=error.fault, text=error.text)
             return
         if isinstance(result, handlers.Immediate | handlers.Deferred):
-            send = partial(self._reply, call.send, self._registers().save_counts())
+            send = partial(self._reply, call.send, self._records.save_counts())
             call = replace(call, send=send)
         match result:
             case handlers.Immediate():
-                self._turn(result.input_)
+                self._handle_input(result.input_)
                 call.reply(result=result.result(self._context().view))
             case handlers.Deferred():
                 self.defer(call, result)
             case handlers.Computation():
                 task = asyncio.create_task(self._compute(result, call.reply, call.by))
-                self._computing.add(task)
-                task.add_done_callback(self._computing.discard)
+                self._computations.add(task)
+                task.add_done_callback(self._computations.discard)
             case handlers.ForHttpServer():
-                self._ask_door(call.method, result.params, call.reply)
+                self._call_http_server(call.method, result.params, call.reply)
             case _:
                 call.reply(result=result)
 
     def defer(self, call: Invocation, command: handlers.Deferred) -> None:
-        """Give the core an order; the reply is called with its outcome."""
+        """Pass a command's input to the core, and reply when the core completes the request."""
         self._waiting[call.request] = command, call.reply
-        order = command.order(call.request)
-        self._turn(order if isinstance(order, RemoteQuery) else replace(order, by=call.by))
+        core_input = command.make_input(call.request)
+        self._handle_input(
+            core_input if isinstance(core_input, RemoteQuery) else replace(core_input, by=call.by)
+        )
 
     def complete(self, outcome: CompleteRequest) -> None:
-        """Give a caller the outcome that the core tells."""
+        """Reply to a deferred command with the outcome that the core has output."""
         command, reply = self._waiting.pop(outcome.request)
         if outcome.fault:
             reply(fault=outcome.fault, text=outcome.text)
             return
         try:
-            reply(result=command.answer(outcome.result))
-        except handlers.CommandRejectedError as refused:
-            reply(fault=refused.fault, text=refused.text)
+            reply(result=command.make_result(outcome.result))
+        except handlers.CommandRejectedError as error:
+            reply(fault=error.fault, text=error.text)
 
     def _reply(
         self,
@@ -135,7 +137,7 @@ class CommandRunner:
 
     def _confirm(self, reply: Reply, save_counts: Sequence[int], deadline_s: float) -> None:
         loop = asyncio.get_running_loop()
-        unsaved = self._registers().unsaved_since(save_counts)
+        unsaved = self._records.unsaved_since(save_counts)
         if not unsaved:
             reply(result=True)
         elif any(saver.is_writing for saver in unsaved) and loop.time() < deadline_s:
@@ -148,5 +150,5 @@ class CommandRunner:
     async def _compute(self, command: handlers.Computation, reply: Reply, by: str) -> None:
         try:
             reply(result=await self._worker.compute(command.work, by))
-        except handlers.CommandRejectedError as refused:
-            reply(fault=refused.fault, text=refused.text)
+        except handlers.CommandRejectedError as error:
+            reply(fault=error.fault, text=error.text)

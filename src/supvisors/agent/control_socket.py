@@ -1,7 +1,8 @@
-"""The agent's end of the desk: the unix socket on which the door asks, and gets the board.
+"""The control socket server.
 
-Invariants: orders, questions and metrics each take at most a `Throttle`'s share of the time, and
-bounded memory. Only the agent's user and root are heard, and no line ends the agent.
+The HTTP server connects to this Unix socket to run commands and to receive cluster summaries. Only
+the agent's user and root may connect, and invalid input never terminates the agent. Commands,
+queries and metrics each have a `Throttle`, which limits their CPU time and memory.
 """
 
 from __future__ import annotations
@@ -15,7 +16,6 @@ import socket
 import struct
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
@@ -34,11 +34,11 @@ from supvisors.api.table import ROUTED
 from supvisors.core.outputs import LogEntry
 from supvisors.shared.run_directory import locate
 
-#: The share for the board, and the shortest time between two of them.
-BOARD_SHARE: Final = 0.01
+#: The fraction of CPU time for computing cluster summaries, and the minimum interval between two.
+SUMMARY_SHARE: Final = 0.01
 SUMMARY_PERIOD_S: Final = 0.2
 LINE_BYTES_MAX: Final = 4 * 1024 * 1024
-#: A door that leaves so much unread is cut; it connects again when it goes on.
+#: A client with this much unread data is disconnected. It reconnects when it resumes.
 UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
 
 #: How often the socket file is checked, and recreated if a cleaner has removed it.
@@ -52,39 +52,45 @@ NO_HTTP_SERVER: Final = (
 _CREDENTIALS: Final = struct.Struct("3i")
 
 
-@dataclass(frozen=True, slots=True)
-class ControlSocketServices:
-    """The parts of the agent that the desk uses.
+class ControlSocket:
+    """Serves one HTTP server at a time; a new connection replaces the previous one.
 
-    Attributes:
-        address: returns the name of this host.
-        note: takes a line for log and history.
+    It requires a running event loop.
+
+    Args:
+        address: the name of this host.
+        run: starts a command.
+        summary: returns the current cluster summary.
+        metrics: returns the current metrics of the agent.
+        write_log: writes an entry to the log and the history.
     """
 
-    address: Callable[[], str]
-    run: Callable[[Invocation], None]
-    board: Callable[[], SummaryUpdate]
-    metrics: Callable[[], control_socket.AgentMetrics]
-    note: Callable[[LogEntry], None]
-
-
-class ControlSocket:
-    """Serves one door at a time; a new connection replaces the one before."""
-
-    def __init__(self, services: ControlSocketServices) -> None:
-        self._services = services
+    def __init__(
+        self,
+        *,
+        address: str,
+        run: Callable[[Invocation], None],
+        summary: Callable[[], SummaryUpdate],
+        metrics: Callable[[], control_socket.AgentMetrics],
+        write_log: Callable[[LogEntry], None],
+    ) -> None:
+        self._address = address
+        self._run_command = run
+        self._make_summary = summary
+        self._make_metrics = metrics
+        self._write_log = write_log
         self._loop = asyncio.get_running_loop()
         self._server: asyncio.Server | None = None
-        self._door: asyncio.StreamWriter | None = None
-        self._orders = Throttle()
-        self._questions = Throttle()
-        self._metrics = Throttle()
-        self._asked: dict[int, Reply] = {}
+        self._client: asyncio.StreamWriter | None = None
+        self._commands = Throttle()
+        self._queries = Throttle()
+        self._metric_reads = Throttle()
+        self._pending_replies: dict[int, Reply] = {}
         self._ids = itertools.count(1)
-        self._telling: asyncio.TimerHandle | None = None
-        self._board_due_s = 0.0
-        self._told: SummaryUpdate | None = None
-        self._door_warnings: tuple[str, ...] = ()
+        self._summary_timer: asyncio.TimerHandle | None = None
+        self._summary_due_s = 0.0
+        self._sent_summary: SummaryUpdate | None = None
+        self._http_warnings: tuple[str, ...] = ()
         self._socket_warnings: tuple[str, ...] = ()
         self._socket_file: os.stat_result | None = None
         self._repair: asyncio.Task[None] | None = None
@@ -92,14 +98,14 @@ class ControlSocket:
     @property
     def warnings(self) -> tuple[str, ...]:
         """The warnings about the control socket, and those of the HTTP server."""
-        return (*self._socket_warnings, *self._door_warnings)
+        return (*self._socket_warnings, *self._http_warnings)
 
     async def open(self, path: str) -> None:
         """Listen, and recreate the socket whenever it is missing. A failure is only a warning."""
         await self._ensure_socket(path)
-        self._repair = self._loop.create_task(self._keep_socket(path))
+        self._repair = self._loop.create_task(self._repair_periodically(path))
 
-    async def _keep_socket(self, path: str) -> None:
+    async def _repair_periodically(self, path: str) -> None:
         while True:
             await asyncio.sleep(REPAIR_PERIOD_S)
             await self._ensure_socket(path)
@@ -114,7 +120,7 @@ class ControlSocket:
                 "for the agent, which keeps retrying"
             )
             if not self._socket_warnings:
-                self._services.note(
+                self._write_log(
                     LogEntry("cannot create the control socket", (("why", warning),), "warn")
                 )
             self._socket_warnings = (warning,)
@@ -128,106 +134,113 @@ class ControlSocket:
         self._socket_file = None
         if self._server is not None:
             self._server.close()  # an open connection stays
-        self._server = await asyncio.start_unix_server(self._hear, path, limit=LINE_BYTES_MAX)
+        self._server = await asyncio.start_unix_server(
+            self._serve_connection, path, limit=LINE_BYTES_MAX
+        )
         os.chmod(path, 0o600)
         self._socket_file = os.lstat(path)
 
     def close(self) -> None:
-        """Listen no more."""
+        """Stop listening, and disconnect the client."""
         if self._repair is not None:
             self._repair.cancel()
         if self._server is not None:
             self._server.close()
-        self._drop()
+        self._disconnect()
 
-    def has_door(self) -> bool:
-        """Tell whether a door is connected."""
-        return self._door is not None
+    def has_client(self) -> bool:
+        """Return whether an HTTP server is connected."""
+        return self._client is not None
 
     def changed(self) -> None:
-        """Have the board told soon, if it is another one."""
-        if self._door is not None and self._telling is None:
-            # the events of this moment go first
-            due_s = max(self._board_due_s, self._loop.time() + BURST_S)
-            self._telling = self._loop.call_at(due_s, self._tell_board)
+        """Schedule a new cluster summary, which is sent only if it has changed."""
+        if self._client is not None and self._summary_timer is None:
+            # Wait briefly, so that the events of this change are published first.
+            due_s = max(self._summary_due_s, self._loop.time() + BURST_S)
+            self._summary_timer = self._loop.call_at(due_s, self._send_summary)
 
     def call_http_server(self, method: str, params: Sequence[str], reply: Reply) -> None:
-        """Pass a command on to the door."""
-        if self._door is None or len(self._asked) >= WAITING_MAX:
+        """Forward a command to the HTTP server; `reply` receives its result or a fault."""
+        if self._client is None or len(self._pending_replies) >= WAITING_MAX:
             reply(fault="FAILED", text=NO_HTTP_SERVER)
             return
         call = ControlRequest(next(self._ids), method, list(params))
-        self._asked[call.id] = reply
-        _send(self._door, call)
+        self._pending_replies[call.id] = reply
+        _send(self._client, call)
 
     # --- the connection --------------------------------------------------------------------
 
-    async def _hear(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_connection(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         try:
             _check_user(writer)
-            self._drop()
-            self._door = writer
+            self._disconnect()
+            self._client = writer
             self.changed()
-            with contextlib.suppress(asyncio.CancelledError):  # the agent ends
-                while (line := await reader.readuntil()) and self._door is writer:
-                    self._take(writer, control_socket.decode_line(line))
+            with contextlib.suppress(asyncio.CancelledError):  # the agent is exiting
+                while (line := await reader.readuntil()) and self._client is writer:
+                    self._handle_message(writer, control_socket.decode_line(line))
         except (asyncio.IncompleteReadError, ConnectionError):
-            self._services.note(LogEntry("the HTTP server disconnected from the control socket"))
+            self._write_log(LogEntry("the HTTP server disconnected from the control socket"))
         except (OSError, ValueError, RecursionError, asyncio.LimitOverrunError) as error:
-            self._services.note(
+            self._write_log(
                 LogEntry(
                     "disconnected a client from the control socket", (("why", str(error)),), "warn"
                 )
             )
         finally:
             writer.transport.abort()
-            if self._door is writer:
-                self._drop()
+            if self._client is writer:
+                self._disconnect()
 
-    def _drop(self) -> None:
-        if self._door is not None:
-            self._door.transport.abort()
-        self._door = None
-        self._told = None
-        self._door_warnings = ()
-        for lane in (self._orders, self._questions, self._metrics):
-            lane.clear()
-        while self._asked:
-            self._asked.popitem()[1](fault="FAILED", text=NO_HTTP_SERVER)
+    def _disconnect(self) -> None:
+        if self._client is not None:
+            self._client.transport.abort()
+        self._client = None
+        self._sent_summary = None
+        self._http_warnings = ()
+        for throttle in (self._commands, self._queries, self._metric_reads):
+            throttle.clear()
+        while self._pending_replies:
+            _, reply = self._pending_replies.popitem()
+            reply(fault="FAILED", text=NO_HTTP_SERVER)
 
-    def _take(self, door: asyncio.StreamWriter, line: control_socket.ControlMessage) -> None:
+    def _handle_message(
+        self, writer: asyncio.StreamWriter, line: control_socket.ControlMessage
+    ) -> None:
         match line:
             case ControlRequest():
-                if not self._lane_of(line.method).add(partial(self._perform, door, line)):
+                if not self._throttle_for(line.method).add(partial(self._execute, writer, line)):
                     text = (
                         f"the agent is busy ({WAITING_MAX} calls are already waiting). Hint: try "
                         "again later"
                     )
-                    _reply(door, line.id, "", fault=control_socket.UNAVAILABLE, text=text)
-            case ControlResponse() if line.id in self._asked:
+                    _reply(writer, line.id, "", fault=control_socket.UNAVAILABLE, text=text)
+            case ControlResponse() if line.id in self._pending_replies:
                 result = msgspec.json.decode(line.result)
-                self._asked.pop(line.id)(result=result, fault=line.fault, text=line.text)
+                self._pending_replies.pop(line.id)(result=result, fault=line.fault, text=line.text)
             case HttpWarnings():
-                self._door_warnings = line.warnings
+                self._http_warnings = line.warnings
                 self.changed()
 
-    # --- calls and the board ---------------------------------------------------------------
+    # --- calls and cluster summaries -------------------------------------------------------
 
-    def _lane_of(self, method: str) -> Throttle:
+    def _throttle_for(self, method: str) -> Throttle:
         if method not in ROUTED:
-            return self._metrics
-        return self._orders if ROUTED[method].acts else self._questions
+            return self._metric_reads
+        return self._commands if ROUTED[method].is_mutating else self._queries
 
-    def _perform(self, door: asyncio.StreamWriter, call: ControlRequest) -> None:
+    def _execute(self, writer: asyncio.StreamWriter, call: ControlRequest) -> None:
         request = secrets.token_hex(5)
-        reply = partial(_reply, door, call.id, f"{self._services.address()}#{request}")
+        reply = partial(_reply, writer, call.id, f"{self._address}#{request}")
         if call.until_s is not None and time.monotonic() > call.until_s:
             reply(
                 fault=control_socket.UNAVAILABLE,
                 text="the request timed out before the agent could execute it. Hint: try again",
             )
         elif call.method == control_socket.GET_METRICS:
-            reply(result=self._services.metrics())
+            reply(result=self._make_metrics())
         elif (spec := ROUTED.get(call.method)) is None:
             reply(
                 fault="UNKNOWN_METHOD",
@@ -236,41 +249,43 @@ class ControlSocket:
             )
         else:
             invocation = Invocation(request, call.method, call.params, reply, call.by, call.role)
-            if spec.acts:
-                self._services.note(LogEntry("command received over HTTP", order_facts(invocation)))
-            self._services.run(invocation)
+            if spec.is_mutating:
+                self._write_log(
+                    LogEntry("command received over HTTP", command_log_fields(invocation))
+                )
+            self._run_command(invocation)
 
-    def _tell_board(self) -> None:
-        self._telling = None
-        if self._door is None:
+    def _send_summary(self) -> None:
+        self._summary_timer = None
+        if self._client is None:
             return
         began_s = time.thread_time()
-        update = self._services.board()
-        if update != self._told:
-            self._told = update
-            _send(self._door, update)
-        pause_s = max(SUMMARY_PERIOD_S, (time.thread_time() - began_s) / BOARD_SHARE)
-        self._board_due_s = self._loop.time() + pause_s
+        update = self._make_summary()
+        if update != self._sent_summary:
+            self._sent_summary = update
+            _send(self._client, update)
+        pause_s = max(SUMMARY_PERIOD_S, (time.thread_time() - began_s) / SUMMARY_SHARE)
+        self._summary_due_s = self._loop.time() + pause_s
 
 
-def order_facts(call: Invocation) -> tuple[tuple[str, str], ...]:
-    """Return caller, command and request of an order, for log and history."""
+def command_log_fields(call: Invocation) -> tuple[tuple[str, str], ...]:
+    """Return the caller, the command and the request ID of a call as log fields."""
     spec = ROUTED[call.method]
     given = zip(spec.parameters, call.params, strict=False)
-    words = " ".join([spec.name, *(str(v) for p, v in given if spec.is_in_path(p))])
-    return ("by", call.by), ("command", words), ("request", str(call.request))
+    command = " ".join([spec.name, *(str(v) for p, v in given if spec.is_in_path(p))])
+    return ("by", call.by), ("command", command), ("request", str(call.request))
 
 
 def _check_user(writer: asyncio.StreamWriter) -> None:
     sock = writer.get_extra_info("socket")
-    told = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
-    _, uid, _ = _CREDENTIALS.unpack(told)
+    credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
+    _, uid, _ = _CREDENTIALS.unpack(credentials)
     if uid not in (0, os.geteuid()):
         raise PermissionError(f"user {uid} is not the agent's user")
 
 
 def _reply(
-    door: asyncio.StreamWriter,
+    writer: asyncio.StreamWriter,
     call_id: int,
     request: str,
     *,
@@ -279,13 +294,13 @@ def _reply(
     text: str = "",
 ) -> None:
     _send(
-        door,
+        writer,
         ControlResponse(call_id, msgspec.Raw(control_socket.as_json(result)), fault, text, request),
     )
 
 
-def _send(door: asyncio.StreamWriter, line: control_socket.ControlMessage) -> None:
-    if door.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
-        door.transport.abort()
-    if not door.is_closing():
-        door.write(control_socket.encode_line(line))
+def _send(writer: asyncio.StreamWriter, line: control_socket.ControlMessage) -> None:
+    if writer.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
+        writer.transport.abort()
+    if not writer.is_closing():
+        writer.write(control_socket.encode_line(line))

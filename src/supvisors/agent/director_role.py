@@ -1,11 +1,11 @@
-"""What an agent does to prepare a member for the role of a director."""
+"""Supports the promotion of a member to director: checks the host, and provides the keys."""
 
 from __future__ import annotations
 
 import os
 from dataclasses import replace
 
-from supvisors.agent.engines import hub_options
+from supvisors.agent.engines import nats_options
 from supvisors.agent.startup import StartupError
 from supvisors.config import Settings
 from supvisors.core.inputs import PeerSnapshot
@@ -18,7 +18,7 @@ async def check_director(settings: Settings, host_count: int, log: Log) -> str:
     """Check that this host could work as a director, and return its public key or ''.
 
     Raises:
-        StartupError: it could not.
+        StartupError: it lacks a writable `state_dir`, enough file descriptors or NATS permissions.
     """
     if settings.state_dir is None or not os.access(settings.state_dir, os.W_OK):
         raise StartupError(
@@ -37,7 +37,7 @@ async def check_director(settings: Settings, host_count: int, log: Log) -> str:
     if settings.servers:
         from supvisors.bus.nats.director_check import why_not_permitted  # only NATS mode needs it
 
-        if why := await why_not_permitted(hub_options(settings), settings.local.name, log):
+        if why := await why_not_permitted(nats_options(settings), settings.local.name, log):
             raise StartupError(why)
     return key
 

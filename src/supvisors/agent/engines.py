@@ -1,6 +1,6 @@
-"""Chooses the engine of the bus by the settings, and makes it.
+"""Creates the bus engine for the configured topology.
 
-Invariants: the library of NATS is loaded only by an agent on a hub.
+The NATS library is an optional dependency, so it is imported only in NATS mode.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def interest_of(settings: Settings) -> Interest:
-    """Return what this agent hears, by its role."""
+    """Return which messages this agent subscribes to, according to its role."""
     if settings.topology is Topology.MESH:
         return Interest.ALL
     return Interest.MEMBER if settings.is_member else Interest.DIRECTOR
@@ -32,29 +32,29 @@ def interest_of(settings: Settings) -> Interest:
 def make_engine(
     settings: Settings, context: zmq.Context[Any], keys: Keys | None, agent: LocalAgent, log: Log
 ) -> tuple[Engine, EventStore | None]:
-    """Return the engine, and its durable stream if it has one.
+    """Return the engine, and its durable event stream if it has one.
 
     Args:
-        keys: for ZeroMQ; None to talk in the clear, on loopback only.
+        keys: the keys for ZeroMQ, or None for unencrypted traffic, which is limited to loopback.
 
     Raises:
         BusPortInUseError: another process listens on `internal_port`.
     """
     peers = [entry for entry in settings.known if entry != settings.local]
-    if settings.topology is not Topology.HUB:
+    if settings.topology is not Topology.NATS:
         store = (keys, KeyStore(settings.state_dir)) if keys and settings.state_dir else None
         own = _endpoint(settings.local)
         others = [_endpoint(entry) for entry in peers]
         return ZmqEngine(context, own, others, store, agent, log), None
     from supvisors.bus.nats.engine import NatsEngine
 
-    options = hub_options(settings)
+    options = nats_options(settings)
     names = [entry.name for entry in peers]
     engine = NatsEngine(options, settings.local.name, names, settings.directors, agent, log)
     return engine, engine.events
 
 
-def hub_options(settings: Settings) -> NatsOptions:
+def nats_options(settings: Settings) -> NatsOptions:
     """Return the options of a connection to the NATS servers."""
     from supvisors.bus.nats.client import NatsOptions
 

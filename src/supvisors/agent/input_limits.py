@@ -6,7 +6,7 @@ import functools
 from typing import Final
 
 from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
-from supvisors.bus.zmq.gate import PLACES, PLACES_PER_PEER
+from supvisors.bus.zmq.connection_guard import CONNECTIONS_BASE, CONNECTIONS_PER_PEER
 from supvisors.config import Settings
 from supvisors.model import Topology
 from supvisors.publisher import HOST
@@ -22,7 +22,7 @@ SUBSCRIPTION_BYTES_MAX: Final = 2048
 @functools.cache
 def _bus_limits(peer_count: int) -> tuple[InputLimit, InputLimit]:
     """Return the limits of the broadcast port and of the request port."""
-    count = 2 * (PLACES + PLACES_PER_PEER * peer_count)
+    count = 2 * (CONNECTIONS_BASE + CONNECTIONS_PER_PEER * peer_count)
     return (
         InputLimit("internal_port", SUBSCRIPTION_BYTES_MAX, connections_max=count),
         InputLimit("internal_port + 2", connections_max=count),
@@ -36,10 +36,10 @@ def input_limit(settings: Settings, host: str, port: int, remote_port: int) -> I
         return EVENT_CLIENT if host != HOST else None
     if port == own.port + INVITATION_PORT_OFFSET:
         return INVITATION
-    if settings.topology is Topology.HUB:
+    if settings.topology is Topology.NATS:
         return None
-    if port in (own.port, own.ask_port):
+    if port in (own.port, own.request_port):
         broadcasts, requests = _bus_limits(len(settings.known))
         return broadcasts if port == own.port else requests
-    ports = (remote_port, remote_port - (own.ask_port - own.port))
+    ports = (remote_port, remote_port - (own.request_port - own.port))
     return PEER if any(entry.port in ports for entry in settings.known) else None

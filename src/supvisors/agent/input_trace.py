@@ -1,8 +1,7 @@
-"""A recording of everything the core was told, for those who look for a fault.
+"""Records every input of the core in a file of JSON lines, for debugging.
 
-Invariants: a line is on its way to the file before the next input is handled.
-
-The core is pure: fed with a trace, it decides again what it decided then.
+The core is deterministic, so replaying a trace reproduces its decisions. Each line is written
+before the next input is handled.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ class InputTrace:
     """Appends inputs to a file.
 
     Raises:
-        OSError: the file cannot be opened for writing, or is a link.
+        OSError: the file cannot be opened for writing, or is a symbolic link.
     """
 
     def __init__(self, path: str) -> None:
@@ -40,9 +39,10 @@ class InputTrace:
         os.write(self._fd, msgspec.json.encode(record) + b"\n")
 
     def last_record(self) -> tuple[str, int] | None:
-        """Return boot and number of the last tap record in the file, None when none is.
+        """Return the boot ID and sequence number of the last tap record in the file, or None.
 
-        An agent that is killed between the line and its cursor has handled that record.
+        This may be ahead of the stored position, if the previous agent was killed after it handled
+        and traced a record but before it stored the position.
         """
         size = os.fstat(self._fd).st_size
         read_bytes = 0
@@ -52,7 +52,7 @@ class InputTrace:
                 try:
                     record = json.loads(line)
                 except ValueError:
-                    continue  # it is cut: the first one by us, another one by a kill
+                    continue  # a partial line: our read began inside it, or its writer was killed
                 if "seq" in record:
                     return record["boot"], record["seq"]
         return None

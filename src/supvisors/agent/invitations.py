@@ -1,7 +1,7 @@
-"""The invitations of one director, and the hosts that come with them.
+"""Creates invitations, and handles the join requests of the hosts that present them.
 
-Invariants: an invitation adds one new address and never changes one that is there. Invitations are
-in memory alone. The port is open only until the last of them has expired.
+An invitation adds one new host, and never changes a host that is already in the roster. Invitations
+are kept only in memory. The invitation port is open until the last one expires.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Final
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.handlers import CommandRejectedError, Deferred
-from supvisors.bus import Answered
+from supvisors.bus import ResponseCallback
 from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
 from supvisors.bus.invitation import (
     WELCOME_BYTES_MAX,
@@ -28,7 +28,7 @@ from supvisors.bus.invitation import (
     encode_join,
 )
 from supvisors.bus.recent import RECENT_S
-from supvisors.bus.zmq.reception import ReceptionPort
+from supvisors.bus.zmq.invitation_port import InvitationPort
 from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.config import Settings, shared_options
 from supvisors.core.cluster.enrolment import ONLY_NEW
@@ -41,41 +41,21 @@ from supvisors.system.log import Log
 
 INVITATIONS_MAX: Final = 1000
 SECRET_BYTES: Final = 16
-#: So many refusals are logged and shown in a minute; each host is told its own.
-REFUSALS_MAX: Final = 8
-_AGAIN: Final = "run 'supvisors cluster invite' to create a new invitation"
-
-
-@dataclass(frozen=True, slots=True)
-class AdmissionServices:
-    """The parts of the agent that invitations use.
-
-    Attributes:
-        settings, roster: return those in force.
-        order: gives the core an order, and the caller its outcome.
-        entry, keys: as `JoinService` has them.
-        clock_s: returns the POSIX time.
-        stored_rules: returns the text of the stored rules, or None if there are none.
-    """
-
-    settings: Callable[[], Settings]
-    roster: Callable[[], Sequence[RosterEntry]]
-    order: Callable[[Invocation, Deferred], None]
-    entry: Callable[[str, str, int, str], RosterEntry]
-    keys: Callable[[], Keys | None]
-    clock_s: Callable[[], float]
-    stored_rules: Callable[[], bytes | None]
+#: At most this many rejections per minute are logged and shown. Each host still gets its response.
+REJECTIONS_MAX: Final = 8
+_NEW_INVITATION_HINT: Final = "run 'supvisors cluster invite' to create a new invitation"
 
 
 @dataclass(slots=True)
-class _Ticket:
-    """One invitation.
+class _OpenInvitation:
+    """An invitation that has not expired yet.
 
     Attributes:
-        name: as in `Invitation`.
-        entry: the address that has used it, or is about to.
-        is_granted: the master has added that address.
-        answer: of the caller that waits.
+        expires_s: POSIX time.
+        name: the only host name that may use it, or '' for any.
+        entry: the host that has used it, or whose request the master is handling.
+        is_granted: the master has added that host.
+        respond: sends the response to the joining host, while that host is waiting.
     """
 
     secret: bytes
@@ -83,35 +63,60 @@ class _Ticket:
     name: str
     entry: RosterEntry | None = None
     is_granted: bool = False
-    answer: Answered | None = None
+    respond: ResponseCallback | None = None
 
 
-class Admission:
-    """The invitations of one agent. Made inside the running loop.
+class InvitationService:
+    """The open invitations of one agent, and the port on which invited hosts connect.
 
     Args:
-        has_keys: this agent was started with keys.
+        settings: returns the current settings.
+        roster: returns the current roster.
+        submit: passes a request to the core, and replies to the invocation with its outcome.
+        make_entry: returns a validated roster entry for a name, host, port and key.
+        keys: returns the current keys, or None if the cluster uses no keys.
+        clock_s: returns the POSIX time.
+        stored_rules: returns the text of the stored rules, or None if there are none.
+        has_keys: the agent was started with keys for the bus.
     """
 
-    def __init__(self, services: AdmissionServices, has_keys: bool, log: Log) -> None:
-        self._services = services
+    def __init__(
+        self,
+        *,
+        settings: Callable[[], Settings],
+        roster: Callable[[], Sequence[RosterEntry]],
+        submit: Callable[[Invocation, Deferred], None],
+        make_entry: Callable[[str, str, int, str], RosterEntry],
+        keys: Callable[[], Keys | None],
+        clock_s: Callable[[], float],
+        stored_rules: Callable[[], bytes | None],
+        has_keys: bool,
+        log: Log,
+    ) -> None:
+        self._settings = settings
+        self._roster = roster
+        self._submit = submit
+        self._make_entry = make_entry
+        self._keys = keys
+        self._clock_s = clock_s
+        self._stored_rules = stored_rules
         self._has_keys = has_keys
         self._log = log
-        self._tickets: list[_Ticket] = []
-        self._port: ReceptionPort | None = None
-        #: the lines about refused hosts, and until when each is shown, on `time.monotonic`
-        self._refusals: dict[str, float] = {}
+        self._invitations: list[_OpenInvitation] = []
+        self._port: InvitationPort | None = None
+        #: Maps each warning about a rejected host to its expiry time on `time.monotonic`.
+        self._rejections: dict[str, float] = {}
 
     # --- for operators ---------------------------------------------------------------------
 
     def invite(self, minutes: int, name: str) -> str:
-        """Return the line of a new invitation.
+        """Create an invitation and return its text.
 
         Raises:
-            CommandRejectedError: this agent cannot invite.
+            CommandRejectedError: too many invitations are open, or the invitation port is in use.
         """
-        settings = self._services.settings()
-        if len(self._tickets) >= INVITATIONS_MAX:
+        settings = self._settings()
+        if len(self._invitations) >= INVITATIONS_MAX:
             text = (
                 f"too many open invitations ({INVITATIONS_MAX}). Hint: wait until one expires, or "
                 "create the invitation on another host"
@@ -120,15 +125,17 @@ class Admission:
         own = Endpoint(settings.local.name, settings.local.host, settings.internal_port)
         port = own.port + INVITATION_PORT_OFFSET
         try:
-            self._port = self._port or ReceptionPort(own.bind_host, port, self._asked, self._log)
+            self._port = self._port or InvitationPort(
+                own.bind_host, port, self._on_request, self._log
+            )
         except BusPortInUseError as error:
             raise CommandRejectedError(
                 "FAILED",
                 f"{error}. Hint: stop that process, or create the invitation on another host",
             ) from error
-        expires_s = int(self._services.clock_s()) + 60 * minutes
+        expires_s = int(self._clock_s()) + 60 * minutes
         secret = secrets.token_bytes(SECRET_BYTES)
-        self._tickets.append(_Ticket(secret, expires_s, name))
+        self._invitations.append(_OpenInvitation(secret, expires_s, name))
         facts = [("name", name or None), ("minutes", minutes), ("port", port)]
         self._log.write("info", "invitation created", facts)
         key = self._port.key
@@ -137,90 +144,106 @@ class Admission:
         ).line
 
     def warnings(self) -> list[str]:
-        """Return why hosts were refused lately."""
+        """Return the reasons why recent join requests were rejected."""
         now_s = time.monotonic()
-        self._refusals = {line: end_s for line, end_s in self._refusals.items() if now_s < end_s}
-        return list(self._refusals)
+        self._rejections = {
+            line: end_s for line, end_s in self._rejections.items() if now_s < end_s
+        }
+        return list(self._rejections)
 
     # --- for the agent ---------------------------------------------------------------------
 
-    def look(self) -> None:
-        """Welcome the hosts that the roster has now, and forget what has expired."""
+    def poll(self) -> None:
+        """Respond to the hosts that are now in the roster, and discard expired invitations."""
         if self._port is None:
             return
-        for ticket in self._tickets:
-            self._welcome_if_listed(ticket)
-        now_s = self._services.clock_s()
-        self._tickets = [ticket for ticket in self._tickets if now_s < ticket.expires_s]
-        if not self._tickets:
+        for invitation in self._invitations:
+            self._welcome_if_listed(invitation)
+        now_s = self._clock_s()
+        self._invitations = [
+            invitation for invitation in self._invitations if now_s < invitation.expires_s
+        ]
+        if not self._invitations:
             self.close()
 
     def close(self) -> None:
-        """Listen no more."""
+        """Close the invitation port."""
         if self._port is not None:
             self._port.close()
         self._port = None
 
     # --- an invited host -------------------------------------------------------------------
 
-    def _asked(self, data: bytes, answer: Answered) -> None:
-        asked = decode_request(data)
+    def _on_request(self, data: bytes, respond: ResponseCallback) -> None:
+        request = decode_request(data)
         try:
-            if asked is None:
+            if request is None:
                 raise CommandRejectedError(
                     "FAILED",
                     "the join request cannot be decoded. Hint: check that both hosts run the same "
                     "Supvisors version",
                 )
-            self._take(self._ticket(asked.secret), asked, answer)
-        except CommandRejectedError as refused:
-            self._refuse(answer, refused.text)
+            self._handle_request(self._find_invitation(request.secret), request, respond)
+        except CommandRejectedError as error:
+            self._reject(respond, error.text)
 
-    def _refuse(self, answer: Answered, why: str) -> None:
+    def _reject(self, respond: ResponseCallback, why: str) -> None:
         line = f"rejected a host's request to join the cluster ({' '.join(why.split())[:300]})"
-        if line not in (shown := self.warnings()) and len(shown) < REFUSALS_MAX:
-            self._refusals[line] = time.monotonic() + RECENT_S
+        if line not in (shown := self.warnings()) and len(shown) < REJECTIONS_MAX:
+            self._rejections[line] = time.monotonic() + RECENT_S
             self._log.write("warn", line)
-        answer(encode_join(Welcome(why)))
+        respond(encode_join(Welcome(why)))
 
-    def _ticket(self, secret: bytes) -> _Ticket:
-        found = [ticket for ticket in self._tickets if hmac.compare_digest(ticket.secret, secret)]
-        if not found or self._services.clock_s() >= found[0].expires_s:
-            raise CommandRejectedError("FAILED", f"the invitation has expired. Hint: {_AGAIN}")
+    def _find_invitation(self, secret: bytes) -> _OpenInvitation:
+        found = [
+            invitation
+            for invitation in self._invitations
+            if hmac.compare_digest(invitation.secret, secret)
+        ]
+        if not found or self._clock_s() >= found[0].expires_s:
+            raise CommandRejectedError(
+                "FAILED", f"the invitation has expired. Hint: {_NEW_INVITATION_HINT}"
+            )
         return found[0]
 
-    def _take(self, ticket: _Ticket, asked: JoinRequest, answer: Answered) -> None:
-        """The same host may ask again: its answer may have been lost."""
-        if (used := ticket.entry) is not None:
-            is_same = (used.name, used.port, used.key) == (asked.name, asked.port, asked.key)
-            if not is_same or used.name in self._services.settings().removed:
+    def _handle_request(
+        self, invitation: _OpenInvitation, request: JoinRequest, respond: ResponseCallback
+    ) -> None:
+        """Ask the master to add a host. The host may repeat its request if it lost the response."""
+        if (used := invitation.entry) is not None:
+            is_same = (used.name, used.port, used.key) == (request.name, request.port, request.key)
+            if not is_same or used.name in self._settings().removed:
                 raise CommandRejectedError(
-                    "FAILED", f"the invitation was already used by {used.name}. Hint: {_AGAIN}"
+                    "FAILED",
+                    f"the invitation was already used by {used.name}. Hint: {_NEW_INVITATION_HINT}",
                 )
-            ticket.answer = answer
-            self._welcome_if_listed(ticket)
+            invitation.respond = respond
+            self._welcome_if_listed(invitation)
             return
-        if ticket.name not in ("", asked.name):
+        if invitation.name not in ("", request.name):
             raise CommandRejectedError(
                 "FAILED",
-                f"the invitation is valid only for the name {ticket.name}. Hint: omit --name, or "
-                "run 'supvisors cluster invite NAME' for the other name",
+                f"the invitation is valid only for the name {invitation.name}. Hint: omit "
+                "--name, or run 'supvisors cluster invite NAME' for the other name",
             )
-        if asked.identifier != asked.name and self._listed(asked.identifier) is not None:
+        if (
+            request.identifier != request.name
+            and self._roster_entry(request.identifier) is not None
+        ):
             hint = "set a different identifier in [supervisord]"
             raise CommandRejectedError(
                 "FAILED",
-                f"the identifier {asked.identifier} is already another host's name. Hint: {hint}",
+                f"the identifier {request.identifier} is already another host's name. Hint: {hint}",
             )
-        entry = self._services.entry(asked.name, asked.host, asked.port, asked.key)
-        if not ticket.name:
+        entry = self._make_entry(request.name, request.host, request.port, request.key)
+        if not invitation.name:
             self._check_name_is_free(entry)
-        ticket.entry = entry
-        ticket.answer = answer
-        wanted = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
-        reply = partial(self._decided, ticket)
-        call = Invocation(secrets.token_hex(5), wanted.verb, (), reply, "invitation")
-        self._services.order(call, Deferred(lambda id_: MasterRequest(id_, wanted, wait=False)))
+        invitation.entry = entry
+        invitation.respond = respond
+        add_request = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
+        reply = partial(self._on_master_response, invitation)
+        call = Invocation(secrets.token_hex(5), add_request.action, (), reply, "invitation")
+        self._submit(call, Deferred(lambda id_: MasterRequest(id_, add_request, wait=False)))
 
     def _check_name_is_free(self, entry: RosterEntry) -> None:
         """Raise `CommandRejectedError` if the name is reserved for a host outside the roster.
@@ -229,10 +252,10 @@ class Admission:
         that the operator has prepared for. The master rejects names that are in the roster.
         """
         name = entry.name
-        settings = self._services.settings()
-        keys = self._services.keys()
+        settings = self._settings()
+        keys = self._keys()
         known = keys.peers if keys is not None else {}
-        if self._listed(name) or entry.key == known.get(name):
+        if self._roster_entry(name) or entry.key == known.get(name):
             return
         if name in (*settings.directors, *settings.consoles):
             reason = (
@@ -249,36 +272,41 @@ class Admission:
             f"--name, or run 'supvisors cluster invite {name}' on {settings.local.name}",
         )
 
-    def _decided(
-        self, ticket: _Ticket, *, result: object = None, fault: str = "", text: str = ""
+    def _on_master_response(
+        self, invitation: _OpenInvitation, *, result: object = None, fault: str = "", text: str = ""
     ) -> None:
-        ticket.is_granted = bool(result) and not fault
-        if ticket.is_granted:  # not within the turn, which may not have told of the roster yet
-            asyncio.get_running_loop().call_soon(self._welcome_if_listed, ticket)
+        invitation.is_granted = bool(result) and not fault
+        if invitation.is_granted:  # defer, because the core may not have output the new roster yet
+            asyncio.get_running_loop().call_soon(self._welcome_if_listed, invitation)
             return
-        answer = ticket.answer
-        ticket.entry = None
-        ticket.answer = None
-        if answer is not None:
-            self._refuse(answer, text)
+        respond = invitation.respond
+        invitation.entry = None
+        invitation.respond = None
+        if respond is not None:
+            self._reject(respond, text)
 
-    def _welcome_if_listed(self, ticket: _Ticket) -> None:
-        entry = ticket.entry
-        answer = ticket.answer
-        if entry is None or answer is None or not ticket.is_granted or not self._listed(entry.name):
+    def _welcome_if_listed(self, invitation: _OpenInvitation) -> None:
+        entry = invitation.entry
+        respond = invitation.respond
+        if (
+            entry is None
+            or respond is None
+            or not invitation.is_granted
+            or not self._roster_entry(entry.name)
+        ):
             return
-        ticket.answer = None
+        invitation.respond = None
         try:
-            answer(encode_join(self._welcome(entry.name)))
-        except CommandRejectedError as refused:
-            self._refuse(answer, refused.text)
+            respond(encode_join(self._welcome(entry.name)))
+        except CommandRejectedError as error:
+            self._reject(respond, error.text)
 
-    def _listed(self, name: str) -> RosterEntry | None:
-        return next((e for e in self._services.roster() if e.name == name and not e.removed), None)
+    def _roster_entry(self, name: str) -> RosterEntry | None:
+        return next((e for e in self._roster() if e.name == name and not e.removed), None)
 
     def _welcome(self, name: str) -> Welcome:
-        settings = self._services.settings()
-        roster = tuple(self._services.roster())
+        settings = self._settings()
+        roster = tuple(self._roster())
         pairs = (line.partition(" = ") for line in shared_options(settings))
         options = {option: value for option, _, value in pairs}
         if settings.quorum_follows:
@@ -291,16 +319,20 @@ class Admission:
                 options["directors"] = ", ".join([settings.local.name, *others[1:]])
             known = (name, *settings.directors)
             roster = tuple(replace(entry, key="") for entry in roster if entry.name in known)
-        told: dict[str, tuple[str, ...]] = {}
-        if (keys := self._services.keys()) is not None:
-            held = {**keys.peers, settings.local.name: keys.public}
-            names = [e.name for e in roster if not e.removed and e.name != name and e.name in held]
-            told = {n: tuple(filter(None, (held[n], keys.coming.get(n)))) for n in names}
-        rules = self._services.stored_rules() or _rules(settings.rules_file)
-        return Welcome("", roster, told, options, rules)
+        host_keys: dict[str, tuple[str, ...]] = {}
+        if (keys := self._keys()) is not None:
+            known_keys = {**keys.peers, settings.local.name: keys.public}
+            names = [
+                e.name for e in roster if not e.removed and e.name != name and e.name in known_keys
+            ]
+            host_keys = {
+                n: tuple(filter(None, (known_keys[n], keys.pending.get(n)))) for n in names
+            }
+        rules = self._stored_rules() or _read_rules_file(settings.rules_file)
+        return Welcome("", roster, host_keys, options, rules)
 
 
-def _rules(file: str | None) -> bytes | None:
+def _read_rules_file(file: str | None) -> bytes | None:
     try:
         return read_whole(file, WELCOME_BYTES_MAX // 2) if file is not None else None
     except OSError as error:

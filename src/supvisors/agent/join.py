@@ -1,17 +1,18 @@
-"""The agent's side of a new address: the checks of its entry, and the way to invitations.
+"""Adds hosts to the cluster: validates new roster entries, and creates invitations.
 
-Invariants: what passes here passes `bus/validation.py`, and can be written in an `address_list`.
-An agent that never invites loads nothing for invitations.
+An entry that is accepted here also passes `bus/validation.py`, and can be written in an
+`address_list`.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.handlers import CommandRejectedError, Deferred
+from supvisors.agent.invitations import InvitationService
 from supvisors.bus.validation import ADDRESS_NAME, PORT_MAX
 from supvisors.config import AddressEntry, Settings
 from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
@@ -20,97 +21,89 @@ from supvisors.core.messages import RosterEntry
 from supvisors.keys import Keys, KeysError, KeyStore, read_key
 from supvisors.system.log import Log
 
-if TYPE_CHECKING:
-    from supvisors.agent.invitations import Admission
-
 MINUTES_MAX: Final = 7 * 24 * 60
-GIVE_KEYS = (
+KEYS_HINT = (
     "run 'supvisors keys init' on every host, exchange the public keys, and restart the agents"
 )
 
 
 class JoinService:
-    """What one agent does for new addresses.
+    """Implements the commands `add_address` and `invite` on one host.
 
     Args:
-        settings, roster, order, clock_s: as in `AdmissionServices`.
-        has_keys: this agent was started with keys.
+        has_keys: the agent was started with keys for the bus.
+
+    See `InvitationService` for the other arguments.
     """
 
     def __init__(
         self,
         settings: Callable[[], Settings],
         roster: Callable[[], Sequence[RosterEntry]],
-        order: Callable[[Invocation, Deferred], None],
+        submit: Callable[[Invocation, Deferred], None],
         has_keys: bool,
         log: Log,
         clock_s: Callable[[], float] = time.time,
         *,
         stored_rules: Callable[[], bytes | None] = lambda: None,
     ) -> None:
-        self._stored_rules = stored_rules
         self._settings = settings
         self._roster = roster
-        self._order = order
         self._has_keys = has_keys
-        self._log = log
-        self._clock_s = clock_s
-        self._admission: Admission | None = None
+        self._invitations = InvitationService(
+            settings=settings,
+            roster=roster,
+            submit=submit,
+            make_entry=self.entry,
+            keys=self._keys,
+            clock_s=clock_s,
+            stored_rules=stored_rules,
+            has_keys=has_keys,
+            log=log,
+        )
 
     def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
-        """Return the entry of an address; see `checked_entry`. A removed host needs no `host`."""
+        """Return the validated roster entry of a host, as `checked_entry` does.
+
+        `host` may be empty for a host that was removed, which then keeps its previous address.
+        """
         before = next((entry for entry in self._roster() if entry.name == name), None)
         if not host and before is not None and before.removed:
             host = before.host
             port = port or before.port
-        asked = RosterEntry(name, 0, host, port, key)
-        return checked_entry(self._settings(), self._keys(), asked)
+        request = RosterEntry(name, 0, host, port, key)
+        return checked_entry(self._settings(), self._keys(), request)
 
     def invite(self, minutes: int, name: str = "") -> str:
-        """Return the line of a new invitation, which is valid only for `name` if one is given.
+        """Create an invitation and return its text. If `name` is given, only that host can use it.
 
         Raises:
-            CommandRejectedError: this agent cannot invite.
+            CommandRejectedError: an argument is invalid, or this host cannot create invitations.
         """
         if not 0 < minutes <= MINUTES_MAX:
-            raise _wrong(f"an invitation must be valid for 1 to {MINUTES_MAX} minutes")
+            raise _bad_arguments(f"an invitation must be valid for 1 to {MINUTES_MAX} minutes")
         if why_not := self._why_not_invite(self._settings()):
             raise CommandRejectedError("FAILED", why_not)
         if name and (why_not := why_invalid(name)):
-            raise _wrong(why_not)
+            raise _bad_arguments(why_not)
         if any(entry.name == name and not entry.removed for entry in self._roster()):
-            raise _wrong(
+            raise _bad_arguments(
                 f"the name {name} is already in use. Hint: choose another name, or run "
                 f"'supvisors cluster remove {name}' first"
             )
-        if self._admission is None:
-            from supvisors.agent.invitations import Admission, AdmissionServices
+        return self._invitations.invite(minutes, name)
 
-            used = AdmissionServices(
-                self._settings,
-                self._roster,
-                self._order,
-                self.entry,
-                self._keys,
-                self._clock_s,
-                self._stored_rules,
-            )
-            self._admission = Admission(used, self._has_keys, self._log)
-        return self._admission.invite(minutes, name)
-
-    def look(self) -> None:
-        """Do what is due at each beat, and after a change of the roster."""
-        if self._admission is not None:
-            self._admission.look()
+    def poll(self) -> None:
+        """Update the open invitations. Call it at every tick and after a change of the roster."""
+        self._invitations.poll()
 
     def warnings(self) -> list[str]:
-        """Return why hosts with an invitation were refused lately."""
-        return self._admission.warnings() if self._admission is not None else []
+        """Return the reasons why recent join requests were rejected."""
+        return self._invitations.warnings()
 
     def close(self) -> None:
-        """Listen for invited hosts no more."""
-        if self._admission is not None:
-            self._admission.close()
+        """Close the invitation port."""
+        self._invitations.close()
 
     def _why_not_invite(self, settings: Settings) -> str:
         local = settings.local
@@ -132,7 +125,7 @@ class JoinService:
         if not self._has_keys and leaves_loopback(local):
             return (
                 f"agents need keys to communicate over the network, and {local.host} is not a "
-                f"loopback address: {GIVE_KEYS}"
+                f"loopback address: {KEYS_HINT}"
             )
         return ""
 
@@ -144,83 +137,98 @@ class JoinService:
             raise CommandRejectedError("FAILED", str(error)) from error
 
 
-def checked_entry(settings: Settings, keys: Keys | None, asked: RosterEntry) -> RosterEntry:
-    """Return the entry as the roster keeps it.
+def checked_entry(settings: Settings, keys: Keys | None, request: RosterEntry) -> RosterEntry:
+    """Validate a requested roster entry, and return it with its defaults filled in.
 
     Args:
-        keys: those that are held now, None where agents have none.
-        asked: its port is 0 for that of this host, and its key '' for the one that is held.
+        keys: the current keys of this host, or None if the cluster uses no keys.
+        request: port 0 means this host's `internal_port`, and an empty key means the key that is
+            already known for that name.
 
     Raises:
-        CommandRejectedError: it cannot be added.
+        CommandRejectedError: the entry is invalid.
     """
-    name = asked.name
-    port = asked.port or settings.internal_port
+    name = request.name
+    port = request.port or settings.internal_port
     if why_not := why_invalid(name):
-        raise _wrong(why_not)
+        raise _bad_arguments(why_not)
     if not is_name(name):
-        raise _wrong(f"{name} is not a valid name for a host. Hint: use a name without ':'")
+        raise _bad_arguments(f"{name} is not a valid name for a host. Hint: use a name without ':'")
     if not 0 < port <= PORT_MAX:
-        raise _wrong(
+        raise _bad_arguments(
             f"{port} is not a valid internal_port. Hint: use a number from 1 to {PORT_MAX}"
         )
-    host = _host(asked.host)
+    host = _checked_host(request.host)
     if keys is not None and not settings.servers:
-        return RosterEntry(name, 0, host, port, _key(name, asked.key, settings.local.name, keys))
-    if asked.key:
+        return RosterEntry(
+            name, 0, host, port, _checked_key(name, request.key, settings.local.name, keys)
+        )
+    if request.key:
         why = (
             ("in NATS mode, hosts authenticate with NATS credentials")
             if settings.servers
             else "the agents of this cluster do not use keys"
         )
-        raise _wrong(f"{why}. Hint: add {name} without a key")
-    far = [e.host for e in (AddressEntry(name, host), settings.local) if leaves_loopback(e)]
-    if far and not settings.servers:
-        raise _wrong(
-            f"agents need keys to communicate over the network, and {far[0]} is not a loopback "
-            f"address: {GIVE_KEYS}"
+        raise _bad_arguments(f"{why}. Hint: add {name} without a key")
+    non_loopback = [
+        e.host for e in (AddressEntry(name, host), settings.local) if leaves_loopback(e)
+    ]
+    if non_loopback and not settings.servers:
+        raise _bad_arguments(
+            f"agents need keys to communicate over the network, and {non_loopback[0]} is not a "
+            f"loopback address: {KEYS_HINT}"
         )
     return RosterEntry(name, 0, host, port)
 
 
-def _host(text: str) -> str:
+def _checked_host(text: str) -> str:
     written = f"[{text}]" if ":" in text and not text.startswith("[") else text
     entries, problems = parse_address_list(f"<new>{written}", int)
     if problems or len(entries) > 1 or entries[0].port is not None:
         entries = ()
     if not entries or not ADDRESS_NAME.fullmatch(entries[0].host):
         problem = f"{text[:60]!r} is not a valid host name or IP address"
-        raise _wrong(f"{problem}. Hint: give the network address of the host after its name")
+        raise _bad_arguments(
+            f"{problem}. Hint: give the network address of the host after its name"
+        )
     return entries[0].host
 
 
-def _key(name: str, text: str, local: str, keys: Keys) -> str:
-    held = {**keys.peers, local: keys.public}
+def _checked_key(name: str, text: str, local: str, keys: Keys) -> str:
+    known_keys = {**keys.peers, local: keys.public}
     hint = (
         f"on {name}, create a key with 'supvisors keys init' and print it with 'supvisors keys "
         "show'"
     )
-    if not text and name not in held:
-        raise _wrong(
+    if not text and name not in known_keys:
+        raise _bad_arguments(
             f"this cluster authenticates hosts by key, and no key was given for {name}. "
             f"Hint: {hint}"
         )
     try:
-        key = read_key(text or held[name])
+        key = read_key(text or known_keys[name])
     except ValueError as error:
-        raise _wrong(f"{error}. Hint: {hint}") from None
-    owners = [other for other, its in (*held.items(), *keys.coming.items()) if its == key]
+        raise _bad_arguments(f"{error}. Hint: {hint}") from None
+    owners = [
+        other
+        for other, other_key in (*known_keys.items(), *keys.pending.items())
+        if other_key == key
+    ]
     others = [other for other in owners if other != name]
-    others += [f"the client {client}" for client, its in keys.clients.items() if its == key]
+    others += [
+        f"the client {client}" for client, other_key in keys.clients.items() if other_key == key
+    ]
     if others or key == keys.secret:
-        raise _wrong(f"this key already belongs to {others[0] if others else local}. Hint: {hint}")
+        raise _bad_arguments(
+            f"this key already belongs to {others[0] if others else local}. Hint: {hint}"
+        )
     if name == local and key != keys.public:
-        raise _wrong(
+        raise _bad_arguments(
             f"{name} is this host, and its key differs from the given one. Hint: to change the "
             "key, see 'supvisors keys rotate'"
         )
     return key
 
 
-def _wrong(text: str) -> CommandRejectedError:
+def _bad_arguments(text: str) -> CommandRejectedError:
     return CommandRejectedError("BAD_ARGUMENTS", text)

@@ -1,9 +1,10 @@
-"""The witnesses: whether the supervisord of a peer lives, by its own word.
+"""Sends liveness probes, which ask the supervisord of another host whether it is running.
 
-Invariants: only a right proof says that a supervisord lives. Only a port that has answered here,
-and refuses again and again, says that it is gone: a firewall refuses too.
+A supervisord is reported as alive only after a response with a valid proof. It is reported as gone
+only if its port has responded before and now refuses several connections in a row, because a
+firewall can also refuse connections.
 
-The other side is `shared/liveness_probe.py`, which also describes the protocol.
+`shared/liveness_probe.py` has the server, and describes the protocol.
 """
 
 from __future__ import annotations
@@ -29,30 +30,31 @@ from supvisors.shared.liveness_probe import ProbeEndpoint, proof, request_proof
 from supvisors.system.log import Log
 
 CONNECT_TIMEOUT_S: Final = 3.0
-#: After this time a question is asked on another connection: after an outage of the network, TCP
-#: may wait a minute before it tries again.
+#: After this time without a response, the probe is repeated on a new connection. After a network
+#: outage, TCP may wait a minute before it retransmits on the old one.
 ANSWER_TIMEOUT_S: Final = 5.0
-#: A supervisord is gone when its port refused this often in a row, this far apart.
+#: A supervisord is gone if its port refuses this many connections in a row, at this interval.
 REFUSALS: Final = 3
-REFUSAL_DELAY_S: Final = 0.1
-#: How long an agent may take to answer in the place of its supervisord, which has died.
-STAND_IN_S: Final = 1.0
-#: How long a supervisord that reloads may refuse: it reads its files meanwhile.
+REFUSED_RETRY_S: Final = 0.1
+#: How long an agent may need to take over the probe port after its supervisord has died.
+TAKEOVER_S: Final = 1.0
+#: How long a reloading supervisord may refuse connections while it reads its configuration.
 RELOAD_S: Final = 15.0
 LINE_BYTES_MAX: Final = 16 * 1024
 SECRET_BYTES: Final = 32
-#: Our own supervisord is told again this often, as it can forget nothing but its port.
-HAND_OVER_PERIOD_S: Final = 10.0
-#: How long a witness may be out of reach, while its agent is heard, until an operator is told.
+#: How often the probe settings are sent to the local supervisord again, in case it lost its port.
+CONFIGURE_PERIOD_S: Final = 10.0
+#: How long the probe port of a host whose heartbeats arrive may be unreachable without a warning.
 UNREACHED_S: Final = 15.0
 WARNINGS_MAX: Final = 10
-#: A port that has never answered is tried ever more rarely, while its agent is heard; in ticks.
+#: The longest pause, in ticks, between attempts on a port that has never responded. The pause
+#: applies only while the host's heartbeats arrive.
 PAUSE_TICKS_MAX: Final = 15
 
 
-Fate = Literal["runs", "stopped", "refused", "dies", "orphaned"]
-#: What may have become of an agent; a word that a later version knows counts as the first.
-_FATES: Final[dict[str, Fate]] = {
+AgentState = Literal["runs", "stopped", "refused", "dies", "orphaned"]
+#: The agent states in a probe response. An unknown state from a later version is treated as "runs".
+_AGENT_STATES: Final[dict[str, AgentState]] = {
     "runs": "runs",
     "stopped": "stopped",
     "refused": "refused",
@@ -62,7 +64,14 @@ _FATES: Final[dict[str, Fate]] = {
 
 
 class ProbeResponse(msgspec.Struct):
-    """The answer of a witness."""
+    """The response to a liveness probe.
+
+    Attributes:
+        boot: the boot ID of the supervisord.
+        agent: the state of its agent, normally an `AgentState`.
+        why: the reason for that state.
+        reloads: supervisord is about to reload, and will refuse connections for a while.
+    """
 
     boot: str
     agent: str
@@ -71,50 +80,53 @@ class ProbeResponse(msgspec.Struct):
 
 
 class ProbeTap(Protocol):
-    """The way to our own supervisord."""
+    """The connection to the local supervisord."""
 
-    async def do(self, verb: str, **arguments: object) -> DoneFrame: ...
+    async def do(self, action: str, **arguments: object) -> DoneFrame: ...
 
 
 class ProbeConnection(asyncio.Protocol):
-    """A connection to a witness, on which one question is under way at a time.
+    """A connection to a probe port, with at most one probe in progress.
 
     Args:
-        heard: gets each answer that has the right proof.
-        lost: called once, when the connection has ended.
+        on_response: receives each response that has a valid proof.
+        lost: called once, when the connection has closed.
 
     Attributes:
-        asked_s: when it was asked last, on the clock of the loop.
-        waits: a question is not answered yet.
-        is_lost: it has ended.
+        requested_s: when the last probe was sent, on the clock of the event loop.
+        is_waiting: the last probe has no response yet.
+        is_lost: the connection has closed.
     """
 
     def __init__(
         self,
         secret: str,
-        heard: Callable[[ProbeResponse], None],
+        on_response: Callable[[ProbeResponse], None],
         lost: Callable[[ProbeConnection], None],
     ) -> None:
         self._secret = secret
-        self._heard = heard
+        self._on_response = on_response
         self._lost = lost
         self._nonce = ""
         self._challenge = ""
         self._sequence = 0
         self._rest = b""
-        self.asked_s = 0.0
-        self.waits = False
+        self._transport: asyncio.Transport | None = None
+        self.requested_s = 0.0
+        self.is_waiting = False
         self.is_lost = False
 
     def ask(self) -> None:
         self._nonce = secrets.token_hex(16)
-        self.waits = True
-        self.asked_s = asyncio.get_running_loop().time()
+        self.is_waiting = True
+        self.requested_s = asyncio.get_running_loop().time()
         mac = request_proof(self._secret, self._nonce, self._challenge, self._sequence)
         self._sequence += 1
+        assert self._transport is not None
         self._transport.write(f"{self._nonce} {mac}\n".encode())
 
     def abort(self) -> None:
+        assert self._transport is not None
         self._transport.abort()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -124,12 +136,12 @@ class ProbeConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         *lines, self._rest = (self._rest + data).split(b"\n")
-        for line in lines:
-            given, _, words = line.partition(b" ")
-            text = words.decode(errors="replace")
-            speaker = "witness" if self._challenge else "challenge"
-            right = proof(self._secret, speaker, self._nonce, text)
-            if not hmac.compare_digest(given, right.encode()):
+        for raw in lines:
+            given, _, payload = raw.partition(b" ")
+            text = payload.decode(errors="replace")
+            purpose = "witness" if self._challenge else "challenge"
+            expected = proof(self._secret, purpose, self._nonce, text)
+            if not hmac.compare_digest(given, expected.encode()):
                 self.abort()
                 return
             if not self._challenge:
@@ -137,12 +149,12 @@ class ProbeConnection(asyncio.Protocol):
                 self.ask()
                 continue
             try:
-                answer = msgspec.json.decode(words, type=ProbeResponse)
-            except msgspec.MsgspecError:  # of a version that says it in another way
+                answer = msgspec.json.decode(payload, type=ProbeResponse)
+            except msgspec.MsgspecError:  # the peer's version uses another format
                 self.abort()
                 return
-            self.waits = False
-            self._heard(answer)
+            self.is_waiting = False
+            self._on_response(answer)
         if len(self._rest) > LINE_BYTES_MAX:
             self.abort()
 
@@ -152,24 +164,24 @@ class ProbeConnection(asyncio.Protocol):
 
 
 class PeerProber:
-    """Attends the witness of one peer.
+    """Keeps a connection to the probe port of one host, and sends probes when the core asks.
 
     Args:
-        take: gets what the core is to know.
+        report: passes the result of a probe to the core.
     """
 
     def __init__(
-        self, entry: AddressEntry, resolver: Resolver, take: Callable[[ProbeReport], None]
+        self, entry: AddressEntry, resolver: Resolver, report: Callable[[ProbeReport], None]
     ) -> None:
         assert entry.port is not None, f"settings leave {entry} without a port"
         self._address = entry.name
         self._host = entry.host
         self._port = entry.port + PROBE_PORT_OFFSET
         self._resolver = resolver
-        self._take = take
+        self._report = report
         self._loop = asyncio.get_running_loop()
-        self._attended = ProbeTarget(entry.name, "", False)
-        self._line: ProbeConnection | None = None
+        self._target = ProbeTarget(entry.name, "", False)
+        self._connection: ProbeConnection | None = None
         self._connecting: asyncio.Task[None] | None = None
         self._retry: asyncio.TimerHandle | None = None
         self._proven_ip = ""
@@ -179,59 +191,60 @@ class PeerProber:
         self._refusals = 0
         self._tries = 0
         self._pause_ticks = 0
-        self._is_told_gone = False
+        self._is_reported_gone = False
         self._has_agent = False
         self._reloads_until_s = 0.0
-        self._stand_in_until_s = 0.0
+        self._takeover_until_s = 0.0
         self._unreached_since_s = self._loop.time()
 
     @property
     def entry(self) -> AddressEntry:
-        """Where the roster says that the peer is."""
+        """The host and port of the peer according to the roster."""
         return AddressEntry(self._address, self._host, self._port - PROBE_PORT_OFFSET)
 
     def move(self, entry: AddressEntry) -> None:
-        """Ask at another host or port from now on, if the entry says so."""
+        """Use the host and port of `entry` from now on, reconnecting if they have changed."""
         assert entry.port is not None, f"the roster leaves {entry} without a port"
         place = entry.host, entry.port + PROBE_PORT_OFFSET
         if place != (self._host, self._port):
             self.close()
-            (self._host, self._port), self._proven_ip = place, ""
+            self._host, self._port = place
+            self._proven_ip = ""
 
-    def attend(self, attended: ProbeTarget) -> None:
-        """Hold a connection, and ask on it if the core wants to know."""
-        if replace(attended, ask=self._attended.ask) != self._attended:  # restarted, or moved
+    def set_target(self, target: ProbeTarget) -> None:
+        """Update the peer's secret and endpoint, and send probes while `target.ask` is set."""
+        if replace(target, ask=self._target.ask) != self._target:  # restarted, or moved
             self._skips_reported_ip = False
             self.close()
             self._proven_ip = ""
-            self._is_told_gone = False
+            self._is_reported_gone = False
             self._reloads_until_s = 0.0
             self._unreached_since_s = self._loop.time()
             self._tries = 0
             self._pause_ticks = 0
-        self._has_agent |= self._attended.ask and not attended.ask  # its beats come again
-        self._attended = attended
-        self.look()
+        self._has_agent |= self._target.ask and not target.ask  # its heartbeats have resumed
+        self._target = target
+        self.poll()
 
-    def look(self) -> None:
-        """Do what is due. Called at every tick, and when the core wants something else."""
-        if self._line is None and self._pause_ticks and not self._attended.ask:
+    def poll(self) -> None:
+        """Connect, send a probe or handle its timeout. Call it at every tick."""
+        if self._connection is None and self._pause_ticks and not self._target.ask:
             self._pause_ticks -= 1
-        elif self._line is None:
+        elif self._connection is None:
             self._connect()
-        elif self._line.waits:
-            self._silent()
-            if self._loop.time() > self._line.asked_s + ANSWER_TIMEOUT_S:
-                self._line.abort()
-        elif self._attended.ask:
-            self._line.ask()
+        elif self._connection.is_waiting:
+            self._report_silent()
+            if self._loop.time() > self._connection.requested_s + ANSWER_TIMEOUT_S:
+                self._connection.abort()
+        elif self._target.ask:
+            self._connection.ask()
 
     def close(self) -> None:
-        """Let go of the connection."""
-        line = self._line
-        self._line = None
-        if line is not None:
-            line.abort()
+        """Close the connection, and cancel any attempt to connect."""
+        connection = self._connection
+        self._connection = None
+        if connection is not None:
+            connection.abort()
         if self._connecting is not None:
             self._connecting.cancel()
             self._connecting = None
@@ -239,10 +252,10 @@ class PeerProber:
             self._retry.cancel()
 
     def warning(self) -> str:
-        """Return what an operator should look at, '' when nothing is wrong."""
-        if self._attended.ask or self._loop.time() < self._unreached_since_s + UNREACHED_S:
-            return ""  # the core tells of a host that is not heard
-        if self._lookup_error and not self._attended.ip:
+        """Return a warning if the probe port has been unreachable for too long, or else ''."""
+        if self._target.ask or self._loop.time() < self._unreached_since_s + UNREACHED_S:
+            return ""  # the core itself warns about a host whose heartbeats are missing
+        if self._lookup_error and not self._target.ip:
             return (
                 f"cannot probe whether {self._address} is alive (retrying automatically): its host "
                 f"name {self._host} does not resolve ({self._lookup_error}). Hint: add the name to "
@@ -262,14 +275,14 @@ class PeerProber:
 
     async def _open(self) -> None:
         try:
-            if await (self._opened(self._proven_ip) if self._proven_ip else self._search()):
+            if await (self._try_connect(self._proven_ip) if self._proven_ip else self._search()):
                 return
             self._proven_ip = ""
-            self._tries = self._tries + 1
+            self._tries += 1
             self._pause_ticks = min(PAUSE_TICKS_MAX, (self._tries - 1) ** 2)
-            self._silent()
+            self._report_silent()
         except ConnectionRefusedError:
-            self._refused()
+            self._on_refused()
         finally:
             if self._connecting is asyncio.current_task():  # else it was closed meanwhile
                 self._connecting = None
@@ -279,77 +292,77 @@ class PeerProber:
 
         The name may not resolve, or may resolve to a clone. The IP address may be behind NAT.
         """
-        reported = "" if self._skips_reported_ip else self._attended.ip
-        self._skips_reported_ip = bool(reported) and await self._opened(reported)
+        reported = "" if self._skips_reported_ip else self._target.ip
+        self._skips_reported_ip = bool(reported) and await self._try_connect(reported)
         if self._skips_reported_ip:
             self._lookup_error = ""
             return True
         for ip in await self._look_up():
-            if ip != reported and await self._opened(ip):
+            if ip != reported and await self._try_connect(ip):
                 return True
         return False
 
     async def _look_up(self) -> Sequence[str]:
         found: asyncio.Future[Sequence[str] | OSError] = self._loop.create_future()
 
-        def tell(ips: Sequence[str] | OSError) -> None:
-            if not found.done():  # else nobody waits any more
+        def on_resolved(ips: Sequence[str] | OSError) -> None:
+            if not found.done():  # otherwise the lookup was cancelled
                 found.set_result(ips)
 
-        self._resolver.find(self._host, tell)
+        self._resolver.find(self._host, on_resolved)
         ips = await found
         self._lookup_error = (ips.strerror or str(ips)) if isinstance(ips, OSError) else ""
         return [] if isinstance(ips, OSError) else ips
 
-    async def _opened(self, ip: str) -> bool:
-        """Tell whether a connection was made.
+    async def _try_connect(self, ip: str) -> bool:
+        """Connect to the probe port at `ip`, and return whether that succeeded.
 
         Raises:
-            ConnectionRefusedError: by a port that has answered before.
+            ConnectionRefusedError: a port that has responded before refused the connection.
         """
-        line = ProbeConnection(
-            self._attended.secret, lambda answer: self._heard(answer, ip), self._lost
+        connection = ProbeConnection(
+            self._target.secret, lambda answer: self._on_response(answer, ip), self._lost
         )
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                await self._loop.create_connection(lambda: line, ip, self._probe_port)
+                await self._loop.create_connection(lambda: connection, ip, self._probe_port)
         except ConnectionRefusedError:
             if self._proven_ip:
                 raise
             return False
         except OSError:
             return False
-        if line.is_lost:
-            self._silent()
+        if connection.is_lost:
+            self._report_silent()
         else:
-            self._line = line
+            self._connection = connection
         return True
 
     @property
     def _probe_port(self) -> int:
-        return self._attended.port + PROBE_PORT_OFFSET if self._attended.port else self._port
+        return self._target.port + PROBE_PORT_OFFSET if self._target.port else self._port
 
-    def _refused(self) -> None:
+    def _on_refused(self) -> None:
         self._refusals += 1
-        if self._refusals < REFUSALS or self._loop.time() < self._stand_in_until_s:
+        if self._refusals < REFUSALS or self._loop.time() < self._takeover_until_s:
             if self._retry is not None:  # a tick has tried meanwhile
                 self._retry.cancel()
-            self._retry = self._loop.call_later(REFUSAL_DELAY_S, self._connect_again)
+            self._retry = self._loop.call_later(REFUSED_RETRY_S, self._connect_again)
         elif self._loop.time() < self._reloads_until_s:
-            self._silent()
+            self._report_silent()
         else:
-            self._is_told_gone = True
-            self._take(ProbeReport(self._address, "gone"))
+            self._is_reported_gone = True
+            self._report(ProbeReport(self._address, "gone"))
 
     def _connect_again(self) -> None:
-        if self._line is None and self._proven_ip:
+        if self._connection is None and self._proven_ip:
             self._connect()
 
-    def _silent(self) -> None:
-        if self._attended.ask:
-            self._take(ProbeReport(self._address, "silent"))
+    def _report_silent(self) -> None:
+        if self._target.ask:
+            self._report(ProbeReport(self._address, "silent"))
 
-    def _heard(self, answer: ProbeResponse, ip: str) -> None:
+    def _on_response(self, answer: ProbeResponse, ip: str) -> None:
         self._proven_ip = ip
         self._refusals = 0
         self._tries = 0
@@ -357,36 +370,36 @@ class PeerProber:
         self._skips_reported_ip = False
         self._unreached_since_s = math.inf
         self._reloads_until_s = self._loop.time() + RELOAD_S if answer.reloads else 0.0
-        agent = _FATES.get(answer.agent, "runs")
+        agent = _AGENT_STATES.get(answer.agent, "runs")
         why = " ".join(answer.why.split())
         self._has_agent = agent == "runs"
-        if self._attended.ask or self._is_told_gone:
-            self._is_told_gone = False
-            self._take(ProbeReport(self._address, "lives", answer.boot, agent, why))
+        if self._target.ask or self._is_reported_gone:
+            self._is_reported_gone = False
+            self._report(ProbeReport(self._address, "lives", answer.boot, agent, why))
 
-    def _lost(self, line: ProbeConnection) -> None:
-        if line is not self._line:  # it was closed, or is not in use yet
+    def _lost(self, connection: ProbeConnection) -> None:
+        if connection is not self._connection:  # it was closed, or is not in use yet
             return
-        self._line = None
+        self._connection = None
         if self._unreached_since_s == math.inf:
             self._unreached_since_s = self._loop.time()
-            self._stand_in_until_s = self._loop.time() + STAND_IN_S * self._has_agent
-            self._connect_again()  # the end of a supervisord shows here first
+            self._takeover_until_s = self._loop.time() + (TAKEOVER_S if self._has_agent else 0.0)
+            self._connect_again()  # a closed connection is the first sign that supervisord has died
         else:
-            self._silent()
+            self._report_silent()
 
 
 class LivenessMonitor:
-    """All witnesses that one agent has to do with: those of its peers, and its own.
+    """Probes the other hosts, and configures the probe port of the local supervisord.
 
     Args:
-        secret: what our own supervisord proves that it lives with, as its `hello` said it; '' when
-            no agent was there before.
-        tap: the way to our own supervisord, which is open.
-        take: gets what the core is to know.
+        secret: the secret with which the local supervisord signs its responses, from its hello
+            frame. It is '' if no agent has set one yet.
+        tap: the open connection to the local supervisord.
+        report: passes the result of a probe to the core.
 
     Attributes:
-        secret: the same, or a new one.
+        secret: the given secret, or a new one if that was empty.
     """
 
     def __init__(
@@ -394,112 +407,114 @@ class LivenessMonitor:
         settings: Settings,
         secret: str,
         tap: ProbeTap,
-        take: Callable[[ProbeReport | HolderResponded], None],
+        report: Callable[[ProbeReport | HolderResponded], None],
         log: Log,
     ) -> None:
         self.secret = secret or secrets.token_hex(SECRET_BYTES)
         self._local = settings.local
         self._tap = tap
-        self._take = take
+        self._report = report
         self._log = log
         self._tick_s = settings.tick_period_s
         self._problem = ""
         self._resolver = Resolver()
         self._peers = {
-            entry.name: PeerProber(entry, self._resolver, take)
+            entry.name: PeerProber(entry, self._resolver, report)
             for entry in settings.known
             if entry.name != settings.local.name
         }
-        self._attended: list[PeerProber] = []
+        self._active: list[PeerProber] = []
         self._holders: dict[str, PeerProber] = {}
-        #: a host without peers needs no port: nobody asks
-        self._is_asked = bool(self._peers or settings.servers)
+        #: A host without peers is never probed, so it needs no probe port.
+        self._is_probed = bool(self._peers or settings.servers)
         loop = asyncio.get_running_loop()
-        self._tasks = [loop.create_task(self._look())]
-        self._handing: asyncio.Task[None] | None = None
-        if self._is_asked or secret:
-            self._handing = loop.create_task(self._hand_over())
+        self._tasks = [loop.create_task(self._poll_periodically())]
+        self._configure_task: asyncio.Task[None] | None = None
+        if self._is_probed or secret:
+            self._configure_task = loop.create_task(self._configure_local_probe())
 
-    def change(self, entries: Sequence[RosterEntry]) -> None:
-        """Know where the witnesses of new addresses are; the core attends them when it is time."""
+    def update_hosts(self, entries: Sequence[RosterEntry]) -> None:
+        """Record the endpoints of new or changed hosts. They are not probed until `monitor`."""
         for entry in entries:
             if entry.name != self._local.name and not entry.removed:
                 where = AddressEntry(entry.name, entry.host, entry.port)
                 if entry.name in self._peers:
                     self._peers[entry.name].move(where)
                 else:
-                    self._peers[entry.name] = PeerProber(where, self._resolver, self._take)
-        if self._peers and not self._is_asked:
-            self._is_asked = True
-            if self._handing is not None:
-                self._handing.cancel()
-            self._handing = asyncio.get_running_loop().create_task(self._hand_over())
+                    self._peers[entry.name] = PeerProber(where, self._resolver, self._report)
+        if self._peers and not self._is_probed:
+            self._is_probed = True
+            if self._configure_task is not None:
+                self._configure_task.cancel()
+            self._configure_task = asyncio.get_running_loop().create_task(
+                self._configure_local_probe()
+            )
 
-    def attend(self, output: MonitorProbes) -> None:
-        """Attend these witnesses and no others."""
-        named = {attended.address for attended in output.held}
-        for name, attendant in self._peers.items():
+    def monitor(self, output: MonitorProbes) -> None:
+        """Keep connections to the hosts in `output`, and close all others."""
+        named = {target.address for target in output.targets}
+        for name, prober in self._peers.items():
             if name not in named:
-                attendant.close()
-        self._attended = [self._peers[attended.address] for attended in output.held]
-        for attendant, attended in zip(self._attended, output.held, strict=True):
-            attendant.attend(attended)
+                prober.close()
+        self._active = [self._peers[target.address] for target in output.targets]
+        for prober, target in zip(self._active, output.targets, strict=True):
+            prober.set_target(target)
 
     def probe_holders(self, holders: Sequence[ProbeTarget]) -> None:
-        """Probe these holders of names and no others. One of them may hold our own name."""
+        """Probe the machines that hold these host names, which may include ours, and no others."""
         for name in self._holders.keys() - {holder.address for holder in holders}:
             self._holders.pop(name).close()
         for holder in holders:
             name = holder.address
             if name not in self._holders:
                 entry = self._peers[name].entry if name in self._peers else self._local
-                self._holders[name] = PeerProber(entry, self._resolver, self._take_holder)
-            self._holders[name].attend(holder)
+                self._holders[name] = PeerProber(entry, self._resolver, self._on_holder_report)
+            self._holders[name].set_target(holder)
 
-    def _take_holder(self, report: ProbeReport) -> None:
-        if report.answer == "lives":
-            self._take(HolderResponded(report.address))
+    def _on_holder_report(self, result: ProbeReport) -> None:
+        if result.answer == "lives":
+            self._report(HolderResponded(result.address))
 
     def warnings(self) -> list[str]:
-        """Return what an operator should look at."""
-        found = [line for attendant in self._attended if (line := attendant.warning())]
+        """Return the warnings about the local probe port and about unreachable ones."""
+        found = [text for prober in self._active if (text := prober.warning())]
         if len(found) > WARNINGS_MAX:
             found[WARNINGS_MAX:] = [
                 f"liveness probes also fail for {len(found) - WARNINGS_MAX} more hosts"
             ]
-        return [self._problem] * bool(self._problem) + found
+        return [self._problem, *found] if self._problem else found
 
     def close(self) -> None:
-        """Let go of everything; our supervisord goes on answering."""
-        for task in filter(None, (*self._tasks, self._handing)):
+        """Stop probing. The local supervisord continues to respond to probes."""
+        for task in filter(None, (*self._tasks, self._configure_task)):
             task.cancel()
-        for attendant in (*self._peers.values(), *self._holders.values()):
-            attendant.close()
+        for prober in (*self._peers.values(), *self._holders.values()):
+            prober.close()
 
-    async def _look(self) -> None:
+    async def _poll_periodically(self) -> None:
         while True:
             await asyncio.sleep(self._tick_s)
-            for attendant in (*self._attended, *self._holders.values()):
-                attendant.look()
+            for prober in (*self._active, *self._holders.values()):
+                prober.poll()
 
-    def place(self) -> ProbeEndpoint:
-        """Return the secret of our own witness, '' where nobody asks; its IP address and port."""
+    def endpoint(self) -> ProbeEndpoint:
+        """Return the local probe secret, IP address and port. An empty secret disables probes."""
         assert self._local.port is not None, f"settings leave {self._local} without a port"
         host = Endpoint(self._local.name, self._local.host, self._local.port).bind_host
-        return self.secret if self._is_asked else "", host, self._local.port + PROBE_PORT_OFFSET
+        return self.secret if self._is_probed else "", host, self._local.port + PROBE_PORT_OFFSET
 
-    async def _hand_over(self) -> None:
+    async def _configure_local_probe(self) -> None:
         while True:
-            secret, host, port = self.place()
+            secret, host, port = self.endpoint()
             try:
                 done = await self._tap.do("witness", secret=secret, host=host, port=port)
             except TapError:
-                pass  # it reloads, or is gone; the link says which
+                pass  # supervisord is reloading or has died, which the tap link handles
             else:
-                self._tell(done.text if done.fault else "")
-            await asyncio.sleep(HAND_OVER_PERIOD_S)
+                self._set_problem(done.text if done.fault else "")
+            await asyncio.sleep(CONFIGURE_PERIOD_S)
 
-    def _tell(self, problem: str) -> None:
+    def _set_problem(self, problem: str) -> None:
         if problem and problem != self._problem:
             self._log.write(
                 "warn",

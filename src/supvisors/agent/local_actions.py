@@ -1,8 +1,7 @@
-"""The core's actions on this host, performed by its supervisord or by the agent itself.
+"""Executes the core's actions on this host, in supervisord or in the agent itself.
 
-Invariants: every `RunLocal` gets exactly one `LocalResult`, whatever becomes of the connection;
-what a frozen supervisord finds when it goes on is refused when it is older than the core waits for
-it.
+Every `RunLocal` gets exactly one `LocalResult`, even if the connection is lost. Each action has a
+deadline, so a supervisord that was frozen rejects the actions for which the core no longer waits.
 """
 
 from __future__ import annotations
@@ -24,101 +23,105 @@ NS_PER_S: Final = 1_000_000_000
 
 
 class Supervisord(Protocol):
-    """The performer of verbs: supervisord itself, or its stand-in."""
+    """Performs actions: the tap link, or the `OrphanKeeper` after supervisord has died."""
 
-    async def do(self, verb: str, **arguments: object) -> DoneFrame: ...
+    async def do(self, action: str, **arguments: object) -> DoneFrame: ...
 
 
 class LocalActions:
     """Performs each `RunLocal` of the core, and reports its result.
 
     Args:
-        supervisord: performs the verbs.
-        turn: takes what the core is to be told.
-        measure: returns statistics as JSON; raises `StartupError` where there are none.
-        check_director: checks that this host could direct so many hosts, and returns its public
-            key; raises `StartupError` if it could not.
-        upkeep: performs an `MaintenanceAction` with its argument, given a way to supervisord.
+        handle_input: passes a result to the core.
+        measure: returns statistics as JSON; raises `StartupError` if none are available.
+        maintenance: performs a `MaintenanceAction`, given its argument and a function that sends an
+            action to supervisord.
+        check_director: checks that this host could be a director of the given number of hosts, and
+            returns its public key; raises `StartupError` if it could not.
     """
 
     def __init__(
         self,
         supervisord: Supervisord,
-        turn: Callable[[Input], None],
+        handle_input: Callable[[Input], None],
         measure: Callable[[str], Awaitable[str]],
-        upkeep: Callable[[str, str, Callable[..., Awaitable[DoneFrame]]], Awaitable[DoneFrame]],
+        maintenance: Callable[
+            [str, str, Callable[..., Awaitable[DoneFrame]]], Awaitable[DoneFrame]
+        ],
         check_director: Callable[[int], Awaitable[str]],
     ) -> None:
         self._check_director = check_director
         self._measure = measure
-        self._upkeep = upkeep
+        self._maintenance = maintenance
         self._supervisord = supervisord
-        self._turn = turn
+        self._handle_input = handle_input
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def hand_over(self, stand_in: Supervisord) -> None:
-        """Have a stand-in perform all further verbs: supervisord is dead."""
-        self._supervisord = stand_in
+    def replace_supervisord(self, replacement: Supervisord) -> None:
+        """Send all further actions to `replacement`, because supervisord has died."""
+        self._supervisord = replacement
 
-    def perform(self, action: RunLocal) -> None:
-        """Begin to do it."""
-        task = asyncio.get_running_loop().create_task(self._perform(action))
+    def perform(self, call: RunLocal) -> None:
+        """Start an action in the background."""
+        task = asyncio.get_running_loop().create_task(self._perform(call))
         self._tasks.add(task)
-        task.add_done_callback(self._end)
+        task.add_done_callback(self._on_task_done)
 
-    async def _perform(self, action: RunLocal) -> None:
-        if action.verb in ("statistics", "check_director"):
-            self._turn(await self._examine(action))
+    async def _perform(self, call: RunLocal) -> None:
+        if call.action in ("statistics", "check_director"):
+            self._handle_input(await self._perform_in_agent(call))
             return
-        arguments = _arguments(action)
+        arguments = _arguments(call)
 
-        def do(verb: str, **more: object) -> Awaitable[DoneFrame]:
-            return self._supervisord.do(verb, **arguments, **more)
+        def do(name: str, **more: object) -> Awaitable[DoneFrame]:
+            return self._supervisord.do(name, **arguments, **more)
 
-        is_upkeep = action.verb in get_args(MaintenanceAction)
+        is_maintenance = call.action in get_args(MaintenanceAction)
         try:
             done = await (
-                self._upkeep(action.verb, action.argument, do) if is_upkeep else do(action.verb)
+                self._maintenance(call.action, call.argument, do)
+                if is_maintenance
+                else do(call.action)
             )
         except TapError as error:
             text = f"the command may or may not have been executed: {error}"
-            self._turn(LocalResult(action.call_id, "FAILED", text, unheard=True))
+            self._handle_input(LocalResult(call.call_id, "FAILED", text, is_outcome_unknown=True))
         else:
-            self._turn(LocalResult(action.call_id, done.fault, done.text, done.result))
+            self._handle_input(LocalResult(call.call_id, done.fault, done.text, done.result))
 
-    async def _examine(self, action: RunLocal) -> LocalResult:
+    async def _perform_in_agent(self, call: RunLocal) -> LocalResult:
         try:
-            if action.verb == "check_director":
-                host_count = int(action.argument) if action.argument.isdecimal() else 1
-                return LocalResult(action.call_id, result=await self._check_director(host_count))
-            return LocalResult(action.call_id, result=await self._measure(action.argument))
-        except StartupError as refusal:
-            return LocalResult(action.call_id, "FAILED", str(refusal))
+            if call.action == "check_director":
+                host_count = int(call.argument) if call.argument.isdecimal() else 1
+                return LocalResult(call.call_id, result=await self._check_director(host_count))
+            return LocalResult(call.call_id, result=await self._measure(call.argument))
+        except StartupError as error:
+            return LocalResult(call.call_id, "FAILED", str(error))
 
-    def _end(self, task: asyncio.Task[None]) -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled():
-            task.result()  # an error of ours ends this agent
+            task.result()  # an internal error is raised here, and terminates the agent
 
 
-def _arguments(action: RunLocal) -> dict[str, object]:
-    """Return the arguments of the plugin's verb."""
+def _arguments(call: RunLocal) -> dict[str, object]:
+    """Return the keyword arguments that the plugin expects for an action."""
     arguments: dict[str, object] = {"until_ns": _now_ns() + TIMEOUT_S * NS_PER_S}
-    if action.namespec:
-        arguments["namespec"] = action.namespec
-    if action.verb in ("start", "stop"):
-        arguments["cause"] = action.cause
-    if action.run is not None:
-        arguments["run"] = action.run
-    if action.verb == "start":
-        arguments["extra_args"] = action.argument
-    elif action.verb == "renew":
-        arguments["since_s"] = float(action.argument)
-    elif action.verb == "tail":
-        arguments["argument"] = action.argument
+    if call.namespec:
+        arguments["namespec"] = call.namespec
+    if call.action in ("start", "stop"):
+        arguments["cause"] = call.cause
+    if call.run is not None:
+        arguments["run"] = call.run
+    if call.action == "start":
+        arguments["extra_args"] = call.argument
+    elif call.action == "renew":
+        arguments["since_s"] = float(call.argument)
+    elif call.action == "tail":
+        arguments["argument"] = call.argument
     return arguments
 
 
 def _now_ns() -> int:
-    """Time that goes on while the machine is suspended, as the plugin takes it, in ns."""
+    """Return the time in ns on the plugin's clock, which includes time spent in suspend."""
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)

@@ -1,6 +1,7 @@
-"""The process of the agent, from its environment to its exit status.
+"""Runs the agent process: reads its environment, starts the event loop and returns a status.
 
-Exit statuses: 0 told to end; 1 supervisord gone; 3 cannot start; 70 an error of ours.
+The exit status is 0 after a stop signal, 1 if supervisord has died or cannot be reached, 3 if the
+agent cannot start with its configuration, and 70 after an internal error.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ import os
 import signal
 import sys
 
-from supvisors.agent.agent import EXIT_GONE, Agent
+from supvisors.agent.agent import EXIT_GONE
+from supvisors.agent.factory import start_agent
 from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
 from supvisors.agent.startup import StartupError
 from supvisors.agent.tap_link import TapError
@@ -23,12 +25,12 @@ from supvisors.system.time_slice import shorten_time_slice
 TAP_VARIABLE = "SUPVISORS_TAP"
 EXIT_REFUSED = 3
 EXIT_ERROR = 70
-#: Not an exit status: the process replaces itself, whatever the program's `autorestart` says.
+#: Not an exit status: the process re-executes itself, regardless of the `autorestart` option.
 _RESTART = -1
 
 
 def main() -> int:
-    """Run the agent until it is told to end; return its exit status."""
+    """Run the agent until it stops, and return its exit status."""
     log = Log()
     tap = os.environ.get(TAP_VARIABLE)
     if not tap:
@@ -39,7 +41,7 @@ def main() -> int:
         )
         return EXIT_GONE
     for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
-        signal.signal(number, signal.SIG_IGN)  # 'supervisorctl signal … all' means the others
+        signal.signal(number, signal.SIG_IGN)  # survive 'supervisorctl signal … all'
     shorten_time_slice()
     status = asyncio.run(_run(tap, log))
     if status == _RESTART:
@@ -49,8 +51,8 @@ def main() -> int:
 
 
 async def _run(tap: str, log: Log) -> int:
-    end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-    _end_on_errors(end, log)
+    exit_status: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+    _exit_on_errors(exit_status, log)
     cursor = os.path.join(os.path.dirname(tap), run_directory.CURSOR_NAME)
     asyncio.get_running_loop().add_signal_handler(signal.SIGUSR2, log.reopen)
     trace = InputTrace(os.environ[TRACE_VARIABLE]) if os.environ.get(TRACE_VARIABLE) else None
@@ -58,22 +60,26 @@ async def _run(tap: str, log: Log) -> int:
         position = MappedPosition(run_directory.locate(cursor))
         if trace is not None and (last := trace.last_record()) is not None:
             position.write(*last)
-        agent = Agent(tap, position, trace, log, end)
-        await agent.serve(os.environ.get(run_directory.CONTROL_SOCKET_VARIABLE))
+        agent = await start_agent(
+            tap_path=tap,
+            position=position,
+            control_socket_path=os.environ.get(run_directory.CONTROL_SOCKET_VARIABLE),
+            trace=trace,
+            log=log,
+            exit_status=exit_status,
+        )
     except (OSError, TapError) as error:
         log.write(
             "critical", "cannot connect to the Supvisors plugin in supervisord", [("why", error)]
         )
         return EXIT_GONE
-    except StartupError as refusal:
+    except StartupError as error:
         reason = (
-            "cannot start yet, retrying"
-            if refusal.is_temporary
-            else "invalid configuration, exiting"
+            "cannot start yet, retrying" if error.is_temporary else "invalid configuration, exiting"
         )
-        log.write("critical", reason, [("why", refusal)])
+        log.write("critical", reason, [("why", error)])
         return EXIT_REFUSED
-    status = await end
+    status = await exit_status
     await agent.close()
     if status == EXIT_GONE:
         with contextlib.suppress(FileNotFoundError):
@@ -81,10 +87,10 @@ async def _run(tap: str, log: Log) -> int:
     return _RESTART if agent.restarts else status
 
 
-def _end_on_errors(end: asyncio.Future[int], log: Log) -> None:
-    """Let any exception in a callback end the agent: what it knows may be wrong then."""
+def _exit_on_errors(exit_status: asyncio.Future[int], log: Log) -> None:
+    """Make the agent exit on any exception in a callback, because its state may be inconsistent."""
 
-    def failed(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
+    def handle_exception(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
         error = context.get("exception")
         if not isinstance(error, BaseException):
             log.write("error", "error in the event loop", [("message", context.get("message"))])
@@ -93,7 +99,7 @@ def _end_on_errors(end: asyncio.Future[int], log: Log) -> None:
             raise error
         except BaseException:
             log.exception("the agent is exiting because of an internal error; please report it")
-        if not end.done():
-            end.set_result(EXIT_ERROR)
+        if not exit_status.done():
+            exit_status.set_result(EXIT_ERROR)
 
-    asyncio.get_running_loop().set_exception_handler(failed)
+    asyncio.get_running_loop().set_exception_handler(handle_exception)

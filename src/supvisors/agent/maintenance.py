@@ -1,7 +1,7 @@
-"""The verbs by which an operator looks after this host: its configuration, and its versions.
+"""The maintenance actions on this host: check and update its configuration, report versions.
 
-Invariants: a check runs in a process of its own, one at a time, and ends with the agent at the
-latest. The options of `[supvisors]` do not leave this host.
+A configuration check runs in a subprocess, one at a time, and is killed if the agent exits. The
+values of the options in `[supvisors]` are never sent to other hosts.
 """
 
 from __future__ import annotations
@@ -24,41 +24,41 @@ from supvisors.api.results import CheckBody, FindingBody, RereadBody, VersionsBo
 from supvisors.config import ConfigProblem
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
 
-#: Below the time that the caller waits.
-_CHECK_S: Final = CHECK_TIMEOUT_S - 3
+#: This must be shorter than the caller's timeout.
+_CHECK_TIMEOUT_S: Final = CHECK_TIMEOUT_S - 3
 _VERSION: Final = re.compile(r'^__version__ = "(.+)"$', re.M)
-_LAST_WORDS_MAX: Final = 300
+_STDERR_LENGTH_MAX: Final = 300
 
-#: Has supervisord perform a verb, with its arguments.
-Do = Callable[..., Awaitable[DoneFrame]]
+#: Sends an action and its keyword arguments to the plugin in supervisord.
+CallPlugin = Callable[..., Awaitable[DoneFrame]]
 
 
 class HostMaintenance:
-    """Answers the verbs `reread`, `update`, `progress`, `versions` and `check`.
+    """Implements the actions `reread`, `update`, `progress`, `versions` and `check`.
 
     Args:
-        hello: what supervisord said when this agent began.
+        hello: the first frame from supervisord, with the options that this agent uses.
     """
 
     def __init__(self, hello: HelloFrame) -> None:
         self._hello = hello
         self._check: asyncio.Task[DoneFrame] | None = None
 
-    async def perform(self, verb: str, argument: str, do: Do) -> DoneFrame:
-        """Return the result of a verb as JSON, or its fault."""
-        if verb == "versions":
+    async def perform(self, action: str, argument: str, do: CallPlugin) -> DoneFrame:
+        """Perform an action, and return a frame with its JSON result or its fault."""
+        if action == "versions":
             return _result(versions(self._hello, *_installed()))
-        if verb == "check":
+        if action == "check":
             if self._check is None or self._check.done():
                 self._check = asyncio.create_task(_check(self._hello.conf))
             return await self._check
-        done = await (do(verb, digest=argument) if verb == "update" else do(verb))
+        done = await (do(action, digest=argument) if action == "update" else do(action))
         if done.fault:
             return msgspec.structs.replace(done, text=done.text.removeprefix(f"{done.fault}: "))
-        return _result(self._reading(json.loads(done.result))) if verb == "reread" else done
+        return _result(self._reread_result(json.loads(done.result))) if action == "reread" else done
 
-    def _reading(self, read: dict[str, Any]) -> RereadBody:
-        """Return what supervisord has read, with what an update leaves to the operator."""
+    def _reread_result(self, read: dict[str, Any]) -> RereadBody:
+        """Return the changes that supervisord has found, with notes about manual steps."""
         old = self._hello.options
         new = read["options"]
         options = sorted(name for name in {*old, *new} if old.get(name) != new.get(name))
@@ -82,7 +82,11 @@ class HostMaintenance:
 
 
 def versions(hello: HelloFrame, package: str, supervisor_package: str) -> VersionsBody:
-    """Return the versions of this host, given those on its disk; '' is unknown."""
+    """Return the running and installed versions, and which process must restart to match them.
+
+    `package` and `supervisor_package` are the installed versions of Supvisors and Supervisor, or ''
+    if they are unknown.
+    """
     restart = ""
     if package not in ("", __version__):
         restart = "agent"
@@ -100,7 +104,7 @@ def versions(hello: HelloFrame, package: str, supervisor_package: str) -> Versio
 
 
 def _installed() -> tuple[str, str]:
-    """Return the versions of Supvisors and of Supervisor that a start would load now."""
+    """Return the versions of Supvisors and Supervisor that are now installed on disk."""
     ours = _VERSION.search(_file_of("supvisors", "__init__.py"))
     return ours[1] if ours else "", _file_of("supervisor", "version.txt").strip()
 
@@ -118,19 +122,21 @@ async def _check(conf: str) -> DoneFrame:
     try:
         out, errors = await _run(sys.executable, "-Pm", "supvisors.cli", "check", "--json", conf)
     except TimeoutError:
-        return _failed(f"the configuration check timed out after {_CHECK_S} s. Hint: {hint}")
+        return _failed(
+            f"the configuration check timed out after {_CHECK_TIMEOUT_S} s. Hint: {hint}"
+        )
     except OSError as error:
         return _failed(f"the configuration check could not be started ({error}). Hint: {hint}")
     try:
-        said = json.loads(out)
+        report = json.loads(out)
         findings = [
             FindingBody(severity=each["severity"], text=str(msgspec.convert(each, ConfigProblem)))
-            for each in said["findings"]
+            for each in report["findings"]
         ]
-        return _result(CheckBody(file=conf, ok=said["ok"], findings=findings))
+        return _result(CheckBody(file=conf, ok=report["ok"], findings=findings))
     except (ValueError, LookupError, TypeError, msgspec.ValidationError):
-        words = " ".join(errors.decode(errors="replace").split())[-_LAST_WORDS_MAX:]
-        return _failed(f"the configuration check failed ({words}). Hint: {hint}")
+        stderr_tail = " ".join(errors.decode(errors="replace").split())[-_STDERR_LENGTH_MAX:]
+        return _failed(f"the configuration check failed ({stderr_tail}). Hint: {hint}")
 
 
 async def _run(*command: str) -> tuple[bytes, bytes]:
@@ -139,7 +145,7 @@ async def _run(*command: str) -> tuple[bytes, bytes]:
         *command, stdin=asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe
     )
     try:
-        return await asyncio.wait_for(process.communicate(), _CHECK_S)
+        return await asyncio.wait_for(process.communicate(), _CHECK_TIMEOUT_S)
     finally:
         with contextlib.suppress(ProcessLookupError):
             process.kill()

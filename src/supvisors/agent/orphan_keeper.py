@@ -1,9 +1,8 @@
-"""Looks after the programs of a supervisord that is dead, until they end or another one comes.
+"""Watches the programs of a dead supervisord, until they exit or a new supervisord adopts them.
 
-Invariants: every end is told once, in the numbers of the supervisord that died; nothing is
-started; a signal reaches the process that was meant, or nobody.
-
-The processes are nobody's children any more, so that how they end cannot be known.
+Each exit is reported once, continuing the record numbers of the dead supervisord. No program is
+started, and a signal is never sent to another process that has reused a PID. The exit status of
+these programs is unknown, because they are not children of the agent.
 """
 
 from __future__ import annotations
@@ -33,10 +32,10 @@ from supvisors.shared.process_group import ProcessGroup
 from supvisors.shared.run_tracker import RunTracker
 from supvisors.system.log import Log
 
-#: How often is looked whether they live, besides what their pidfds tell.
-LOOK_PERIOD_S: Final = 1.0
+#: How often the processes are polled, in addition to the notifications from their pidfds.
+POLL_PERIOD_S: Final = 1.0
 
-_UNKNOWN_END: Final = ExitFacts(
+_UNKNOWN_EXIT: Final = ExitFacts(
     spawn_error="exit status unknown, because the process outlived its supervisord"
 )
 _NO_MORE_TRIES: Final = ExitFacts(
@@ -45,44 +44,47 @@ _NO_MORE_TRIES: Final = ExitFacts(
 
 
 class OrphanProbeServer:
-    """Answers on the port of a supervisord that is dead, so that its host does not count as lost.
+    """Responds to liveness probes for a dead supervisord, so that its host is not declared lost.
 
     Args:
-        boot: identity of that supervisord.
-        place: the secret of its witness, '' where nobody asks; the IP address and the port.
+        boot: the boot ID of that supervisord.
+        endpoint: its probe secret, IP address and port. An empty secret disables the server.
     """
 
-    def __init__(self, boot: str, place: ProbeEndpoint, log: Log) -> None:
+    def __init__(self, boot: str, endpoint: ProbeEndpoint, log: Log) -> None:
         self._log = log
         self._sockets = _SocketMap()
+        self._timer: asyncio.TimerHandle | None = None
         self._port = ProbePort(self, boot, lambda: ("orphaned", ""))
-        self._port.inherit(*place)  # the next supervisord may have the port already
+        self._port.inherit(*endpoint)  # the next supervisord may have the port already
         self._port.begin(self._sockets)
-        self._look_again()
+        self._poll_periodically()
 
     def close(self, *, hands_over: bool) -> None:
-        """Leave the port.
+        """Close the probe port.
 
         Args:
-            hands_over: programs still run, and the next supervisord will answer for them.
+            hands_over: programs are still running, and the next supervisord will take over the
+                port.
         """
-        self._timer.cancel()
-        self._port.end(reloads=hands_over)
+        if self._timer is not None:
+            self._timer.cancel()
+        self._port.close(reloads=hands_over)
 
-    def say(self, level: str, text: str) -> None:
+    def log(self, level: str, text: str) -> None:
         self._log.write(level, text)
 
     def report(self, where: str) -> None:
         raise AssertionError(f"internal error in {where}")
 
-    def _look_again(self) -> None:
-        self._port.look()
+    def _poll_periodically(self) -> None:
+        self._port.poll()
         self._sockets.resume()
-        self._timer = asyncio.get_running_loop().call_later(LOOK_PERIOD_S, self._look_again)
+        self._timer = asyncio.get_running_loop().call_later(POLL_PERIOD_S, self._poll_periodically)
 
 
 class _SocketMap(dict[int, Any]):
-    """A socket map as supervisord has one, which the loop of the agent serves."""
+    """A socket map like the one in supervisord, served by the agent's event loop."""
 
     def __setitem__(self, fd: int, handler: Any) -> None:
         super().__setitem__(fd, handler)
@@ -93,35 +95,35 @@ class _SocketMap(dict[int, Any]):
         return super().pop(fd, default)
 
     def resume(self) -> None:
-        """Serve those again that did not want to read."""
+        """Watch the handlers again that were paused because they were not readable."""
         for fd, handler in list(self.items()):
             self[fd] = handler
 
     def _read(self, fd: int) -> None:
         if self[fd].readable():
             self[fd].handle_read_event()
-        else:  # no descriptor is left, and the loop must not spin
+        else:  # it has run out of file descriptors, so pause it to avoid a busy loop
             asyncio.get_running_loop().remove_reader(fd)
 
 
 class OrphanKeeper:
-    """The programs that one supervisord left running.
+    """Tracks and stops the programs that a dead supervisord has left running.
 
     Args:
-        address: name of the local address.
-        snapshot: what the core knows of its processes.
-        take: takes what changes, and that supervisord is dead.
-        ended: called once: with True when nothing is left, with False when another supervisord has
-            taken over.
-        instructions: the plugin's last ones, if any. They say which programs are managed.
+        address: the name of this host.
+        snapshot: the last known state of its processes.
+        handle_input: passes the changes, and the death of supervisord, to the core.
+        on_finished: called once, with True if all programs have exited, or with False if another
+            supervisord has taken over.
+        instructions: the last ones sent to the plugin, which specify the managed programs.
     """
 
     def __init__(
         self,
         address: str,
         snapshot: PeerSnapshot,
-        take: Callable[[ProcessChanged | ReportsChanged | SupervisordDied], None],
-        ended: Callable[[bool], None],
+        handle_input: Callable[[ProcessChanged | ReportsChanged | SupervisordDied], None],
+        on_finished: Callable[[bool], None],
         log: Log,
         instructions: Instructions | None = None,
     ) -> None:
@@ -137,45 +139,45 @@ class OrphanKeeper:
             self._runs.leave(snapshot.leaving)
         #: The process groups that have outlived a leader which was being stopped.
         self._groups: dict[str, ProcessGroup] = {}
-        self._take = take
-        self._ended = ended
+        self._handle_input = handle_input
+        self._on_finished = on_finished
         self._log = log
         self._loop = asyncio.get_running_loop()
         self._orphans: dict[str, PidEntry] = {}
         self._fds: dict[str, int] = {}
-        self._is_over = False
+        self._is_closed = False
 
-    def begin(self, roll: str, supervisord_pid: int) -> None:
-        """Find out what still runs, and tell what does not.
+    def start(self, pid_table_path: str, supervisord_pid: int) -> None:
+        """Find the programs that are still running, and report the others as exited.
 
         Args:
-            roll: the file in which supervisord kept what it ran.
+            pid_table_path: the file in which supervisord listed its running programs.
         """
         try:
-            found = self._survivors(roll, supervisord_pid)
-        except PidTableReplacedError:  # what runs is its affair, and nothing is known to have ended
+            found = self._survivors(pid_table_path, supervisord_pid)
+        except PidTableReplacedError:  # a new supervisord now manages the programs
             self.close()
-            self._ended(False)
+            self._on_finished(False)
             return
         left = {entry.namespec: entry for entry in found if not entry.is_tied}
         self._orphans = dict(left)
         for name, info in list(self._infos.items()):
             if name not in left and info.pid != os.getpid():
-                self._tell_what_ended(info)
+                self._report_exit(info)
         for name, entry in left.items():
-            self._keep(name, entry)
+            self._adopt(name, entry)
         for report in self._runs.reports():
             if report.namespec not in left:
                 self._runs.gave_up(report.namespec)
                 self._runs.gone(report.namespec)
         self._fence()
         self._publish_reports()
-        # last, so that who hears it knows what runs and what does not
-        self._take(SupervisordDied())
+        # Report this last, so that its receivers already know which programs are running.
+        self._handle_input(SupervisordDied())
         self._log.write(
             "warn", "programs are still running after supervisord died", [("count", len(left))]
         )
-        self._look_again()
+        self._poll_periodically()
 
     def _fence(self) -> None:
         """Stop the self-fenced programs now, because nothing could if this agent died too."""
@@ -186,16 +188,16 @@ class OrphanKeeper:
             except OSError as error:
                 facts = [("process", name), ("pid", entry.pid), ("why", error)]
                 self._log.write("critical", "cannot stop a self-fenced program", facts)
-            self._tell(name, ProcessState.STOPPING, entry.pid, cause=BY_SELF_FENCE)
-            self._kill_late(entry)
+            self._report_state(name, ProcessState.STOPPING, entry.pid, cause=BY_SELF_FENCE)
+            self._kill_after_timeout(entry)
 
-    def _survivors(self, roll: str, supervisord_pid: int) -> Iterable[PidEntry]:
+    def _survivors(self, pid_table_path: str, supervisord_pid: int) -> Iterable[PidEntry]:
         try:
-            return survivors(roll, supervisord_pid)
+            return survivors(pid_table_path, supervisord_pid)
         except (OSError, ValueError) as error:
-            facts = [("file", roll), ("why", error)]
+            facts = [("file", pid_table_path), ("why", error)]
             self._log.write("error", "cannot read supervisord's PID table", facts)
-        # what it told must do then; how its programs are to be stopped is not in that
+        # Fall back on the last reported PIDs. The reports do not include the stop signals.
         listed = (info for info in self._infos.values() if info.pid not in (0, os.getpid()))
         return [
             PidEntry(
@@ -206,28 +208,28 @@ class OrphanKeeper:
         ]
 
     def close(self) -> None:
-        """Watch no more; what runs goes on."""
-        self._is_over = True
+        """Stop watching the programs, which keep running."""
+        self._is_closed = True
         for name in list(self._fds):
             self._forget_fd(name)
 
-    async def do(self, verb: str, **arguments: Any) -> DoneFrame:
-        """Perform a verb as supervisord would, as far as that can be done without it."""
-        done = self._do(verb, arguments)
+    async def do(self, action: str, **arguments: Any) -> DoneFrame:
+        """Perform an action in place of supervisord. Only 'stop' and 'cancel' are supported."""
+        done = self._do(action, arguments)
         self._publish_reports()
         return done
 
-    def _do(self, verb: str, arguments: dict[str, Any]) -> DoneFrame:
+    def _do(self, action: str, arguments: dict[str, Any]) -> DoneFrame:
         name = str(arguments.get("namespec"))
         command = arguments.get("run")
         if command is not None:
             self._runs.cancel(name, command)
-        if verb == "cancel":
+        if action == "cancel":
             return DoneFrame(0)
-        if verb != "stop":
+        if action != "stop":
             text = (
                 f"the supervisord on {self._address} is dead. "
-                f"Hint: start it again, then repeat '{verb}'"
+                f"Hint: start it again, then repeat '{action}'"
             )
             return DoneFrame(0, "FAILED", text)
         entry = self._orphans.get(name)
@@ -246,13 +248,15 @@ class OrphanKeeper:
             )
             return DoneFrame(0, "FAILED", text)
         self._runs.stop_by_command(name, command)
-        self._tell(name, ProcessState.STOPPING, entry.pid, cause=str(arguments.get("cause", "")))
-        self._kill_late(entry)
+        self._report_state(
+            name, ProcessState.STOPPING, entry.pid, cause=str(arguments.get("cause", ""))
+        )
+        self._kill_after_timeout(entry)
         return DoneFrame(0)
 
     # --- one process -----------------------------------------------------------------------
 
-    def _keep(self, name: str, entry: PidEntry) -> None:
+    def _adopt(self, name: str, entry: PidEntry) -> None:
         info = self._infos.get(name)
         reported = self._runs.run(name)
         # The PID table is written first, so it may have a start or a stop that we have missed.
@@ -261,22 +265,23 @@ class OrphanKeeper:
         self._runs.running(name)
         if info is not None and info.state is ProcessState.STOPPING:
             self._runs.stop_locally(name)
-            self._kill_late(entry)
+            self._kill_after_timeout(entry)
         elif not self._runs.is_active(name):
-            self._tell(name, ProcessState.STOPPING, entry.pid, cause=entry.stopping)
-            self._kill_late(entry)
+            self._report_state(name, ProcessState.STOPPING, entry.pid, cause=entry.stopping)
+            self._kill_after_timeout(entry)
         elif info is None or info.state is not ProcessState.RUNNING:
-            self._tell(name, ProcessState.RUNNING, entry.pid)
+            self._report_state(name, ProcessState.RUNNING, entry.pid)
         # Some kernels and Python builds have no pidfd. The process is then polled every second.
         with contextlib.suppress(OSError, AttributeError):
-            self._fds[name] = fd = os.pidfd_open(entry.pid)
-            self._loop.add_reader(fd, self._look)
+            fd = os.pidfd_open(entry.pid)
+            self._fds[name] = fd
+            self._loop.add_reader(fd, self._poll)
 
-    def _kill_late(self, entry: PidEntry) -> None:
-        """Do what supervisord does after `stopwaitsecs`."""
+    def _kill_after_timeout(self, entry: PidEntry) -> None:
+        """Kill the process if it is still running after `stopwaitsecs`, as supervisord would."""
 
         def kill() -> None:
-            if not self._is_over:
+            if not self._is_closed:
                 with contextlib.suppress(OSError):
                     entry.kill()
                 if entry.namespec in self._groups:
@@ -284,25 +289,25 @@ class OrphanKeeper:
 
         self._loop.call_later(entry.stopwaitsecs, kill)
 
-    def _look_again(self) -> None:
-        self._look()
-        if not self._is_over:
-            self._loop.call_later(LOOK_PERIOD_S, self._look_again)
+    def _poll_periodically(self) -> None:
+        self._poll()
+        if not self._is_closed:
+            self._loop.call_later(POLL_PERIOD_S, self._poll_periodically)
 
-    def _look(self) -> None:
-        """Tell the ends of those that do not live any more."""
-        if self._is_over:
+    def _poll(self) -> None:
+        """Report the processes that have exited, and finish when none is left."""
+        if self._is_closed:
             return
         for name, entry in list(self._orphans.items()):
-            if entry.lives():
+            if entry.is_running():
                 continue
             self._forget_fd(name)
             if not self._has_group_members(entry):
                 del self._orphans[name]
-                self._tell_what_ended(self._infos[name])
+                self._report_exit(self._infos[name])
         if not self._orphans:
             self.close()
-            self._ended(True)
+            self._on_finished(True)
 
     def _has_group_members(self, entry: PidEntry) -> bool:
         """Return whether a stop must still wait for the process group of a leader that is gone."""
@@ -321,14 +326,14 @@ class OrphanKeeper:
             self._loop.remove_reader(fd)
             os.close(fd)
 
-    # --- what is told ----------------------------------------------------------------------
+    # --- reports to the core ---------------------------------------------------------------
 
     def _publish_reports(self) -> None:
         if reports := self._runs.take_changes():
             self._seq += 1
-            self._take(ReportsChanged(self._address, self._boot, self._seq, reports))
+            self._handle_input(ReportsChanged(self._address, self._boot, self._seq, reports))
 
-    def _tell_what_ended(self, info: ProcessInfo) -> None:
+    def _report_exit(self, info: ProcessInfo) -> None:
         name = info.namespec
         if info.state is ProcessState.BACKOFF:
             self._runs.gave_up(name, _NO_MORE_TRIES.spawn_error)
@@ -336,15 +341,15 @@ class OrphanKeeper:
             self._runs.exited(name, is_expected=info.again and info.expected, autorestarts=False)
         self._runs.gone(name)
         if info.state is ProcessState.STOPPING:
-            self._tell(name, ProcessState.STOPPED, 0, exit_facts=_UNKNOWN_END)
+            self._report_state(name, ProcessState.STOPPED, 0, exit_facts=_UNKNOWN_EXIT)
         elif info.state is ProcessState.BACKOFF:
-            self._tell(name, ProcessState.FATAL, 0, exit_facts=_NO_MORE_TRIES)
+            self._report_state(name, ProcessState.FATAL, 0, exit_facts=_NO_MORE_TRIES)
         elif info.state in PRESENT_STATES:
-            self._tell(name, ProcessState.EXITED, 0, exit_facts=_UNKNOWN_END)
-        elif info.again:  # nobody starts it again now
-            self._tell(name, ProcessState.EXITED, 0, expected=info.expected)
+            self._report_state(name, ProcessState.EXITED, 0, exit_facts=_UNKNOWN_EXIT)
+        elif info.again:  # supervisord would have restarted it, but now nothing will
+            self._report_state(name, ProcessState.EXITED, 0, expected=info.expected)
 
-    def _tell(
+    def _report_state(
         self,
         name: str,
         state: ProcessState,
@@ -356,8 +361,8 @@ class OrphanKeeper:
     ) -> None:
         group, _, process = name.partition(":")
         before = self._infos.get(name, ProcessInfo(group, process, ProcessState.STOPPED))
-        self._seq = self._seq + 1
-        self._number = self._number + 1
+        self._seq += 1
+        self._number += 1
         if expected is None:
             expected = state is not ProcessState.EXITED
         change = ProcessChanged(
@@ -379,4 +384,4 @@ class OrphanKeeper:
         self._infos[namespec(group, process)] = ProcessInfo(
             group, process, state, expected, pid, change.wall_ns, exit_facts, change.cause
         )
-        self._take(change)
+        self._handle_input(change)

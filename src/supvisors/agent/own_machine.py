@@ -1,4 +1,4 @@
-"""Describes this machine to the other hosts, which distinguish it from its clones that way."""
+"""Identifies this machine, so that the other hosts can distinguish it from its clones."""
 
 from __future__ import annotations
 
@@ -69,11 +69,11 @@ class OwnMachine:
             return (ip,)
         if host not in self._resolved:
             self._resolved[host] = ()
-            self._resolver.find(host, partial(self._take_addresses, host))
+            self._resolver.find(host, partial(self._on_resolved, host))
         return self._resolved.get(host, ())
 
-    def _take_addresses(self, host: str, result: Sequence[str] | OSError) -> None:
+    def _on_resolved(self, host: str, result: Sequence[str] | OSError) -> None:
         if not isinstance(result, OSError):
             self._resolved[host] = result
-        elif not self._ip:  # retry only while no other destination has served
+        elif not self._ip:  # retry only if no other destination has given an IP address
             del self._resolved[host]

@@ -1,4 +1,4 @@
-"""The other hosts, as this one reaches them: an engine of the bus, its stream, the witnesses."""
+"""Executes the core's outputs for other hosts, using the bus and the liveness probes."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from supvisors.bus.engine import Engine, EventStore
 from supvisors.bus.recent import RecentCounts
 from supvisors.bus.session import SUSPENDED
 from supvisors.core import ClusterView
-from supvisors.core.inputs import PastReceived
-from supvisors.core.messages import Past, PastWanted
+from supvisors.core.inputs import HistoryReceived
+from supvisors.core.messages import EventHistory, HistoryQuery
 from supvisors.core.outputs import (
     AppendRecord,
     BusOutput,
     CutLink,
     DirectorsChanged,
-    FetchPast,
+    FetchHistory,
     FetchStream,
     LeaseOutput,
     MonitorProbes,
@@ -35,10 +35,11 @@ from supvisors.core.outputs import (
     TableStreamOutput,
     WriteTableStream,
 )
+from supvisors.journal.outbox import read_past
 
-#: Why messages are dropped in a healthy system too: agents start again, and lines are slow.
-#: They are counted and logged, and are nothing to look at.
-_USUAL: Final = frozenset(
+#: Reasons for dropping a message that also occur in a healthy cluster, when agents restart or links
+#: are slow. These drops are counted and logged, but cause no warning.
+_HARMLESS_DROP_REASONS: Final = frozenset(
     {
         "the sender is isolated",
         "unconfirmed agent restart",
@@ -50,21 +51,20 @@ _USUAL: Final = frozenset(
         "from an unknown agent process",
     }
 )
-#: Readers of the durable stream at a time.
+#: The maximum number of concurrent reads from the durable event stream.
 READERS_MAX: Final = 4
 
 
 class PeerBus:
-    """The bus of one agent.
+    """The agent's connections to the other hosts.
 
     Args:
-        address: our own.
-        engine, witnesses: closed with this object.
-        store: the durable stream of the engine, None without one.
+        address: the name of this host.
+        store: the engine's durable event stream, or None if it has none.
 
     Attributes:
-        engine: for its words to operators, and for the requests of members.
-        witnesses: for the place of our own.
+        engine: the bus engine, which is closed with this object.
+        liveness: the liveness monitor, which is closed with this object.
     """
 
     def __init__(
@@ -73,16 +73,16 @@ class PeerBus:
         engine: Engine,
         store: EventStore | None,
         agent: LocalAgent,
-        witnesses: LivenessMonitor,
+        liveness: LivenessMonitor,
     ) -> None:
         self._address = address
         self._store = store
-        self._take = agent.take
+        self._handle_input = agent.handle_fact
         self.engine = engine
         self._bus = engine.bus
-        self.witnesses = witnesses
+        self.liveness = liveness
         self._dropped = RecentCounts()
-        self._readers: set[asyncio.Task[Past]] = set()
+        self._readers: set[asyncio.Task[EventHistory]] = set()
         self._reading = asyncio.Semaphore(READERS_MAX)
 
     def perform(
@@ -94,7 +94,7 @@ class PeerBus:
         | ProbeHolders
         | RosterChanged,
     ) -> None:
-        """Do what the core asks of the bus and of the witnesses."""
+        """Execute an output of the core that concerns the bus or the liveness probes."""
         match output:
             case SendHeartbeat(heartbeat):
                 self._bus.tick(heartbeat)
@@ -102,8 +102,8 @@ class PeerBus:
                 self._bus.record(record)
             case FetchStream(address, incarnation, whole, via, had):
                 self._bus.fetch(address, incarnation, whole, via, had)
-            case FetchPast(address, wanted):
-                self._ask_past(address, wanted)
+            case FetchHistory(address, wanted):
+                self._fetch_past(address, wanted)
             case SendCall(address, call):
                 self._bus.call(address, call)
             case SendCallResult(address, answer):
@@ -113,9 +113,9 @@ class PeerBus:
             case ReadTableStream() | WriteTableStream():
                 self.engine.table_stream(output)
             case _:
-                self._arrange(output)
+                self._perform_link_action(output)
 
-    def _arrange(
+    def _perform_link_action(
         self,
         output: CutLink
         | RestoreLink
@@ -133,47 +133,45 @@ class PeerBus:
             case SendNameMessage(address, message):
                 self._bus.send_name_message(address, message)
             case ProbeHolders(holders):
-                self.witnesses.probe_holders(holders)
+                self.liveness.probe_holders(holders)
             case MonitorProbes():
-                self.witnesses.attend(output)
+                self.liveness.monitor(output)
             case RosterChanged(changed=changed):
-                self.engine.change(changed)
-                self.witnesses.change(changed)
+                self.engine.update_roster(changed)
+                self.liveness.update_hosts(changed)
             case _:
                 self.engine.lease(output)
 
     def change_directors(self, changed: DirectorsChanged) -> None:
         """Link to the new directors, and accept their table messages."""
         self._bus.set_directors(changed.record.names)
-        self.engine.change(changed.added)
-        self.witnesses.change(changed.added)
+        self.engine.update_roster(changed.added)
+        self.liveness.update_hosts(changed.added)
 
-    def _ask_past(self, address: str, wanted: PastWanted) -> None:
+    def _fetch_past(self, address: str, wanted: HistoryQuery) -> None:
         if address != self._address:
             self._bus.ask_past(address, wanted)
         elif self._store is not None:
             task = asyncio.get_running_loop().create_task(self._read(self._store, wanted))
             self._readers.add(task)
-            task.add_done_callback(self._has_read)
+            task.add_done_callback(self._on_read_done)
 
-    async def _read(self, store: EventStore, wanted: PastWanted) -> Past:
-        from supvisors.journal.outbox import read_past  # only an agent on a hub loads it
-
+    async def _read(self, store: EventStore, wanted: HistoryQuery) -> EventHistory:
         async with self._reading:
             return await read_past(store, wanted)
 
-    def _has_read(self, task: asyncio.Task[Past]) -> None:
+    def _on_read_done(self, task: asyncio.Task[EventHistory]) -> None:
         self._readers.discard(task)
         if not task.cancelled():
-            self._take(PastReceived(self._address, task.result()))
+            self._handle_input(HistoryReceived(self._address, task.result()))
 
-    def look(self) -> None:
-        """Take note of what was dropped since. Called at every beat."""
-        self._dropped.take(self._bus.counts)
-        self.engine.look()
+    def poll(self) -> None:
+        """Count the newly dropped messages, and poll the engine. Call it at every tick."""
+        self._dropped.update(self._bus.counts)
+        self.engine.poll()
 
     def warnings(self, view: ClusterView) -> list[str]:
-        """Return what an operator should look at, beside the troubles of the engine."""
+        """Return the warnings about the connections to other hosts."""
         # The name of a host that is switched off on purpose need not resolve.
         absent = {each.address for each in view.absences if each.absent}
         version_errors = self._bus.version_errors
@@ -184,19 +182,19 @@ class PeerBus:
                 if reason == VERSION_MISMATCH and peer in version_errors
             ),
             *(line for name, line in self.engine.peer_warnings().items() if name not in absent),
-            *self.witnesses.warnings(),
+            *self.liveness.warnings(),
             *self.engine.warnings(),
             *(
                 f"{count} messages from {peer or 'an unknown sender'} were dropped: {reason}"
                 for peer, reason, count in self._dropped
-                if reason not in _USUAL and reason != VERSION_MISMATCH
+                if reason not in _HARMLESS_DROP_REASONS and reason != VERSION_MISMATCH
             ),
         ]
 
     async def close(self) -> None:
-        """Let go of everything; the last beat still leaves."""
+        """Close all connections, after the last heartbeat has been sent."""
         for task in self._readers:
             task.cancel()
-        self.witnesses.close()
+        self.liveness.close()
         self.engine.close()
         await self._bus.closed()

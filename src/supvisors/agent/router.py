@@ -1,89 +1,76 @@
-"""The way of events, commands and the board through an agent of a mesh.
+"""Routes events, commands and the cluster summary in a mesh, where all are handled locally.
 
-`agent/relay/router.py` has the same for directors and members.
+`agent/relay/router.py` has the subclass for directors and members.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.api.control_socket import ClusterSummary, NatsMetrics
-from supvisors.bus import Answered
-from supvisors.core import ClusterView, Core
-from supvisors.core.outputs import EventOutput, LogEntry
-from supvisors.core.rulebook import RuleBook
+from supvisors.bus import ResponseCallback
+from supvisors.core import ClusterView
+from supvisors.core.outputs import EventOutput
 from supvisors.publisher.service import EventService
 
 
-@dataclass(frozen=True, slots=True)
-class RouterServices:
-    """The parts of the agent that an outlet uses.
+class Router:
+    """Connects the clients of this host to the source of their events and command results.
 
-    Attributes:
-        run: does a command with the core of this host.
-        board: returns the board by that core.
-        note: takes a line for log and history.
-        has_door: tells whether a door is at the desk.
-        changed: tells the desk that the board may be another one.
-        rules: returns the current rules.
+    Args:
+        run: runs a command with the local core.
+        summary: returns the cluster summary of the local core.
     """
 
-    core: Core
-    events: EventService
-    run: Callable[[Invocation], None]
-    board: Callable[[], ClusterSummary]
-    note: Callable[[LogEntry], None]
-    has_door: Callable[[], bool]
-    changed: Callable[[], None]
-    rules: Callable[[], RuleBook]
-
-
-class Router:
-    """All that clients and operators get from one agent."""
-
-    def __init__(self, services: RouterServices) -> None:
-        self._services = services
-        self._events = services.events
+    def __init__(
+        self,
+        *,
+        events: EventService,
+        run: Callable[[Invocation], None],
+        summary: Callable[[], ClusterSummary],
+    ) -> None:
+        self._events = events
+        self._run_locally = run
+        self._local_summary = summary
 
     def publish(self, output: EventOutput) -> None:
-        """Take what the core has for its clients."""
+        """Publish an output of the core to the event clients."""
         self._events.publish(output)
 
     def run(self, call: Invocation) -> None:
-        """Begin a command of a caller on this host."""
-        self._services.run(call)
+        """Start a command that was received on this host."""
+        self._run_locally(call)
 
-    def serve(self, peer: str, request: bytes, answer: Answered) -> None:
-        """Answer the request of a member; a mesh has none."""
+    def serve(self, peer: str, request: bytes, respond: ResponseCallback) -> None:
+        """Handle the request of a member. This does nothing, because a mesh has no members."""
 
-    def board(self) -> ClusterSummary:
-        """Return the board for the door."""
-        return self._services.board()
+    def summary(self) -> ClusterSummary:
+        """Return the cluster summary for the HTTP server."""
+        return self._local_summary()
 
-    def completed(self, view: ClusterView) -> ClusterView:
-        """Return the view that commands get in the place of the core's."""
+    def complete_view(self, view: ClusterView) -> ClusterView:
+        """Return the view that commands use, given the view of the local core."""
         return view
 
-    def cluster(self) -> dict[str, object]:
-        """Return topology, role and server of this agent for `status`; none in a mesh."""
+    def cluster_info(self) -> dict[str, object]:
+        """Return this agent's topology, role and NATS server for `status`; empty in a mesh."""
         return {}
 
     def nats_metrics(self) -> NatsMetrics | None:
         """Return the metrics of NATS mode, or None in the other topologies."""
         return None
 
-    def troubles(self) -> Sequence[str]:
-        """Return what is wrong on this host, for the operators of all."""
+    def host_warnings(self) -> Sequence[str]:
+        """Return the warnings about this host, which are shown on all hosts of the cluster."""
         return ()
 
     def warnings(self) -> Sequence[str]:
-        """Return why less than the whole site is shown, if it is."""
+        """Return a warning if this host cannot show the current state of the whole cluster."""
         return ()
 
-    def look(self) -> None:
-        """Do what is due at each beat."""
+    def poll(self) -> None:
+        """Do the periodic work. The agent calls this at every tick."""
 
     def close(self) -> None:
-        """Let go of everything but the event port."""
+        """Release the router's resources. The event service stays open."""

@@ -54,12 +54,12 @@ class _LimitedRules:
 
 
 class RulesSource:
-    """The rules of this agent as files and texts.
+    """Parses and validates rules, and tracks the stored rules and the local rules file.
 
     Args:
         settings: returns the current settings, whose hosts follow the roster.
         file_rules: the rules that the agent has read from its file at start-up.
-        stored: the stored rules that the previous agent has saved. The attribute follows the core.
+        stored: the stored rules that the previous agent has saved. `set_stored` replaces them.
     """
 
     def __init__(
@@ -73,8 +73,8 @@ class RulesSource:
         #: The inode and change time of the local file, and its digest or None if it is invalid.
         self._file_digest: tuple[tuple[int, int] | None, str | None] = (None, None)
 
-    def take(self, stored: RulesRecord) -> None:
-        """Take note that the core has activated other stored rules."""
+    def set_stored(self, stored: RulesRecord) -> None:
+        """Record that the core has activated other stored rules."""
         self.stored = stored
         # The local clock may be behind that of the host on which the rules were applied.
         self._edited_after_ns = min(stored.applied_ns, time.time_ns())
@@ -124,7 +124,7 @@ class RulesSource:
         )
 
     def check_local_file(self) -> CheckedRules | None:
-        """Do the same for this host's `rules_file`; return None if the option is not set."""
+        """Validate this host's `rules_file` as `check` does; return None if it is not set."""
         settings = self._settings()
         file = settings.rules_file
         if file is None:
@@ -177,7 +177,7 @@ class RulesSource:
     def host_warnings(self) -> Iterator[str]:
         """Yield a warning about unknown host names, which cannot fail a start-up in NATS mode."""
         settings = self._settings()
-        if settings.topology is not Topology.HUB or settings.is_member:
+        if settings.topology is not Topology.NATS or settings.is_member:
             return
         unknown = sorted(self._active().host_names.difference(self._host_names()))
         if unknown:

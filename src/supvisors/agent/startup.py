@@ -1,4 +1,8 @@
-"""The agent's start: reads settings, rules and keys, and opens log, ports and journal."""
+"""The steps of the agent's start-up.
+
+They read the settings, the rules and the keys, and open the log, the ports and the journal.
+`agent/factory.py` calls them in order.
+"""
 
 from __future__ import annotations
 
@@ -35,27 +39,32 @@ from supvisors.publisher.service import EventService
 from supvisors.rules import ClusterRules, load_rules
 from supvisors.shared.instance import from_json
 from supvisors.storage.credentials import nats_problems
-from supvisors.storage.directory_check import StateDir, examine, examine_logfile
+from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
-from supvisors.storage.roster_file import first_roster, overruled, with_directors, with_roster
+from supvisors.storage.roster_file import (
+    ignored_address_warnings,
+    initial_roster,
+    with_directors,
+    with_roster,
+)
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.file_limit import raise_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts
 from supvisors.system.log import Log
 
-#: A port that the last agent held may take a moment to be free.
+#: How long binding a port is retried, because the previous agent may still be releasing it.
 BIND_TIMEOUT_S = 2.0
 BIND_RETRY_S = 0.1
-#: Addresses that can be added while an agent runs; ZeroMQ fixes its number of sockets at once.
-GROWTH = 300
+#: How many hosts can be added while an agent runs. ZeroMQ's socket limit cannot be raised later.
+SPARE_PEERS = 300
 _BYTES_PER_MB = 1024**2
 
-Made = TypeVar("Made")
+_Engine = TypeVar("_Engine")
 
 
 class StartupError(Exception):
-    """The agent cannot serve as it is configured; the text is one line for the operator.
+    """The agent cannot run with this configuration. The message is one line for the operator.
 
     Attributes:
         is_temporary: the cause can go away by itself, so supervisord starts the agent again.
@@ -67,10 +76,10 @@ class StartupError(Exception):
 
 
 def read_settings(hello: HelloFrame, log: Log) -> Settings:
-    """Return the settings in force; what an operator should look at goes to the log.
+    """Parse the options that supervisord has sent, and log any warnings.
 
     Raises:
-        StartupError: with every mistake.
+        StartupError: the options are invalid. The message lists all errors.
     """
     try:
         settings, warnings = parse_settings(
@@ -81,17 +90,17 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
             host=host_facts(),
         )
     except ConfigError as error:
-        raise _startup_error(error.mistakes) from error
+        raise _startup_error(error.problems) from error
     for warning in warnings:
         log.write("warn", "configuration warning", [("message", warning)])
     return settings
 
 
 def read_directors(
-    settings: Settings, registers: SavedRecords, log: Log
+    settings: Settings, records: SavedRecords, log: Log
 ) -> tuple[Settings, DirectorRecord | None]:
     """Return the settings with the saved directors, and their record if there is one."""
-    record = registers.load_directors(is_mesh=settings.topology is Topology.MESH)
+    record = records.load_directors(is_mesh=settings.topology is Topology.MESH)
     if record is not None and set(record.names) != set(settings.directors):
         reason = "the 'directors' option is ignored, because hosts have been promoted or demoted"
         log.write("info", reason, [("directors", ", ".join(record.names))])
@@ -99,27 +108,27 @@ def read_directors(
 
 
 def read_roster(
-    settings: Settings, hello: HelloFrame, registers: SavedRecords, log: Log
+    settings: Settings, hello: HelloFrame, records: SavedRecords, log: Log
 ) -> tuple[Settings, tuple[RosterEntry, ...]]:
-    """Return the roster with which the agent begins, after the settings with its addresses."""
-    saved = () if settings.is_member else registers.load_roster()
-    roster = first_roster(settings, saved)
+    """Return the settings updated with the initial roster, and that roster."""
+    saved = () if settings.is_member else records.load_roster()
+    roster = initial_roster(settings, saved)
     is_new = not settings.is_member and not any(entry.stamp for entry in saved) and roster != saved
     if is_new and (saved or len(roster) > 1):  # a later configuration may have no `address_list`
-        registers.keep(PersistRoster(roster))
-    for warning in overruled(settings, roster, _where(hello)):
+        records.save(PersistRoster(roster))
+    for warning in ignored_address_warnings(settings, roster, _where(hello)):
         log.write("warn", "configuration warning", [("message", warning)])
     return with_roster(settings, roster), roster
 
 
 def read_rules(settings: Settings, hello: HelloFrame, log: Log, *, is_needed: bool) -> ClusterRules:
-    """Return the rules of the local file, or none without a file. Warnings go to the log.
+    """Return the rules of the local file, or empty rules without a file, and log any warnings.
 
     Args:
         is_needed: this host has no stored rules. Otherwise an invalid file is only a warning.
 
     Raises:
-        StartupError: with every mistake.
+        StartupError: the file is needed and invalid. The message lists all errors.
     """
     if settings.rules_file is None:
         return ClusterRules()
@@ -127,24 +136,24 @@ def read_rules(settings: Settings, hello: HelloFrame, log: Log, *, is_needed: bo
         rules, warnings = load_rules(settings.rules_file, settings.rule_names, _where(hello))
     except ConfigError as error:
         if is_needed:
-            raise _startup_error(error.mistakes) from error
+            raise _startup_error(error.problems) from error
         rules = ClusterRules()
-        warnings = error.mistakes
+        warnings = error.problems
     for warning in warnings:
         log.write("warn", "rules file warning", [("message", warning)])
     return rules
 
 
 def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
-    """Let the log go where the settings say, from the level they say.
+    """Apply the configured log level, and open the log file if there is one.
 
     Raises:
-        StartupError: the file cannot be written, or others could have us write on another one.
+        StartupError: the file cannot be written, or another user could redirect it to another file.
     """
     log.set_level(settings.loglevel)
     if settings.logfile is None:
         return
-    if faults := examine_logfile(settings, _where(hello), os.geteuid()):
+    if faults := check_logfile(settings, _where(hello), os.geteuid()):
         raise _startup_error(faults)
     try:
         log.to_file(settings.logfile, settings.logfile_maxbytes, settings.logfile_backups)
@@ -158,17 +167,17 @@ def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
         ) from error
 
 
-def security_of(settings: Settings, hello: HelloFrame) -> StateDir:
-    """Return what `state_dir` has, once it and the credentials were found sound.
+def prepare_state_dir(settings: Settings, hello: HelloFrame) -> StateDir:
+    """Create and check `state_dir`, check the NATS credentials, and return what was found.
 
     Raises:
-        StartupError: agents leave loopback and there is no key, or it is not as it must be; or
-            others may change what lies in `state_dir`.
+        StartupError: a required key or credential is missing or invalid, or other users can modify
+            the contents of `state_dir`.
     """
     if settings.state_dir is not None:
-        with contextlib.suppress(OSError):  # which is told: nothing can be written there
-            make_directory(settings.state_dir)  # before somebody else does, under /tmp
-    found = examine(settings, _where(hello), os.geteuid())
+        with contextlib.suppress(OSError):  # a directory that is not writable is reported later
+            make_directory(settings.state_dir)  # under /tmp, another user might create it first
+    found = inspect_state_dir(settings, _where(hello), os.geteuid())
     faults = (*found.faults, *(nats_problems(settings, _where(hello)) if settings.servers else ()))
     if faults:
         raise _startup_error(faults)
@@ -195,22 +204,24 @@ def lock_state_dir(settings: Settings, hello: HelloFrame) -> StateDirLock | None
 
 
 def keys_in(found: StateDir, log: Log) -> Keys | None:
-    """Return the keys for the bus, None when its agents may talk in the clear; log the warnings.
+    """Log the warnings about `state_dir`, and return the keys for the bus, or None without keys.
 
-    With a key of our own it is never in the clear, on loopback neither.
+    An agent that has a key always encrypts its traffic, even on loopback.
     """
     for warning in found.warnings:
         log.write("warn", "configuration warning", [("message", warning)])
     return found.keys
 
 
-def make_room(
+def raise_resource_limits(
     settings: Settings, hello: HelloFrame, context: zmq.Context[Any], keys: Keys | None
 ) -> None:
-    """Allow the files and sockets that the address list needs; `context` has no socket yet.
+    """Raise the limits on open files and ZeroMQ sockets to what the number of hosts requires.
+
+    Call it before the first socket is created in `context`.
 
     Raises:
-        StartupError: the list does not fit into the limit of open files.
+        StartupError: the hard limit on open files is too low for this many hosts.
     """
     count = len(settings.known)
     uses_nats = bool(settings.servers)
@@ -219,13 +230,13 @@ def make_room(
     faults = too_many_addresses(count, limit, _where(hello), has_keys=has_keys, uses_nats=uses_nats)
     if faults:
         raise StartupError(str(faults[0]))
-    allow_peers(context, 0 if uses_nats else count - 1 + GROWTH)
+    allow_peers(context, 0 if uses_nats else count - 1 + SPARE_PEERS)
 
 
 async def open_events(
     settings: Settings, hello: HelloFrame, keys: Keys | None, log: Log
 ) -> EventService:
-    """Return the event interface: its ports and, where there is a place for it, the journal.
+    """Bind the event ports, open the journal if it is enabled, and return the event service.
 
     Raises:
         StartupError: `event_port` cannot be bound on loopback.
@@ -238,7 +249,7 @@ async def open_events(
             break
         except ConfigError as error:
             if loop.time() > deadline or not error.is_temporary:
-                raise _startup_error(error.mistakes) from error
+                raise _startup_error(error.problems) from error
         await asyncio.sleep(BIND_RETRY_S)
     journal = open_journal(settings, log)
     if settings.event_host is None:
@@ -292,11 +303,13 @@ def open_journal(settings: Settings, log: Log) -> Journal | PendingJournal | Non
         return PendingJournal(directory, open_now, error, log, deliver)
 
 
-async def open_engine(settings: Settings, hello: HelloFrame, make: Callable[[], Made]) -> Made:
-    """Return the engine of the bus, once the ports of a predecessor are free.
+async def open_engine(
+    settings: Settings, hello: HelloFrame, make: Callable[[], _Engine]
+) -> _Engine:
+    """Return the bus engine that `make` creates, retrying while its ports are in use.
 
     Raises:
-        StartupError: another process listens on them.
+        StartupError: another process still listens on one of the ports after `BIND_TIMEOUT_S`.
     """
     loop = asyncio.get_running_loop()
     deadline = loop.time() + BIND_TIMEOUT_S
@@ -327,9 +340,9 @@ def _temporary_error(
     )
 
 
-def _startup_error(mistakes: Sequence[ConfigProblem]) -> StartupError:
-    is_temporary = all(mistake.is_temporary for mistake in mistakes)
-    return StartupError(" ".join(map(str, mistakes)), is_temporary=is_temporary)
+def _startup_error(problems: Sequence[ConfigProblem]) -> StartupError:
+    is_temporary = all(problem.is_temporary for problem in problems)
+    return StartupError(" ".join(map(str, problems)), is_temporary=is_temporary)
 
 
 def _where(hello: HelloFrame) -> Where:

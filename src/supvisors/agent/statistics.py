@@ -1,7 +1,7 @@
-"""The statistics of this host, measured in a thread when somebody asks.
+"""Measures the statistics of this host on request, in a thread.
 
-Invariants: psutil is loaded at the first question; one measurement runs at a time, and one that
-hangs neither delays the loop nor the end of the agent.
+psutil is imported at the first request. One measurement runs at a time, and a measurement that
+hangs blocks neither the event loop nor the agent's exit.
 """
 
 from __future__ import annotations
@@ -20,42 +20,42 @@ from supvisors.shared.installation import extra_hint
 if TYPE_CHECKING:
     from supvisors.system.statistics import UsageMeter
 
-#: Below the time that a call between agents may take.
+#: This must be shorter than the timeout of a call between agents.
 TIMEOUT_S: Final = 4.5
 
 
 class LocalStatistics:
-    """Answers the verb `statistics`.
+    """Implements the action `statistics`.
 
     Args:
         address: the name of this host.
-        is_on: the option `statistics`.
-        processes: returns those of this host.
+        is_enabled: the value of the option `statistics`.
+        processes: returns the processes of this host.
     """
 
     def __init__(
-        self, address: str, is_on: bool, processes: Callable[[], Iterable[ProcessInfo]]
+        self, address: str, is_enabled: bool, processes: Callable[[], Iterable[ProcessInfo]]
     ) -> None:
         self._address = address
-        self._is_on = is_on
+        self._is_enabled = is_enabled
         self._processes = processes
         self._meter: UsageMeter | None = None
         self._lock = threading.Lock()
-        self._under_way: dict[bool, asyncio.Future[str | Exception]] = {}
+        self._measurements: dict[bool, asyncio.Future[str | Exception]] = {}
 
     async def read(self, subject: str) -> str:
-        """Return the statistics of the `host`, or else of the processes, as JSON.
+        """Return statistics as JSON: of the host if `subject` is 'host', else of its processes.
 
         Raises:
-            StartupError: they are off, or cannot be measured.
+            StartupError: statistics are disabled, or the measurement failed.
         """
         where = f"no statistics are available for {self._address}"
-        if not self._is_on:
+        if not self._is_enabled:
             raise StartupError(f"{where}. Hint: set statistics = true in its [supvisors] section")
         of_host = subject == "host"
-        if of_host not in self._under_way or self._under_way[of_host].done():
-            self._under_way[of_host] = self._begin(of_host)
-        done, _ = await asyncio.wait([self._under_way[of_host]], timeout=TIMEOUT_S)
+        if of_host not in self._measurements or self._measurements[of_host].done():
+            self._measurements[of_host] = self._start_measurement(of_host)
+        done, _ = await asyncio.wait([self._measurements[of_host]], timeout=TIMEOUT_S)
         outcome = done.pop().result() if done else TimeoutError("the measurement timed out")
         if isinstance(outcome, ImportError):
             raise StartupError(
@@ -67,7 +67,7 @@ class LocalStatistics:
             )
         return outcome
 
-    def _begin(self, of_host: bool) -> asyncio.Future[str | Exception]:
+    def _start_measurement(self, of_host: bool) -> asyncio.Future[str | Exception]:
         pids = None if of_host else {p.namespec: p.pid for p in self._processes() if p.pid}
         outcome: Future[str | Exception] = Future()
         thread = threading.Thread(
@@ -75,7 +75,7 @@ class LocalStatistics:
         )
         try:
             thread.start()
-        except RuntimeError as error:  # the system gives no thread
+        except RuntimeError as error:  # the system cannot create another thread
             outcome.set_result(error)
         return asyncio.wrap_future(outcome)
 
@@ -84,7 +84,8 @@ class LocalStatistics:
             from supvisors.system.statistics import UsageMeter
 
             with self._lock:
-                meter = self._meter = self._meter or UsageMeter()
+                meter = self._meter or UsageMeter()
+                self._meter = meter
                 return json.dumps(meter.host() if pids is None else meter.processes(pids))
-        except Exception as error:  # noqa: BLE001 - an odd /proc is told, and ends no agent
+        except Exception as error:  # noqa: BLE001 - report an unusual /proc instead of exiting
             return error

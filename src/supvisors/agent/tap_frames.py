@@ -1,7 +1,7 @@
-"""The frames of the tap as the agent reads them, and what they mean to the core.
+"""Decodes the frames of the tap, and converts them to inputs of the core.
 
-Invariants: applying the records to `rewind(list, records)` gives `list`. So the core can catch up
-on missed records one by one.
+Applying `records` to `rewind(processes, records)` gives `processes` again. This lets the core start
+from an earlier state, and handle the records that it has missed one by one.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from supvisors.core.inputs import (
     TapRecord,
 )
 from supvisors.model import (
+    DEFAULT_TIMING,
     TEXT_LENGTH_MAX,
-    USUAL_TIMING,
     ExitFacts,
     ProcessInfo,
     ProcessState,
@@ -37,7 +37,7 @@ TAP_VERSION = 4
 
 
 class ExitFrame(msgspec.Struct):
-    """How a run ended."""
+    """The exit status of a process, or the error that prevented its start."""
 
     code: int | None = None
     signal: int | None = None
@@ -45,12 +45,12 @@ class ExitFrame(msgspec.Struct):
     spawn_error: str = ""
 
 
-#: What was before an event: state, expected, pid, date, exit, cause, restarts, again.
+#: A process before an event: state, expected, pid, timestamp, exit, cause, restarts, again.
 Was = tuple[int, bool, int, int, ExitFrame | None, str, int, bool]
 
 
 class ProcessFrame(msgspec.Struct):
-    """A process in a list; `timing` is startsecs, startretries and stopwaitsecs."""
+    """One entry of a process list; `timing` is startsecs, startretries and stopwaitsecs."""
 
     group: str
     name: str
@@ -66,12 +66,15 @@ class ProcessFrame(msgspec.Struct):
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
-    """First frame of a stream: whose it is, and the options of `[supvisors]`.
+    """The first frame of a stream, which describes the supervisord and its `[supvisors]` options.
 
-    `roll` is the file in which supervisord keeps what it runs (`shared/pid_table.py`).
-    `instance` identifies that supervisord, as JSON (`shared/instance.py`).
-    `witness` is the secret that a predecessor of this agent handed over, '' when none did.
-    `conf` is supervisord's main file.
+    Attributes:
+        v: the plugin's version of the tap protocol.
+        pid_table_path: the file that lists the running programs (`shared/pid_table.py`).
+        instance: identifies that supervisord, as JSON (`shared/instance.py`).
+        probe_secret: the secret for liveness probes that a previous agent has set, or ''.
+        conf: the path of supervisord's main configuration file.
+        plugin, supervisor, python: the versions that supervisord is running.
     """
 
     v: int
@@ -81,9 +84,9 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     file: str
     options: dict[str, str]
     problems: dict[str, str]
-    roll: str = ""
+    pid_table_path: str = msgspec.field(default="", name="roll")
     instance: str = ""
-    witness: str = ""
+    probe_secret: str = msgspec.field(default="", name="witness")
     conf: str = ""
     plugin: str = ""
     supervisor: str = ""
@@ -91,9 +94,9 @@ class HelloFrame(msgspec.Struct, tag="hello"):
 
 
 class SnapshotFrame(msgspec.Struct, tag="snapshot"):
-    """All processes as of record `seq`, for a reader that stood at record `after`.
+    """All processes as of record `seq`, for a reader whose last record was `after`.
 
-    The records from `after + 1` to `seq` follow, but for those in `lost` (first, last).
+    The records from `after + 1` to `seq` follow, except for the range `lost` (first, last).
     `events` is the number of the last process event among all records up to `seq`.
     """
 
@@ -112,7 +115,7 @@ class SnapshotFrame(msgspec.Struct, tag="snapshot"):
 
 
 class EventFrame(msgspec.Struct, tag="event"):
-    """A process changed state; `number` counts these alone."""
+    """A process changed state. `seq` counts all records, and `number` only the process events."""
 
     seq: int
     number: int
@@ -139,7 +142,7 @@ class ReportsFrame(msgspec.Struct, tag="reports"):
 
 
 class AddedFrame(msgspec.Struct, tag="added"):
-    """A group came."""
+    """A group was added."""
 
     seq: int
     group: str
@@ -156,7 +159,7 @@ class RemovedFrame(msgspec.Struct, tag="removed"):
 
 
 class ResetFrame(msgspec.Struct, tag="reset"):
-    """Supervisord reloaded: all processes before and after."""
+    """Supervisord has reloaded; `was` and `processes` list all processes before and after."""
 
     seq: int
     was: list[ProcessFrame]
@@ -191,7 +194,7 @@ class CallFrame(msgspec.Struct, tag="call"):
 
 
 class DoneFrame(msgspec.Struct, tag="done"):
-    """Result of a verb; `fault` is '' when it was done, `result` what was asked for."""
+    """The outcome of an action. On success, `fault` is '' and `result` has the requested data."""
 
     id: int
     fault: str = ""
@@ -220,7 +223,7 @@ _STATES = {int(state): state for state in ProcessState}
 def loaded(
     address: str, boot: str, snapshot: SnapshotFrame, records: Sequence[Record]
 ) -> ProcessListLoaded:
-    """Return the list that a snapshot describes, as it was before `records` followed."""
+    """Return the process list of a snapshot as it was before `records` were applied."""
     processes = rewind((_info(process) for process in snapshot.processes), records)
     number = snapshot.events - sum(isinstance(record, EventFrame) for record in records)
     return ProcessListLoaded(
@@ -237,7 +240,7 @@ def loaded(
 
 
 def record_input(address: str, boot: str, record: Record) -> TapRecord:
-    """Return what a record says, in the words of the core."""
+    """Convert a record of the tap to an input of the core."""
     match record:
         case EventFrame():
             return ProcessChanged(
@@ -274,7 +277,7 @@ def rewind(processes: Iterable[ProcessInfo], records: Sequence[Record]) -> list[
 
     Args:
         processes: all processes after the records.
-        records: the records in order, each with what was before it.
+        records: the records in order. Each includes the state that it replaced.
     """
     groups: dict[str, dict[str, ProcessInfo]] = {}
     for info in processes:
@@ -311,7 +314,7 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         cause=cause[:TEXT_LENGTH_MAX],
         restarts=restarts,
         again=again,
-        timing=after.timing if after is not None else USUAL_TIMING,
+        timing=after.timing if after is not None else DEFAULT_TIMING,
     )
 
 

@@ -1,7 +1,7 @@
-"""The agent's end of the tap.
+"""The agent's client of the tap, which is its connection to the plugin in supervisord.
 
-Invariants: the core hears a list first, then every record once and in order, whatever
-happens to the connection; the cursor moves when a record was handled, not before.
+The core receives a process list first, and then every record once and in order, even across
+reconnections. The stored position advances only after a record has been handled.
 """
 
 from __future__ import annotations
@@ -33,25 +33,25 @@ from supvisors.runs import Instructions
 from supvisors.shared.run_directory import locate
 from supvisors.system.log import Log
 
-#: How long supervisord may take to answer the first line: it answers in its next turn.
+#: How long to wait for the hello frame. Supervisord sends it in its next loop iteration.
 OPEN_TIMEOUT_S = 10.0
 RECONNECT_DELAY_S = 0.05
 RECONNECT_DELAY_MAX_S = 1.0
 
 
 class TapError(Exception):
-    """The tap cannot be used: supervisord is gone, or speaks another version."""
+    """Supervisord is unreachable, or its plugin uses another version of the tap protocol."""
 
 
 class TapPosition(Protocol):
-    """Where the reader of the tap stands."""
+    """Stores the boot ID and the sequence number of the last record that was handled."""
 
     def read(self) -> tuple[str, int] | None: ...
     def write(self, boot: str, seq: int) -> None: ...
 
 
 class LineProtocol(asyncio.Protocol):
-    """Cuts a connection into lines."""
+    """Splits the data of a connection into lines."""
 
     def __init__(
         self, received: Callable[[bytes], None], lost: Callable[[asyncio.BaseTransport], None]
@@ -59,6 +59,7 @@ class LineProtocol(asyncio.Protocol):
         self._received = received
         self._lost = lost
         self._rest = b""
+        self._transport: asyncio.BaseTransport | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
@@ -72,18 +73,19 @@ class LineProtocol(asyncio.Protocol):
             self._received(line)
 
     def connection_lost(self, _error: Exception | None) -> None:
+        assert self._transport is not None
         self._lost(self._transport)
 
 
 class TapLink:
-    """The connections of one agent to its supervisord.
+    """The two connections to supervisord: one for the record stream, and one for commands.
 
     Args:
         path: the socket of the tap.
-        position: where the last agent stood, and where this one stands.
-        called: takes the calls of `supvisors.*`; answers go to `answer`.
-        gone: called once when supervisord is gone for good.
-        is_over: tells that the agent ends; further records are left to its successor.
+        position: read to resume after the previous agent, and written after each record.
+        on_call: receives each XML-RPC call of `supvisors.*`. Reply to it with `respond`.
+        on_gone: called once if supervisord has died.
+        is_exiting: returns whether the agent is exiting. Later records are left to the next agent.
 
     Attributes:
         warnings: the plugin's current warnings, for `status`.
@@ -94,18 +96,18 @@ class TapLink:
         path: str,
         position: TapPosition,
         log: Log,
-        called: Callable[[CallFrame], None],
-        gone: Callable[[], None],
-        is_over: Callable[[], bool] = lambda: False,
+        on_call: Callable[[CallFrame], None],
+        on_gone: Callable[[], None],
+        is_exiting: Callable[[], bool] = lambda: False,
     ) -> None:
         self.warnings: tuple[str, ...] = ()
         self._path = path
         self._position = position
         self._log = log
-        self._called = called
-        self._gone = gone
-        self._is_over = is_over
-        self._take: Callable[[ProcessListLoaded | TapRecord], None] | None = None
+        self._on_call = on_call
+        self._on_gone = on_gone
+        self._is_exiting = is_exiting
+        self._handle: Callable[[ProcessListLoaded | TapRecord], None] | None = None
         self._address = ""
         self._early: list[SnapshotFrame | Record] = []
         self._calls: deque[CallFrame] = deque()
@@ -117,38 +119,38 @@ class TapLink:
         self._transports: list[asyncio.Transport] = []
         self._commands: asyncio.Transport | None = None
         self._is_open = False
-        self._verbs: dict[int, asyncio.Future[DoneFrame]] = {}
-        self._last_verb_id = 0
-        #: The last ones that were given to `instruct`.
+        self._pending_actions: dict[int, asyncio.Future[DoneFrame]] = {}
+        self._last_action_id = 0
+        #: The latest instructions that were passed to `instruct`.
         self.instructions: Instructions | None = None
         self._reconnecting: asyncio.Task[None] | None = None
         self._supervisord_pid = os.getppid()
 
     async def open(self) -> HelloFrame:
-        """Connect; return what supervisord says of itself and of `[supvisors]`.
+        """Connect, and return the hello frame of supervisord.
 
         Raises:
-            TapError: supervisord does not serve this process, or speaks another version.
+            TapError: supervisord does not accept the connection, or uses another protocol version.
         """
         loop = asyncio.get_running_loop()
         self._hello = loop.create_future()
         try:
             position = self._position.read()
-            stream = await self._connect(self._stream_line)
+            stream = await self._connect(self._on_stream_line)
             _send(stream, {"open": "stream", "v": TAP_VERSION, "after": position})
-            self._commands = await self._connect(self._command_line)
+            self._commands = await self._connect(self._on_command_line)
             _send(self._commands, {"open": "commands", "v": TAP_VERSION})
             self._send_instructions()  # before any command that relies on them
             hello = await asyncio.wait_for(self._hello, OPEN_TIMEOUT_S)
             if any(transport.is_closing() for transport in self._transports):
                 raise _closed_by_supervisord()
         except (OSError, TimeoutError) as error:
-            self._drop()
+            self._disconnect()
             if not self._hello.cancel():
-                self._hello.exception()  # it is the error that we tell, or came beside it
+                self._hello.exception()  # mark it as retrieved, so that asyncio does not log it
             raise TapError(f"no response from supervisord at {self._path} ({error!r})") from error
         if hello.v != TAP_VERSION:
-            self._drop()
+            self._disconnect()
             raise TapError(
                 f"the plugin in supervisord uses protocol version {hello.v}, but this agent uses "
                 f"{TAP_VERSION}. Hint: restart supervisord to complete the upgrade"
@@ -157,39 +159,39 @@ class TapLink:
         self._is_open = True
         return hello
 
-    def start(self, address: str, take: Callable[[ProcessListLoaded | TapRecord], None]) -> None:
-        """Hand the list and the records of `address` to `take`, those that came early first.
+    def start(self, address: str, handle: Callable[[ProcessListLoaded | TapRecord], None]) -> None:
+        """Begin to pass the process list and the records of host `address` to `handle`.
 
-        Calls that came early follow.
+        Frames that were received since `open` are delivered first, followed by the queued calls.
         """
         self._address = address
-        self._take = take
+        self._handle = handle
         early = self._early
         self._early = []
         for stream_frame in early:
-            self._frame(stream_frame)
+            self._handle_frame(stream_frame)
         self._serve_call()
 
     def close(self) -> None:
-        """End both connections."""
+        """Close both connections."""
         if self._reconnecting is not None:
             self._reconnecting.cancel()
         self._calls.clear()
-        self._drop()
+        self._disconnect()
 
     # --- towards supervisord ---------------------------------------------------------------
 
-    def heartbeat(self) -> None:
-        """Say that this agent lives."""
-        self._say({"type": "beat"})
+    def send_heartbeat(self) -> None:
+        """Report to supervisord that this agent is alive."""
+        self._send_command({"type": "beat"})
 
-    def serves(self) -> None:
-        """Say that the options are accepted and the event port is open."""
-        self._say({"type": "serves"})
+    def report_ready(self) -> None:
+        """Report that the options are valid and the event port is open."""
+        self._send_command({"type": "serves"})
 
-    def refuse(self, text: str, *, is_temporary: bool = False) -> None:
+    def report_startup_error(self, text: str, *, is_temporary: bool = False) -> None:
         """Report why this agent cannot start; supervisord retries only a temporary failure."""
-        self._say({"type": "waits" if is_temporary else "refused", "text": text})
+        self._send_command({"type": "waits" if is_temporary else "refused", "text": text})
 
     def instruct(self, instructions: Instructions) -> None:
         """Send instructions to the plugin, now and after each reconnection."""
@@ -198,37 +200,42 @@ class TapLink:
 
     def _send_instructions(self) -> None:
         if self.instructions is not None:
-            self._say({"type": "instructions", "instructions": self.instructions})
+            self._send_command({"type": "instructions", "instructions": self.instructions})
 
-    def answer(
+    def respond(
         self, call_id: int, *, result: object = None, fault: str = "", text: str = ""
     ) -> None:
-        """Answer a call with its result, or with the name and the words of a fault."""
+        """Respond to a call with its result, or with the name and message of a fault."""
         outcome = {"fault": fault, "text": text} if fault else {"result": result}
-        self._say({"type": "answer", "id": call_id, **outcome})
+        self._send_command({"type": "answer", "id": call_id, **outcome})
 
-    async def do(self, verb: str, **arguments: object) -> DoneFrame:
-        """Have supervisord perform a verb (`supvisors.plugin.actions`), with its arguments.
+    async def do(self, action: str, **arguments: object) -> DoneFrame:
+        """Send an action (see `supvisors.plugin.actions`) to supervisord, and wait for its outcome.
 
-        They are `namespec` and `cause` of a start or a stop, and `extra_args` of a start;
-        `run` of a start, a stop or a cancel;
-        `namespec` and `argument` of a `tail`, whose text is the `result`; `digest` of an `update`.
-        With `until_ns`, a time on CLOCK_BOOTTIME, it is refused when supervisord reads it later.
+        The arguments depend on the action:
+
+        - start, stop: `namespec`, `cause` and `run`; start also takes `extra_args`.
+        - cancel: `run`.
+        - tail: `namespec` and `argument`. The text is returned in `result`.
+        - update: `digest`.
+
+        Any action may have a deadline `until_ns` on CLOCK_BOOTTIME. Supervisord rejects the action
+        if it reads it after that time.
 
         Raises:
-            TapError: the connection was lost before the result came; whether it was done is
-                then unknown, and it is not tried again.
+            TapError: there is no connection, or it was lost before the outcome arrived. In the
+                latter case the action may have been performed, and it is not retried.
         """
-        self._last_verb_id += 1
-        number = self._last_verb_id
+        self._last_action_id += 1
+        number = self._last_action_id
         future: asyncio.Future[DoneFrame] = asyncio.get_running_loop().create_future()
-        self._verbs[number] = future
-        if not self._say({"do": verb, "id": number, **arguments}):
-            del self._verbs[number]
+        self._pending_actions[number] = future
+        if not self._send_command({"do": action, "id": number, **arguments}):
+            del self._pending_actions[number]
             raise TapError("not connected to supervisord")
         return await future
 
-    def _say(self, content: dict[str, object]) -> bool:
+    def _send_command(self, content: dict[str, object]) -> bool:
         if self._commands is None or self._commands.is_closing():
             return False
         _send(self._commands, content)
@@ -236,35 +243,37 @@ class TapLink:
 
     # --- from supervisord ------------------------------------------------------------------
 
-    def _stream_line(self, line: bytes) -> None:
+    def _on_stream_line(self, line: bytes) -> None:
         stream_frame = decode_stream(line)
         if not isinstance(stream_frame, HelloFrame):
-            self._frame(stream_frame)
+            self._handle_frame(stream_frame)
         elif self._hello is not None and not self._hello.done():
             self._hello.set_result(stream_frame)
 
-    def _command_line(self, line: bytes) -> None:
+    def _on_command_line(self, line: bytes) -> None:
         command = decode_command(line)
         if isinstance(command, CallFrame):
             self._calls.append(command)
-            if self._take is not None and self._next_call is None:
+            if self._handle is not None and self._next_call is None:
                 self._serve_call()
         elif isinstance(command, WarningsFrame):
             self.warnings = command.warnings
         elif isinstance(command, ReopenLogFrame):
             self._log.reopen()
-        elif (future := self._verbs.pop(command.id, None)) is not None and not future.done():
+        elif (
+            future := self._pending_actions.pop(command.id, None)
+        ) is not None and not future.done():
             future.set_result(command)
 
     def _serve_call(self) -> None:
-        """Hand on one call in each turn of the loop, so that no record waits for many of them."""
+        """Deliver one call per loop iteration, so that a burst of calls does not delay records."""
         self._next_call = None
         if self._calls:
             self._next_call = asyncio.get_running_loop().call_soon(self._serve_call)
-            self._called(self._calls.popleft())
+            self._on_call(self._calls.popleft())
 
-    def _frame(self, stream_frame: SnapshotFrame | Record) -> None:
-        if self._take is None:
+    def _handle_frame(self, stream_frame: SnapshotFrame | Record) -> None:
+        if self._handle is None:
             self._early.append(stream_frame)
             return
         if isinstance(stream_frame, SnapshotFrame):
@@ -273,7 +282,7 @@ class TapLink:
         elif self._snapshot is not None:
             self._missed.append(stream_frame)
         else:
-            self._hand_over(record_input(self._address, self._boot, stream_frame))
+            self._deliver(record_input(self._address, self._boot, stream_frame))
             return
         if self._snapshot.base_seq + len(self._missed) == self._snapshot.seq:
             self._catch_up(self._snapshot, self._missed)
@@ -292,15 +301,15 @@ class TapLink:
                 ("lost", snapshot.lost),
             ],
         )
-        self._hand_over(loaded(self._address, self._boot, snapshot, missed))
+        self._deliver(loaded(self._address, self._boot, snapshot, missed))
         for record in missed:
-            self._hand_over(record_input(self._address, self._boot, record))
+            self._deliver(record_input(self._address, self._boot, record))
 
-    def _hand_over(self, input_: ProcessListLoaded | TapRecord) -> None:
-        assert self._take is not None
-        if self._is_over():
+    def _deliver(self, input_: ProcessListLoaded | TapRecord) -> None:
+        assert self._handle is not None
+        if self._is_exiting():
             return
-        self._take(input_)
+        self._handle(input_)
         self._position.write(input_.boot, input_.seq)
 
     # --- connections -----------------------------------------------------------------------
@@ -313,7 +322,7 @@ class TapLink:
         self._transports.append(transport)
         return transport
 
-    def _drop(self) -> None:
+    def _disconnect(self) -> None:
         transports = self._transports
         self._transports = []
         self._commands = None
@@ -321,23 +330,23 @@ class TapLink:
         self.warnings = ()
         for transport in transports:
             transport.abort()
-        for future in self._verbs.values():
+        for future in self._pending_actions.values():
             if not future.done():
                 future.set_exception(TapError("the connection to supervisord was lost"))
-        self._verbs.clear()
+        self._pending_actions.clear()
 
     def _lost(self, transport: asyncio.BaseTransport) -> None:
         if transport not in self._transports:  # dropped by us
             return
         if self._is_open:
-            self._drop()
+            self._disconnect()
             self._snapshot = None
             self._missed = []
             self._early = []
             self._reconnecting = asyncio.get_running_loop().create_task(self._reconnect())
         elif self._hello is not None and not self._hello.done():
             self._hello.set_exception(_closed_by_supervisord())
-            self._hello.exception()  # `open` may fail before it comes to look at it
+            self._hello.exception()  # mark it as retrieved, because `open` may fail first
 
     async def _reconnect(self) -> None:
         delay_s = RECONNECT_DELAY_S
@@ -357,7 +366,7 @@ class TapLink:
                 "info", "reconnected to supervisord", [("cursor", self._position.read())]
             )
             return
-        self._gone()
+        self._on_gone()
 
 
 def _closed_by_supervisord() -> ConnectionResetError:

@@ -1,9 +1,9 @@
-"""The commands that the agent answers.
+"""The handlers of the agent's commands.
 
-Invariants: a command answers from the context or asks for one input of the core, never both; a
-refusal names what was asked, why it is refused, and what to do.
-
-`supvisors.api.table` describes them. Callers come through supervisord's XML-RPC, or through HTTP.
+`supvisors.api.table` describes the commands, which arrive through supervisord's XML-RPC interface
+or through HTTP. A handler never changes any state itself: it either computes its result from the
+context, or returns one input for the core. The message of a rejection states what was requested,
+why it was rejected, and how to fix it.
 """
 
 from __future__ import annotations
@@ -50,35 +50,39 @@ __all__ = [
     "perform",
 ]
 
-#: Types of parameters, as their annotations spell them, in the words of XML-RPC.
+#: Maps the annotation of a parameter to the name of its type in XML-RPC.
 _XMLRPC_NAMES: Final = {"str": "string", "bool": "boolean", "int": "int"}
 
 
 def perform(context: CommandContext, name: str, params: Sequence[object]) -> object:
-    """Return the result of command `name`, in values that JSON has, or the way to it.
+    """Check the parameters of command `name`, and call its handler.
 
-    That way is an `Immediate`, a `Deferred`, a `Computation` or a `ForHttpServer`.
+    Returns:
+        A JSON-serializable result, or an `Immediate`, `Deferred`, `Computation` or `ForHttpServer`
+        that describes how to obtain it.
 
     Raises:
-        CommandRejectedError: there is no such command, or it cannot be done.
+        CommandRejectedError: the command is unknown, has wrong parameters, or cannot be executed.
     """
     command = COMMANDS.get(name)
     if command is None:
         raise CommandRejectedError("UNKNOWN_METHOD", name)
-    expected = [_kinds(p) for p in inspect.signature(command).parameters.values()][1:]
+    expected = [_accepted_types(p) for p in inspect.signature(command).parameters.values()][1:]
     fits = len(params) == len(expected) and all(
         type(param).__name__ in kinds for param, kinds in zip(params, expected, strict=True)
     )
     if not fits:
-        words = ", ".join(" or ".join(_XMLRPC_NAMES[kind] for kind in kinds) for kinds in expected)
+        signature = ", ".join(
+            " or ".join(_XMLRPC_NAMES[kind] for kind in kinds) for kinds in expected
+        )
         raise CommandRejectedError(
-            "INCORRECT_PARAMETERS", f"wrong parameters: {name} takes {words or 'no parameters'}"
+            "INCORRECT_PARAMETERS", f"wrong parameters: {name} takes {signature or 'no parameters'}"
         )
     return command(context, *params)
 
 
-def _kinds(parameter: inspect.Parameter) -> list[str]:
-    """Return the types that a parameter takes, as its annotation spells them."""
+def _accepted_types(parameter: inspect.Parameter) -> list[str]:
+    """Return the names of the types in a parameter's annotation."""
     return str(parameter.annotation).split(" | ")
 
 

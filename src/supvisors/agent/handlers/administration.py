@@ -1,4 +1,4 @@
-"""Commands for those who look after hosts and programs."""
+"""Commands that administer programs and hosts: disable, drain, fence, and quorum recovery."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from supvisors.model import AddressState
 
 
 def enable(context: CommandContext, named: str) -> Deferred:
-    """Let processes be started again that were disabled."""
+    """Allow disabled processes to be started again."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
     held = tuple(
         name for name in names if lookup.wanted(context.view, "process", name) == "disabled"
@@ -32,7 +32,7 @@ def enable(context: CommandContext, named: str) -> Deferred:
 
 
 def disable(context: CommandContext, named: str) -> Deferred:
-    """Let nobody start processes until they are enabled; what runs goes on."""
+    """Prevent processes from starting until they are enabled. Running ones keep running."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
     control.check_not_http_server(names)
     enabled = tuple(n for n in names if lookup.wanted(context.view, "process", n) != "disabled")
@@ -48,7 +48,7 @@ def disable(context: CommandContext, named: str) -> Deferred:
 
 
 def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
-    """Move the managed programs of an address elsewhere, and start none there."""
+    """Move the managed programs of a host to other hosts, and start no more programs on it."""
     view = context.view
     lookup.check_address(view.addresses, name)
     if lookup.wanted(view, "address", name) == "drained":
@@ -62,7 +62,7 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
 
 
 def undrain(context: CommandContext, name: str) -> Deferred:
-    """Let programs be started on an address again."""
+    """Allow programs to be started on a drained host again."""
     lookup.check_address(context.addresses, name)
     if lookup.wanted(context.view, "address", name) != "drained":
         raise CommandRejectedError("FAILED", f"{name} is not drained: there is nothing to undo")
@@ -70,7 +70,7 @@ def undrain(context: CommandContext, name: str) -> Deferred:
 
 
 def fence(context: CommandContext, name: str) -> Immediate:
-    """Isolate an address from all others."""
+    """Isolate a host from all others."""
     view = context.view
     _check_other("fence", view, name)
     if _is_fenced(view, name):
@@ -81,7 +81,7 @@ def fence(context: CommandContext, name: str) -> Immediate:
 
 
 def unfence(context: CommandContext, name: str) -> Immediate:
-    """Let an address come back that was fenced."""
+    """Allow a fenced host to return to the cluster."""
     view = context.view
     state = _check_other("unfence", view, name)
     if not _is_fenced(view, name):
@@ -90,7 +90,7 @@ def unfence(context: CommandContext, name: str) -> Immediate:
 
 
 def absent(context: CommandContext, name: str) -> Immediate:
-    """Say that an address is switched off, so that nobody waits for it."""
+    """Mark a host as switched off, so that the cluster does not wait for it."""
     view = context.view
     lookup.check_address(view.addresses, name)
     (state,) = (each.state for each in view.addresses if each.address_name == name)
@@ -98,8 +98,9 @@ def absent(context: CommandContext, name: str) -> Immediate:
         raise CommandRejectedError(
             "FAILED", f"{name} is {state.name}: only a host that is down can be marked as absent"
         )
-    known = {register.address: register for register in view.absences if register.absent}
-    if name in known and known[name].by != name:  # its own good-bye is no operator's word
+    known = {absence.address: absence for absence in view.absences if absence.absent}
+    # an operator may replace the host's own leave notice
+    if name in known and known[name].by != name:
         raise CommandRejectedError(
             "FAILED",
             f"{name} is already marked as absent: the mark is removed when the host comes back",
@@ -139,17 +140,17 @@ def _is_fenced(view: ClusterView, name: str) -> bool:
     return any(fence.address == name and fence.fenced for fence in view.fences)
 
 
-def _check_other(order: str, view: ClusterView, name: str) -> AddressState:
-    """Return the state of an address that may be fenced.
+def _check_other(action: str, view: ClusterView, name: str) -> AddressState:
+    """Check that `name` is another host of the cluster, and return its state.
 
     Raises:
-        CommandRejectedError: it is not listed, or is the local one: semantics, section 3.
+        CommandRejectedError: the host is unknown, or is this host (semantics, section 3).
     """
     if name == view.local:
         raise CommandRejectedError(
             "BAD_NAME",
-            f"{name} is this host, and a host cannot {order} itself. Hint: run 'supvisors {order} "
-            f"{name}' on another host",
+            f"{name} is this host, and a host cannot {action} itself. Hint: run 'supvisors "
+            f"{action} {name}' on another host",
         )
     lookup.check_address(view.addresses, name)
     return next(status.state for status in view.addresses if status.address_name == name)

@@ -7,12 +7,12 @@ from typing import Final
 from supvisors.agent.handlers.context import CommandContext
 
 NS_PER_MS: Final = 1_000_000
-#: A smaller offset is ignored, because it cannot be told from the delay of a heartbeat.
+#: A smaller offset is ignored, because it is indistinguishable from the delay of a heartbeat.
 CLOCKS_APART_MS: Final = 2_000
 
 
 def clock_offsets_ms(context: CommandContext) -> dict[str, int]:
-    """Return how far the clock of each host is ahead of ours, for the clocks that differ."""
+    """Return how far the clock of each host is ahead of the local one, where they differ."""
     ahead_ms = {
         status.address_name: status.remote_time_ms - status.local_time_ms
         for status in context.addresses

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Protocol
 
 from supvisors.core import ClusterView
-from supvisors.core.dry_run import TakeSnapshot
+from supvisors.core.dry_run import SnapshotSource
 from supvisors.core.inputs import (
     DirectCommand,
     Input,
@@ -22,17 +22,17 @@ from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.view import Why
+from supvisors.core.view import ProcessExplanation
 from supvisors.journal import HistoryEntry
 from supvisors.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
 
 
 class CommandRejectedError(Exception):
-    """A command that is not done.
+    """A command was rejected or has failed.
 
     Attributes:
-        fault: name of the fault among Supervisor's `Faults`.
-        text: why, and what to do.
+        fault: the name of the fault in Supervisor's `Faults`.
+        text: the message for the user, with the cause and a hint.
     """
 
     def __init__(self, fault: str, text: str) -> None:
@@ -43,7 +43,7 @@ class CommandRejectedError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Strategies:
-    """The options that hold where neither a rule nor a command names a strategy.
+    """The configured defaults, which apply where neither a rule nor a command specifies a value.
 
     Attributes:
         extra_args: the hosts that may add arguments to programs.
@@ -56,13 +56,13 @@ class Strategies:
 
 
 class JoinHandler(Protocol):
-    """What the agent does for new addresses; both methods may raise `CommandRejectedError`."""
+    """Adds hosts to the cluster. Both methods may raise `CommandRejectedError`."""
 
     def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
-        """Return the entry of an address, as the roster keeps it."""
+        """Return the validated roster entry of a host."""
 
     def invite(self, minutes: int, name: str) -> str:
-        """Return the line of a new invitation."""
+        """Create an invitation and return its text."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,8 @@ class CheckedRules:
     """A valid rules file.
 
     Attributes:
-        previous_digest: of the active rules, with which `changes` compares it.
+        previous_digest: the digest of the active rules.
+        changes: the differences from the active rules, as messages.
     """
 
     record: RulesRecord
@@ -91,7 +92,7 @@ class RulesChecker(Protocol):
 
 
 class BackupFiles(Protocol):
-    """Backups as texts. Both methods raise `CommandRejectedError`."""
+    """Creates and validates backup files. Both methods may raise `CommandRejectedError`."""
 
     def make(self) -> str:
         """Return a backup of the cluster."""
@@ -102,31 +103,32 @@ class BackupFiles(Protocol):
 
 @dataclass(frozen=True)
 class CommandContext:
-    """All that a command sees, at one instant.
+    """The state and the services that a command handler can use.
 
     Attributes:
-        make_view: its cost grows with the processes. Commands that a page polls do without it.
-        infos: namespec -> the reports of the addresses on that process.
-        why: namespec -> all that is known of a process, None for one that is not known.
+        make_view: builds a view of the cluster. Its cost grows with the number of processes, so the
+            commands that the web UI polls avoid it. `view` caches the result.
+        infos: returns the report of each host on the process with a given namespec.
+        why: returns the explanation of a process by namespec, or None for an unknown process.
         snapshot: see `Core.snapshot`. Call it only in a `Computation`, because it is slow.
-        rules: those in force.
-        history: POSIX time in ms -> what happened since.
-        stream: the identity of this agent's publisher.
-        cluster: topology, role and server of this agent; none in a mesh.
+        rules: the active rules.
+        history: returns the history entries since a POSIX time in ms.
+        stream: the identity of this agent's event stream.
+        cluster: this agent's topology, role and NATS server; empty in a mesh.
         preview_removal: see `Core`.
     """
 
     make_view: Callable[[], ClusterView]
     addresses: Sequence[AddressStatus]
     infos: Callable[[str], Sequence[ProcessOnAddress]]
-    why: Callable[[str], Why | None]
-    snapshot: TakeSnapshot
+    why: Callable[[str], ProcessExplanation | None]
+    snapshot: SnapshotSource
     rules: RuleBook
     history: Callable[[int], Sequence[HistoryEntry]]
     strategies: Strategies
     stream: str = ""
     cluster: Mapping[str, object] | None = None
-    newcomers: JoinHandler | None = None
+    join_handler: JoinHandler | None = None
     rules_checker: RulesChecker | None = None
     preview_removal: Callable[[Sequence[str]], Sequence[RemovalPreview]] | None = None
     backups: BackupFiles | None = None
@@ -138,11 +140,11 @@ class CommandContext:
 
 @dataclass(frozen=True, slots=True)
 class Immediate:
-    """The result of a command that gives the core an input and answers at once.
+    """The result of a handler that passes an input to the core and then replies immediately.
 
     Attributes:
-        input_: what the core is told.
-        result: the answer, in values that JSON has, from the view after that.
+        input_: the input for the core.
+        result: computes the JSON-serializable result from the view after that input.
     """
 
     input_: Input
@@ -151,30 +153,30 @@ class Immediate:
 
 @dataclass(frozen=True, slots=True)
 class Deferred:
-    """The result of a command whose outcome comes later, as `CompleteRequest` of the core.
+    """The result of a handler whose reply has to wait for a `CompleteRequest` from the core.
 
     Attributes:
-        order: what the core is told, given the identity of the request.
-        answer: makes the caller's result of the core's; it may raise `CommandRejectedError`.
+        make_input: returns the input for the core, given the ID of the request.
+        make_result: converts the core's result for the caller. It may raise `CommandRejectedError`.
     """
 
-    order: Callable[[RequestId], DirectCommand | MasterRequest | RemoteQuery]
-    answer: Callable[[str], object] = lambda _result: True
+    make_input: Callable[[RequestId], DirectCommand | MasterRequest | RemoteQuery]
+    make_result: Callable[[str], object] = lambda _result: True
 
 
 @dataclass(frozen=True, slots=True)
 class ForHttpServer:
-    """The result of a command that the door answers, with its checked parameters."""
+    """The result of a handler whose command the HTTP server executes, with validated parameters."""
 
     params: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Computation:
-    """The result of a command that computes for long, so that the agent's loop must not wait.
+    """The result of a handler whose work would block the event loop for too long.
 
     Attributes:
-        work: runs on a forked copy of the agent. It returns values that JSON has, or raises
+        work: runs in a forked child process. It returns a JSON-serializable value, or raises
             `CommandRejectedError`.
     """
 

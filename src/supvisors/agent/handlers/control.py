@@ -1,7 +1,10 @@
-"""Commands that start, stop and restart.
+"""Commands that start, stop and restart processes and applications.
 
-Invariants: what only a master does is refused without one, and what starts something without a
-quorum; stops and starts on this very address need neither (semantics, section 4).
+Commands that the master executes are rejected if there is no master, and those that start a process
+also need a quorum. Stopping a process and starting one on this host need neither (semantics,
+section 4).
+
+The parameter `named` is a namespec, or `group:*` for all processes of a group.
 """
 
 from __future__ import annotations
@@ -18,8 +21,8 @@ from supvisors.model import AddressState, ConciliationStrategy, ProcessStatus, S
 
 #: The programs that the plugin adds.
 AGENT: Final = "supvisors:supvisors"
-DOOR: Final = "supvisors_http:supvisors_http"
-#: Longest extra arguments of a start, in characters.
+HTTP_SERVER: Final = "supvisors_http:supvisors_http"
+#: The maximum length of the extra arguments of a start, in characters.
 EXTRA_ARGS_MAX: Final = 8_000
 
 
@@ -27,69 +30,69 @@ EXTRA_ARGS_MAX: Final = 8_000
 
 
 def start_args(context: CommandContext, named: str, extra_args: str, wait: bool) -> Deferred:
-    """Start processes of this very address, with arguments added."""
+    """Start processes on this host, with extra arguments."""
     view = context.view
-    meant = _startable(context, named)
+    targets = _startable(context, named)
     here = [each.info.namespec for each in view.infos if each.address == view.local]
-    missing = [name for name in meant if name not in here]
+    missing = [name for name in targets if name not in here]
     if missing:
         raise CommandRejectedError(
             "BAD_NAME",
             f"{missing[0]} is not configured on this host ({view.local}). Hint: name a host that "
             f"has the program, with 'supvisors start {missing[0]} --address HOST'",
         )
-    _check_args(context, meant, extra_args, is_here=True)
-    return Deferred(lambda request: DirectCommand(request, meant, extra_args, wait))
+    _check_args(context, targets, extra_args, is_here=True)
+    return Deferred(lambda request: DirectCommand(request, targets, extra_args, wait))
 
 
 def start_process(
     context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
 ) -> Deferred:
-    """Start processes where their rules and the strategy say."""
+    """Start processes on the hosts that their rules and the strategy select."""
     return _start("start_process", context, strategy, _startable(context, named), extra_args, wait)
 
 
 def restart_process(
     context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
 ) -> Deferred:
-    """Stop processes everywhere, then start them where their rules and the strategy say."""
-    meant = _restartable(context, named)
-    return _start("restart_process", context, strategy, meant, extra_args, wait)
+    """Stop processes on all hosts, then start them as `start_process` does."""
+    targets = _restartable(context, named)
+    return _start("restart_process", context, strategy, targets, extra_args, wait)
 
 
 def _start(
-    verb: RequestAction,
+    action: RequestAction,
     context: CommandContext,
     strategy: str | int,
-    meant: tuple[str, ...],
+    targets: tuple[str, ...],
     extra_args: str,
     wait: bool,
 ) -> Deferred:
-    chosen = _starting(strategy)
-    _check_args(context, meant, extra_args)
+    chosen = _starting_strategy_name(strategy)
+    _check_args(context, targets, extra_args)
     _check_start(context)
-    return _request(verb, wait, names=meant, strategy=chosen, argument=extra_args)
+    return _request(action, wait, names=targets, strategy=chosen, argument=extra_args)
 
 
 def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred:
-    """Stop processes on every address where they run."""
-    meant = _names(lookup.processes(context.view, named))
-    _check_others(meant)
-    if not any(_is_present(context, name) or _may_start(context, name) for name in meant):
-        text = f"{', '.join(meant)} is not running on any host: there is nothing to stop"
+    """Stop processes on every host where they run."""
+    targets = _names(lookup.processes(context.view, named))
+    _check_not_internal(targets)
+    if not any(_is_present(context, name) or _may_start(context, name) for name in targets):
+        text = f"{', '.join(targets)} is not running on any host: there is nothing to stop"
         raise CommandRejectedError("NOT_RUNNING", text)
-    return _request("stop_process", wait, names=meant)
+    return _request("stop_process", wait, names=targets)
 
 
 def rolling_restart(context: CommandContext, named: str, at_a_time: int, wait: bool) -> Deferred:
-    """Restart those of some processes that run, so many at a time, until one fails."""
-    meant = _restartable(context, named)
+    """Restart running processes in batches of `at_a_time`, and abort if one fails."""
+    targets = _restartable(context, named)
     if at_a_time < 1:
         raise CommandRejectedError(
             "BAD_ARGUMENTS",
             f"cannot restart {at_a_time} processes at a time: the number must be 1 or more",
         )
-    running = [name for name in meant if _is_present(context, name)]
+    running = [name for name in targets if _is_present(context, name)]
     if not running:
         raise CommandRejectedError(
             "NOT_RUNNING",
@@ -106,21 +109,23 @@ def start_on_host(
     context: CommandContext, named: str, address: str, extra_args: str, wait: bool
 ) -> Deferred:
     """Start processes on one host."""
-    meant = _startable(context, named)
-    _check_on_host(context, meant, address, extra_args)
-    return _request("start_process", wait, names=meant, argument=extra_args, address=address)
+    targets = _startable(context, named)
+    _check_on_host(context, targets, address, extra_args)
+    return _request("start_process", wait, names=targets, argument=extra_args, address=address)
 
 
 def restart_on_host(
     context: CommandContext, named: str, address: str, extra_args: str, wait: bool
 ) -> Deferred:
     """Restart the copy of a process on one host, or the processes of a group that run there."""
-    meant = _startable(context, named)
-    _check_on_host(context, meant, address, extra_args)
+    targets = _startable(context, named)
+    _check_on_host(context, targets, address, extra_args)
     if lookup.is_group(named):
         there = _names([s for s in lookup.processes(context.view, named) if address in s.addresses])
-        meant = tuple(name for name in meant if name in there) or _only_one(named, meant, address)
-    return _request("restart_process", wait, names=meant, argument=extra_args, address=address)
+        targets = tuple(name for name in targets if name in there) or _only_one(
+            named, targets, address
+        )
+    return _request("restart_process", wait, names=targets, argument=extra_args, address=address)
 
 
 def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
@@ -135,9 +140,9 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
     if not statuses:
         text = f"{named} is not configured on {address}. Hint: see 'supvisors facts {named}'"
         raise CommandRejectedError("FAILED", text)
-    meant = _names([s for s in statuses if address in s.addresses or _has_replicas(context, s)])
-    if meant:
-        return _request("stop_process", wait, names=meant, address=address)
+    targets = _names([s for s in statuses if address in s.addresses or _has_replicas(context, s)])
+    if targets:
+        return _request("stop_process", wait, names=targets, address=address)
     if is_reachable:
         raise CommandRejectedError("NOT_RUNNING", f"{named} is not running on {address}")
     text = (
@@ -151,35 +156,35 @@ def move_process(context: CommandContext, named: str, address: str, wait: bool) 
     """Move a single-instance process, or those of a group that run, to a host."""
     statuses = lookup.processes(context.view, named)
     movable = [s for s in statuses if s.addresses and not _has_replicas(context, s)]
-    meant = _names(movable or statuses)  # the master explains why these cannot be moved
-    _check_on_host(context, meant, address, "")
-    return _request("move", wait, names=meant, address=address)
+    targets = _names(movable or statuses)  # the master explains why these cannot be moved
+    _check_on_host(context, targets, address, "")
+    return _request("move", wait, names=targets, address=address)
 
 
 def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
     """Resolve the conflicts of some processes by stopping their copies on all other hosts."""
     names = _names(lookup.processes(context.view, named))
     lookup.check_address(context.addresses, address)
-    meant = tuple(name for name in names if name in context.view.conflicts)
-    if not meant:
+    targets = tuple(name for name in names if name in context.view.conflicts)
+    if not targets:
         raise CommandRejectedError("FAILED", rejections.not_in_conflict(named))
     lookup.check_master(context.view)
-    return _request("keep", wait, names=meant, address=address)
+    return _request("keep", wait, names=targets, address=address)
 
 
 def _check_on_host(
-    context: CommandContext, meant: Sequence[str], address: str, extra_args: str
+    context: CommandContext, targets: Sequence[str], address: str, extra_args: str
 ) -> None:
     lookup.check_address(context.addresses, address)
-    _check_no_agent(meant)
-    _check_args(context, meant, extra_args)
+    _check_no_agent(targets)
+    _check_args(context, targets, extra_args)
     _check_start(context)
 
 
-def _only_one(named: str, meant: tuple[str, ...], address: str) -> tuple[str, ...]:
-    """Return the process of a group of one, which counts as named, or reject a larger group."""
-    if len(meant) == 1:
-        return meant
+def _only_one(named: str, targets: tuple[str, ...], address: str) -> tuple[str, ...]:
+    """Return `targets` if the group has a single process; otherwise reject the command."""
+    if len(targets) == 1:
+        return targets
     raise CommandRejectedError(
         "NOT_RUNNING",
         f"no enabled process of {named} is running on {address}. Hint: run 'supvisors start "
@@ -204,7 +209,7 @@ def start_application(
 ) -> Deferred:
     """Start an application in the order of its rules."""
     _check_sequence(context, name)
-    chosen = _starting(strategy)
+    chosen = _starting_strategy_name(strategy)
     _check_start(context)
     return _request("start_application", wait, names=(name,), strategy=chosen)
 
@@ -214,7 +219,7 @@ def restart_application(
 ) -> Deferred:
     """Stop an application, then start it, both in the order of its rules."""
     _check_sequence(context, name)
-    chosen = _starting(strategy)
+    chosen = _starting_strategy_name(strategy)
     _check_start(context)
     return _request("restart_application", wait, names=(name,), strategy=chosen)
 
@@ -223,16 +228,16 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
     """Stop an application in the order of its rules, wherever it runs."""
     _check_managed(context, name)
     is_planned = any(plan.application == name for plan in context.view.plans)
-    meant = _names(_members(context, name))
-    is_held = all(lookup.wanted(context.view, "process", each) == "stopped" for each in meant)
-    runs = any(status.addresses for status in _members(context, name))
+    targets = _names(_processes_of(context, name))
+    is_held = all(lookup.wanted(context.view, "process", each) == "stopped" for each in targets)
+    runs = any(status.addresses for status in _processes_of(context, name))
     if not is_planned and not runs and is_held:
         raise CommandRejectedError(
             "NOT_RUNNING",
             f"no process of {name} is running or due to start: there is nothing to stop",
         )
-    if context.view.master is None:  # stops go on without one, at once and not by rank
-        return _request("stop_process", wait, names=meant)
+    if context.view.master is None:  # without a master, stop all at once and ignore stop_sequence
+        return _request("stop_process", wait, names=targets)
     lookup.check_master(context.view)
     return _request("stop_application", wait, names=(name,))
 
@@ -264,11 +269,11 @@ def shutdown(context: CommandContext) -> Deferred:
     return _request("shutdown", wait=False)
 
 
-# --- what they share -----------------------------------------------------------------------
+# --- helpers ---------------------------------------------------------------------------
 
 
-def _request(verb: RequestAction, wait: bool, **wanted: Any) -> Deferred:
-    return Deferred(lambda request: MasterRequest(request, Request(verb, **wanted), wait))
+def _request(action: RequestAction, wait: bool, **wanted: Any) -> Deferred:
+    return Deferred(lambda request: MasterRequest(request, Request(action, **wanted), wait))
 
 
 def _check_start(context: CommandContext) -> None:
@@ -276,63 +281,62 @@ def _check_start(context: CommandContext) -> None:
     lookup.check_quorum(context.view)
 
 
-def _starting(strategy: str | int) -> str:
-    """Return the name of a starting strategy, '' for the one of the rules."""
+def _starting_strategy_name(strategy: str | int) -> str:
+    """Return the name of a starting strategy, or '' to use the strategy of the rules."""
     chosen = lookup.strategy(StartingStrategy, "starting", strategy)
     return chosen.name if chosen is not None else ""
 
 
 def _check_args(
-    context: CommandContext, meant: Sequence[str], extra_args: str, *, is_here: bool = False
+    context: CommandContext, targets: Sequence[str], extra_args: str, *, is_here: bool = False
 ) -> None:
     if len(extra_args) > EXTRA_ARGS_MAX:
         raise CommandRejectedError(
             "BAD_ARGUMENTS",
             f"the extra arguments are too long: the limit is {EXTRA_ARGS_MAX} characters",
         )
-    for name in meant if extra_args else ():
+    for name in targets if extra_args else ():
         group, _, process = name.partition(":")
         allowed = context.rules.process(group, process).extra_args or context.strategies.extra_args
-        refused = rejections.extra_arguments(name, allowed, is_here=is_here)
-        if refused:
-            raise CommandRejectedError("FAILED", refused)
+        reason = rejections.extra_arguments(name, allowed, is_here=is_here)
+        if reason:
+            raise CommandRejectedError("FAILED", reason)
 
 
 def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
-    """Return the processes that are meant and may be started, at least one.
-
-    A disabled one is left out of a group.
+    """Return the namespecs of the matching processes that are not disabled.
 
     Raises:
-        CommandRejectedError: all that are meant are disabled, or there is none.
+        CommandRejectedError: no process matches, or all matching ones are disabled.
     """
-    meant = _names(lookup.processes(context.view, named))
-    enabled = tuple(n for n in meant if lookup.wanted(context.view, "process", n) != "disabled")
+    targets = _names(lookup.processes(context.view, named))
+    enabled = tuple(n for n in targets if lookup.wanted(context.view, "process", n) != "disabled")
     if enabled:
         return enabled
     raise CommandRejectedError("FAILED", rejections.disabled(named))
 
 
 def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:
-    """Return the processes that are meant; of the disabled ones those that run.
+    """Return the namespecs of the matching processes that are enabled or running.
 
-    The master leaves these as they are, and names them.
+    The master does not restart a disabled process that is running, but names it in its result.
 
     Raises:
-        CommandRejectedError: all that are meant are disabled, or one is an agent.
+        CommandRejectedError: all matching processes are disabled, or one is the agent or the HTTP
+            server.
     """
     startable = _startable(context, named)
-    meant = _names(lookup.processes(context.view, named))
-    _check_others(meant)
-    return tuple(name for name in meant if name in startable or _is_present(context, name))
+    targets = _names(lookup.processes(context.view, named))
+    _check_not_internal(targets)
+    return tuple(name for name in targets if name in startable or _is_present(context, name))
 
 
-def check_not_http_server(meant: Sequence[str]) -> None:
-    """Refuse to shut the doors of all hosts with one word: the hooks would fall silent too."""
-    if DOOR in meant:
+def check_not_http_server(targets: Sequence[str]) -> None:
+    """Reject a command that would stop the HTTP server, and with it the hooks, on all hosts."""
+    if HTTP_SERVER in targets:
         hint = (
-            f"name one host, as in 'supvisors stop {DOOR} --address HOST', or remove http_port "
-            "from that host's configuration"
+            f"name one host, as in 'supvisors stop {HTTP_SERVER} --address HOST', or remove "
+            "http_port from that host's configuration"
         )
         raise CommandRejectedError(
             "FAILED",
@@ -340,14 +344,17 @@ def check_not_http_server(meant: Sequence[str]) -> None:
         )
 
 
-def _check_others(meant: Sequence[str]) -> None:
-    """Refuse to stop the agents: none could answer, and nobody would start them again."""
-    check_not_http_server(meant)
-    _check_no_agent(meant)
+def _check_not_internal(targets: Sequence[str]) -> None:
+    """Reject a command that would stop the HTTP servers or the agents.
+
+    Stopped agents could neither reply to the command nor be started through the cluster again.
+    """
+    check_not_http_server(targets)
+    _check_no_agent(targets)
 
 
-def _check_no_agent(meant: Sequence[str]) -> None:
-    if AGENT in meant:
+def _check_no_agent(targets: Sequence[str]) -> None:
+    if AGENT in targets:
         raise CommandRejectedError(
             "FAILED",
             "the agent cannot be stopped or restarted through the cluster. Hint: run 'supvisors "
@@ -372,12 +379,12 @@ def _names(statuses: Sequence[ProcessStatus]) -> tuple[str, ...]:
     return tuple(map(lookup.name_of, statuses))
 
 
-def _members(context: CommandContext, application: str) -> list[ProcessStatus]:
+def _processes_of(context: CommandContext, application: str) -> list[ProcessStatus]:
     return [each for each in context.view.processes if each.application_name == application]
 
 
 def _check_managed(context: CommandContext, application: str) -> None:
-    """Refuse to sequence what no rule orders."""
+    """Reject an application that is unknown or has no rules."""
     lookup.application(context.view, application)
     if not context.rules.is_managed(application):
         raise CommandRejectedError(
@@ -389,9 +396,9 @@ def _check_managed(context: CommandContext, application: str) -> None:
 
 
 def _check_sequence(context: CommandContext, application: str) -> None:
-    """Refuse to start what has no order, or nobody in it."""
+    """Reject an application that is not managed, or has no process in its start sequence."""
     _check_managed(context, application)
-    names = [status.process_name for status in _members(context, application)]
+    names = [status.process_name for status in _processes_of(context, application)]
     if all(context.rules.process(application, name).start_sequence <= 0 for name in names):
         raise CommandRejectedError(
             "FAILED",

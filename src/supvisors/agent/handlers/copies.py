@@ -8,12 +8,12 @@ from typing import Final
 
 from supvisors.agent.handlers.clocks import clock_offsets_ms, local_date_ms
 from supvisors.agent.handlers.context import CommandContext
-from supvisors.agent.handlers.control import AGENT, DOOR
+from supvisors.agent.handlers.control import AGENT, HTTP_SERVER
 from supvisors.agent.handlers.lookup import name_of
 from supvisors.api.results import CopiesBody, CopyBody
 from supvisors.core.reconciler.placement import allowed
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.view import HELD, copy_name
+from supvisors.core.view import HELD, replica_name
 from supvisors.model import BY_SURVIVAL, PRESENT_STATES, AddressState, ProcessState
 
 #: A process with more copies is only counted, which keeps the status of a large cluster small.
@@ -74,15 +74,15 @@ class _Expectation:
         }
 
     def of(self, reports: Sequence[ProcessOnAddress], present: set[str]) -> int | None:
-        """Return the number for one process, or None if nothing determines it.
+        """Return how many copies of one process should run, or None if that is not determined.
 
         Args:
-            reports: from all hosts that have the program.
+            reports: the reports from all hosts that have the program.
             present: the hosts on which it is running, starting or stopping.
         """
         info = max((each.info for each in reports), key=lambda each: each.event_ns)
         name = info.namespec
-        if name in (AGENT, DOOR):
+        if name in (AGENT, HTTP_SERVER):
             return sum(each.address in self._up for each in reports)
         rule = self._rules.process(info.group, info.name)
         if not self._rules.is_managed(info.group) or rule.wait_exit:
@@ -100,7 +100,7 @@ class _Expectation:
             return 1
         named = {each.address for each in reports} & set(allowed(rule, info.name, self._hosts))
         return sum(
-            self._wanted.get(copy_name(name, host)) not in HELD
+            self._wanted.get(replica_name(name, host)) not in HELD
             for host in named
             if host in present or host not in self._unused
         )

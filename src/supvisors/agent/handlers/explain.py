@@ -1,7 +1,7 @@
-"""Commands that tell why.
+"""Commands that explain the state of a process.
 
-Invariants: what dialect 1 of the event interface cannot say is told here: exit code, signal,
-run time, restarts, the cause of the last change. All dates are by the clock of this host.
+They return the details that dialect 1 of the event interface lacks: exit code, signal, run time,
+restart count and the cause of the last change. All timestamps are on the clock of this host.
 """
 
 from __future__ import annotations
@@ -13,19 +13,19 @@ from supvisors.agent.handlers.clocks import clock_offsets_ms, local_date_ms
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.rules_info import of_application, of_process
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.view import SlotStatus, Why
+from supvisors.core.view import ProcessExplanation, SlotStatus
 from supvisors.model import ExitFacts, Transition
 
 _NO_EXIT = ExitFacts()
 
 
 def why(context: CommandContext, named: str) -> object:
-    """Return all that is known of one process, and why it is as it is."""
+    """Return the state, rules and recent transitions of one process, with their reasons."""
     name = lookup.name_of(lookup.one_process(context, named))
     found = context.why(name)
     if found is None:  # removed since the view was made
         raise lookup.unknown("process", named, map(lookup.name_of, context.view.processes))
-    clocks = clock_offsets_ms(context)
+    offsets_ms = clock_offsets_ms(context)
     return {
         "namespec": name,
         "statecode": int(found.status.state),
@@ -35,17 +35,17 @@ def why(context: CommandContext, named: str) -> object:
         "managed": found.managed,
         "rule": of_process(found.rule, context.strategies),
         "application_rule": of_application(found.application_rule, context.strategies),
-        **_wish(found),
+        **_intent_fields(found),
         "arguments": found.arguments,
         "decided": found.decided,
         "slots": [_slot(each) for each in found.slots],
-        "places": [{"address": address, "refused": no} for address, no in found.places],
+        "places": [{"address": address, "refused": reason} for address, reason in found.places],
         "restarts": found.restarts,
-        "transitions": [_transition(each, clocks) for each in found.transitions],
+        "transitions": [_transition(each, offsets_ms) for each in found.transitions],
     }
 
 
-def _wish(found: Why) -> dict[str, object]:
+def _intent_fields(found: ProcessExplanation) -> dict[str, object]:
     """Return the command that currently applies to a process; `wanted_by` is '' without one."""
     intent = found.wanted
     if intent is None:
@@ -67,9 +67,9 @@ def _slot(slot: SlotStatus) -> dict[str, str]:
     }
 
 
-def _transition(change: Transition, clocks: Mapping[str, int]) -> dict[str, object]:
+def _transition(change: Transition, offsets_ms: Mapping[str, int]) -> dict[str, object]:
     return {
-        "date_ms": local_date_ms(change.at_ns, clocks.get(change.address, 0)),
+        "date_ms": local_date_ms(change.at_ns, offsets_ms.get(change.address, 0)),
         "address": change.address,
         "from": change.before.name if change.before is not None else "",
         "to": change.after.name,
@@ -78,23 +78,23 @@ def _transition(change: Transition, clocks: Mapping[str, int]) -> dict[str, obje
 
 
 def process_facts(context: CommandContext, named: str) -> object:
-    """Return what each address says of the processes that are meant."""
+    """Return the report of each host on the matching processes."""
     names = {lookup.name_of(status) for status in lookup.processes(context.view, named)}
-    clocks = clock_offsets_ms(context)
+    offsets_ms = clock_offsets_ms(context)
     wanted = {i.name: i.wanted for i in context.view.intents if i.kind == "process"}
     return [
-        {**_facts(each, clocks), "wanted": wanted.get(each.info.namespec, "auto")}
+        {**_facts(each, offsets_ms), "wanted": wanted.get(each.info.namespec, "auto")}
         for each in context.view.infos
         if each.info.namespec in names
     ]
 
 
-def _facts(where: ProcessOnAddress, clocks: Mapping[str, int]) -> dict[str, object]:
-    """Return what one address says of one process; null is what there is not."""
+def _facts(where: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> dict[str, object]:
+    """Return one host's report on one process. Values that do not apply are None."""
     info = where.info
     lost = where.lost
-    end = info.exit or _NO_EXIT
-    changed_ms = local_date_ms(info.event_ns, clocks.get(where.address, 0))
+    exit_facts = info.exit or _NO_EXIT
+    changed_ms = local_date_ms(info.event_ns, offsets_ms.get(where.address, 0))
     return {
         "application_name": info.group,
         "process_name": info.name,
@@ -104,10 +104,10 @@ def _facts(where: ProcessOnAddress, clocks: Mapping[str, int]) -> dict[str, obje
         "expected": info.expected,
         "pid": info.pid,
         "event_time_ms": changed_ms if lost is None else local_date_ms(lost.since_ns, 0),
-        "exit_code": end.code,
-        "signal": end.signal,
-        "run_time_ms": end.run_time_ms,
-        "spawn_error": end.spawn_error,
+        "exit_code": exit_facts.code,
+        "signal": exit_facts.signal,
+        "run_time_ms": exit_facts.run_time_ms,
+        "spawn_error": exit_facts.spawn_error,
         "restarts": info.restarts,
         "cause": info.cause if lost is None else lost.why,
         "decided": where.decided,

@@ -1,4 +1,4 @@
-"""Commands that the door of this host answers: sessions, hooks, the history of statistics."""
+"""Commands that this host's HTTP server executes: sessions, hooks and the statistics history."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from supvisors.api.roles import CALLER_NAME, Role
 
 
 def open_session(_context: CommandContext, role: str, user: str) -> ForHttpServer:
-    """Return a link that signs a browser in, once."""
+    """Return a single-use link that signs a browser in."""
     if role not in list(Role):
         raise CommandRejectedError(
             "BAD_ARGUMENTS", f"unknown role '{role}'. Hint: choose one of: {', '.join(Role)}"
@@ -22,7 +22,7 @@ def open_session(_context: CommandContext, role: str, user: str) -> ForHttpServe
 
 
 def hooks(_context: CommandContext) -> ForHttpServer:
-    """Return the hooks with their counts."""
+    """Return the notification hooks and their delivery counts."""
     return ForHttpServer(())
 
 
@@ -32,6 +32,6 @@ def try_hook(_context: CommandContext, name: str) -> ForHttpServer:
 
 
 def statistics_history(context: CommandContext, name: str, named: str) -> ForHttpServer:
-    """Return ten minutes of statistics of an address, and of one process if one is named."""
+    """Return ten minutes of statistics for a host, and for one process if `named` is not empty."""
     lookup.check_address(context.addresses, name)
     return ForHttpServer((name, named and lookup.name_of(lookup.one_process(context, named))))

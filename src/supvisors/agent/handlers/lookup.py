@@ -1,6 +1,6 @@
-"""Resolves the names and numbers of a caller, and checks master and quorum.
+"""Resolves the names in a command's parameters, and checks for a master and a quorum.
 
-Invariants: what is not known is refused with what is.
+The error for an unknown name lists the valid names.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
 from supvisors.core import ClusterView
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.view import Intent, Wanted
+from supvisors.core.view import Intent, IntentState
 from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
@@ -21,14 +21,14 @@ from supvisors.model import (
     namespec,
 )
 
-#: Names that a refusal lists at most.
+#: The maximum number of names that an error message lists.
 KNOWN_MAX: Final = 8
 
 _Strategy = TypeVar("_Strategy", bound=StrEnum)
 
 
 def unknown(what: str, name: str, known: Iterable[str]) -> CommandRejectedError:
-    """Return the refusal of a name that is not known."""
+    """Return the error for an unknown name; `what` is its kind, such as 'host'."""
     names = sorted(known)
     shown = ", ".join(names[:KNOWN_MAX]) + (" …" if len(names) > KNOWN_MAX else "")
     return CommandRejectedError(
@@ -42,10 +42,10 @@ def name_of(status: ProcessStatus) -> str:
 
 
 def application(view: ClusterView, name: str) -> ApplicationStatus:
-    """Return the application of a name.
+    """Return the status of an application.
 
     Raises:
-        CommandRejectedError: there is none.
+        CommandRejectedError: the application or its state is unknown.
     """
     for status in view.applications:
         if status.application_name == name:
@@ -60,12 +60,12 @@ def application(view: ClusterView, name: str) -> ApplicationStatus:
 
 
 def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
-    """Return the processes that are meant, at least one.
+    """Return the processes that match a namespec.
 
-    As Supervisor reads it: `name` is `name:name`, `group:` and `group:*` are a whole group.
+    As in Supervisor, `name` means `name:name`, and `group:` or `group:*` means a whole group.
 
     Raises:
-        CommandRejectedError: there is none.
+        CommandRejectedError: no process matches.
     """
     group, name = _parts(named)
     found = [
@@ -79,10 +79,10 @@ def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
 
 
 def one_process(context: CommandContext, named: str) -> ProcessStatus:
-    """Return the process that is meant.
+    """Return the single process that a namespec identifies.
 
     Raises:
-        CommandRejectedError: there is none, or a whole group is meant.
+        CommandRejectedError: no process matches, or the namespec means a whole group.
     """
     known = context.why(named)
     if known is not None and name_of(known.status) == named:
@@ -100,7 +100,7 @@ def one_process(context: CommandContext, named: str) -> ProcessStatus:
 
 
 def is_group(named: str) -> bool:
-    """Tell whether a whole group is meant."""
+    """Return whether a namespec means a whole group."""
     return _parts(named)[1] == "*"
 
 
@@ -110,22 +110,22 @@ def _parts(named: str) -> tuple[str, str]:
 
 
 def check_address(addresses: Iterable[AddressStatus], name: str) -> None:
-    """Refuse what is not listed."""
+    """Raise `CommandRejectedError` if no host has this name."""
     names = [status.address_name for status in addresses]
     if name not in names:
         raise unknown("host", name, names)
 
 
 def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy | None:
-    """Return the strategy of a name, in any case, or of a number; None for ''.
+    """Return the strategy with a given name or number, or None for ''.
 
-    A number counts from 0 in the order in which `get_strategies` lists them.
+    Names are case-insensitive. Numbers count from 0, in the order that `get_strategies` returns.
 
     Args:
-        what: what it is a strategy of, for the refusal.
+        what: the kind of strategy, for the error message.
 
     Raises:
-        CommandRejectedError: there is none.
+        CommandRejectedError: there is no such strategy.
     """
     members = list(kinds)
     text = str(wanted).strip()
@@ -143,18 +143,18 @@ def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy 
 
 
 def intent_of(view: ClusterView, kind: str, name: str) -> Intent | None:
-    """Return the register of a process or an address, None when nobody wrote one."""
+    """Return the intent for a process or a host, or None if none was recorded."""
     return next((each for each in view.intents if (each.kind, each.name) == (kind, name)), None)
 
 
-def wanted(view: ClusterView, kind: str, name: str) -> Wanted:
-    """Return what is wanted of a process or an address."""
+def wanted(view: ClusterView, kind: str, name: str) -> IntentState:
+    """Return the desired state of a process or a host, which is 'auto' without an intent."""
     intent = intent_of(view, kind, name)
     return intent.wanted if intent is not None else "auto"
 
 
 def check_master(view: ClusterView) -> None:
-    """Refuse what only a master does when there is none, or when everything is being stopped."""
+    """Raise `CommandRejectedError` if there is no master, or the cluster is shutting down."""
     if view.supvisors.state in (*ENDING, SupvisorsState.SHUTDOWN):
         raise CommandRejectedError(
             "SHUTDOWN_STATE",
@@ -166,7 +166,7 @@ def check_master(view: ClusterView) -> None:
 
 
 def check_quorum(view: ClusterView) -> None:
-    """Refuse what starts something where too few addresses are RUNNING."""
+    """Raise `CommandRejectedError` if too few hosts are RUNNING to form a quorum."""
     if not view.has_quorum:
         raise _without_master(view, "no quorum")
 

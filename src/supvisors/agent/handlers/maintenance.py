@@ -1,6 +1,6 @@
-"""Commands that look after one host: its configuration, and its versions.
+"""Commands that check or update the configuration of one host, and report its versions.
 
-Invariants: the answer of a peer is checked before a caller gets it.
+The response from that host is validated before it is returned to the caller.
 """
 
 from __future__ import annotations
@@ -20,41 +20,41 @@ _DIGEST: Final = re.compile(r"[0-9a-f]{1,64}")
 
 
 def reread(context: CommandContext, name: str) -> Deferred:
-    """Have a supervisord read its configuration anew; return what an update would do."""
-    return _ask(context, name, "reread", RereadBody)
+    """Make a supervisord read its configuration again, and return what an update would change."""
+    return _query(context, name, "reread", RereadBody)
 
 
 def update(context: CommandContext, name: str, digest: str) -> Deferred:
-    """Begin the update that a reading has shown."""
+    """Start the update that `reread` has described and identified by `digest`."""
     if not _DIGEST.fullmatch(digest):
         text = (
             f"'{digest[:80]}' is not a valid digest. Hint: pass the digest that "
             "reread_configuration returned"
         )
         raise CommandRejectedError("BAD_ARGUMENTS", text)
-    return _ask(context, name, "update", UpdateBody, digest)
+    return _query(context, name, "update", UpdateBody, digest)
 
 
 def progress(context: CommandContext, name: str) -> Deferred:
-    """Return how far the last update of a supervisord is."""
-    return _ask(context, name, "progress", UpdateBody)
+    """Return the progress of the latest update of a supervisord."""
+    return _query(context, name, "progress", UpdateBody)
 
 
 def versions(context: CommandContext, name: str) -> Deferred:
-    """Return what is installed on a host, and what runs there."""
-    return _ask(context, name, "versions", VersionsBody)
+    """Return the installed and the running versions on a host."""
+    return _query(context, name, "versions", VersionsBody)
 
 
 def check(context: CommandContext, name: str) -> Deferred:
     """Return what `supvisors check` finds on a host."""
-    return _ask(context, name, "check", CheckBody)
+    return _query(context, name, "check", CheckBody)
 
 
-def _ask(
-    context: CommandContext, address: str, verb: MaintenanceAction, shape: Any, argument: str = ""
+def _query(
+    context: CommandContext, address: str, action: MaintenanceAction, shape: Any, argument: str = ""
 ) -> Deferred:
     lookup.check_address(context.addresses, address)
     return Deferred(
-        lambda request: RemoteQuery(request, verb, address, "", argument),
+        lambda request: RemoteQuery(request, action, address, "", argument),
         partial(checked, address, shape),
     )

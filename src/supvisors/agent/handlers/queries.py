@@ -1,6 +1,6 @@
-"""Commands that tell what is.
+"""Commands that return the current state of the cluster.
 
-Invariants: what has a body in the event interface is told with exactly its keys.
+A status that the event interface also publishes is returned with exactly the same keys.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from supvisors.agent.handlers.copies import copies
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
-from supvisors.core.view import Intent, PlanStatus, Wanted
+from supvisors.core.view import Intent, IntentState, PlanStatus
 from supvisors.model import (
     ConciliationStrategy,
     ExitFacts,
@@ -28,27 +28,27 @@ from supvisors.model import (
 )
 from supvisors.wire import body_as_dict
 
-#: Registers that say nothing to an operator: rules decide, or what they decided was done.
-_SILENT: Final[frozenset[Wanted]] = frozenset({"auto", "started"})
+#: Intents that are not shown to operators, because they do not restrict a process or a host.
+_HIDDEN_INTENTS: Final[frozenset[IntentState]] = frozenset({"auto", "started"})
 
 
-def api_version(_sight: CommandContext) -> str:
-    """Return the version of the namespace."""
+def api_version(_context: CommandContext) -> str:
+    """Return the version of the `supvisors` XML-RPC namespace."""
     return API_VERSION
 
 
 def supvisors_state(context: CommandContext) -> object:
-    """Return the body of `supvisors`."""
+    """Return the state of the cluster, as in the event topic `supvisors`."""
     return body_as_dict(context.view.supvisors)
 
 
 def master_address(context: CommandContext) -> str:
-    """Return the name of the master, '' without one."""
+    """Return the name of the master, or '' if there is none."""
     return context.view.master or ""
 
 
 def strategies(context: CommandContext) -> object:
-    """Return the strategies in force, by the names of their options, and all that there are."""
+    """Return the configured strategies by option name, and the lists of all strategies."""
     return {
         "auto_fence": context.strategies.auto_fence,
         "starting_strategy": context.strategies.starting.name,
@@ -59,7 +59,7 @@ def strategies(context: CommandContext) -> object:
 
 
 def address_info(context: CommandContext, name: str) -> object:
-    """Return the body of `address` of one address."""
+    """Return the status of one host, as in the event topic `address`."""
     for status in context.view.addresses:
         if status.address_name == name:
             return body_as_dict(status)
@@ -67,32 +67,32 @@ def address_info(context: CommandContext, name: str) -> object:
 
 
 def all_addresses_info(context: CommandContext) -> object:
-    """Return the bodies of `address`, in list order."""
+    """Return the statuses of all hosts, in the order of the address list."""
     return [body_as_dict(status) for status in context.view.addresses]
 
 
 def application_info(context: CommandContext, name: str) -> object:
-    """Return the body of `application` of one application."""
+    """Return the status of one application, as in the event topic `application`."""
     return body_as_dict(lookup.application(context.view, name))
 
 
 def all_applications_info(context: CommandContext) -> object:
-    """Return the bodies of `application`, by name."""
+    """Return the statuses of all applications, sorted by name."""
     return [body_as_dict(status) for status in context.view.applications]
 
 
 def process_info(context: CommandContext, named: str) -> object:
-    """Return the bodies of `process` of those that are meant."""
+    """Return the statuses of the matching processes, as in the event topic `process`."""
     return [body_as_dict(status) for status in lookup.processes(context.view, named)]
 
 
 def all_process_info(context: CommandContext) -> object:
-    """Return the bodies of `process`, by name."""
+    """Return the statuses of all processes, sorted by name."""
     return [body_as_dict(status) for status in context.view.processes]
 
 
 def conflicts(context: CommandContext) -> object:
-    """Return the bodies of `process` of those that run more often than their rules want."""
+    """Return the statuses of the processes that run on more hosts than their rules allow."""
     return [
         body_as_dict(status)
         for status in context.view.processes
@@ -101,19 +101,19 @@ def conflicts(context: CommandContext) -> object:
 
 
 def plans(context: CommandContext) -> object:
-    """Return the plans under way, by id."""
+    """Return the plans in progress, sorted by ID."""
     return [_plan(plan) for plan in context.view.plans]
 
 
 def warnings(context: CommandContext) -> object:
-    """Return what an operator should look at, in sentences."""
+    """Return the current warnings as messages."""
     return list(context.view.warnings)
 
 
 def history(context: CommandContext, seconds: int) -> object:
-    """Return what happened in the last seconds, the oldest first.
+    """Return the history entries of the last `seconds`, oldest first.
 
-    As structs of `date_ms`, in POSIX ms, and `kind`, `who`, `what` and `why`, in words. `failure`
+    Each entry has `date_ms` in POSIX ms, and the strings `kind`, `who`, `what` and `why`. `failure`
     is true for an entry that reports a failure.
     """
     since_ms = time.time_ns() // NS_PER_MS - 1000 * seconds
@@ -124,7 +124,7 @@ def history(context: CommandContext, seconds: int) -> object:
 
 
 def status(context: CommandContext) -> object:
-    """Return all that is known at one instant, and what an operator should look at."""
+    """Return a consistent snapshot of the whole cluster, including its warnings."""
     return {
         "supvisors": supvisors_state(context),
         "master": master_address(context),
@@ -133,7 +133,7 @@ def status(context: CommandContext) -> object:
         "processes": all_process_info(context),
         "plans": plans(context),
         "intents": [
-            intent_info(each) for each in context.view.intents if each.wanted not in _SILENT
+            intent_info(each) for each in context.view.intents if each.wanted not in _HIDDEN_INTENTS
         ],
         "absent": [each.address for each in context.view.absences if each.absent],
         "rules": dict(context.view.rules),
@@ -153,15 +153,17 @@ def _lease(view: ClusterView) -> dict[str, object]:
     return {"lease": {"holder": lease.holder, "token": lease.token, "age_ms": age_ms}}
 
 
-def board(view: ClusterView, stream: str) -> ClusterSummary:
-    """Return the part of a view that the event interface does not tell."""
+def cluster_summary(view: ClusterView, stream: str) -> ClusterSummary:
+    """Return the cluster summary: the parts of a view that the event interface does not publish."""
     return ClusterSummary(
         address=view.local,
         agent=True,
         master=view.master or "",
         quorum=view.has_quorum,
         plans=tuple(map(_plan, view.plans)),
-        intents=tuple(intent_info(each) for each in view.intents if each.wanted not in _SILENT),
+        intents=tuple(
+            intent_info(each) for each in view.intents if each.wanted not in _HIDDEN_INTENTS
+        ),
         conflicts=view.conflicts,
         fenced=tuple(each.address for each in view.fences if each.fenced),
         absent=tuple(each.address for each in view.absences if each.absent),
@@ -172,8 +174,8 @@ def board(view: ClusterView, stream: str) -> ClusterSummary:
 
 
 def summary_info(context: CommandContext) -> object:
-    """Return the board, with the identity of the event stream that belongs to it."""
-    found = msgspec.to_builtins(board(context.view, context.stream))
+    """Return the cluster summary, with the identity of the event stream that it belongs to."""
+    found = msgspec.to_builtins(cluster_summary(context.view, context.stream))
     del found["agent"]
     return found
 
@@ -192,7 +194,7 @@ def metrics(
 def _plan(plan: PlanStatus) -> dict[str, object]:
     return {
         "plan_id": plan.plan_id,
-        "verb": plan.verb,
+        "verb": plan.action,
         "application_name": plan.application,
         "active": list(plan.active),
         "waiting": list(plan.waiting),
@@ -201,7 +203,7 @@ def _plan(plan: PlanStatus) -> dict[str, object]:
 
 
 def intent_info(intent: Intent) -> dict[str, object]:
-    """Return a register as callers see it."""
+    """Return an intent in the format of the API."""
     return {
         "kind": intent.kind,
         "name": intent.name,

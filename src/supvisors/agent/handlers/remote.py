@@ -1,6 +1,6 @@
-"""Commands that read from one host: the output of its programs, and its statistics.
+"""Commands that read program output or statistics from one host.
 
-Invariants: the answer of a peer is checked before a caller gets it.
+The response from that host is validated before it is returned to the caller.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from supvisors.api.table import OUTPUT_BYTES_MAX
 from supvisors.core.inputs import RemoteQuery
 
 CHANNELS: Final = ("stdout", "stderr")
-#: A shorter piece may not hold one character of UTF-8.
-PIECE_BYTES_MIN: Final = 4
+#: A shorter chunk might not hold one UTF-8 character.
+CHUNK_BYTES_MIN: Final = 4
 #: XML-RPC has no integers beyond 32 bits, so an offset may come as a text.
 _OFFSET: Final = re.compile(r"-?[0-9]{1,18}")
 _FILE: Final = re.compile(r"(?:([0-9]{1,20})@(.+))?")
@@ -28,7 +28,10 @@ _FILE: Final = re.compile(r"(?:([0-9]{1,20})@(.+))?")
 def tail_process(
     context: CommandContext, named: str, address: str, channel: str, length: int
 ) -> Deferred:
-    """Return the end of what a process wrote, on the first address where it runs, or on one."""
+    """Return the last `length` bytes of a process's output.
+
+    If `address` is empty, use the first host on which the process runs, or else its last host.
+    """
     name, address = _log_of(context, named, address, channel)
     _check_length(length, 1)
     argument = f"{channel} {length}"
@@ -44,9 +47,9 @@ def read_output(
     length: int,
     file: str,
 ) -> Deferred:
-    """Return what a process wrote from an offset on, and where to go on."""
+    """Return a process's output from `offset` on, with the offset and file for the next call."""
     name, address = _log_of(context, named, address, channel)
-    _check_length(length, PIECE_BYTES_MIN)
+    _check_length(length, CHUNK_BYTES_MIN)
     before = _FILE.fullmatch(file)
     if before is None or not _OFFSET.fullmatch(str(offset)):
         hint = (
@@ -58,7 +61,7 @@ def read_output(
     has_moved = before[2] not in (None, address)
     place = "run" if has_moved else f"{offset} {before[1] or 0}"
 
-    def answer(result: str) -> OutputBody:
+    def make_result(result: str) -> OutputBody:
         text, end, file_id, more, gap = checked(address, tuple[str, int, int, bool, bool], result)
         return OutputBody(
             address=address,
@@ -70,16 +73,18 @@ def read_output(
         )
 
     argument = f"{channel} {length} {place}"
-    return Deferred(lambda request: RemoteQuery(request, "tail", address, name, argument), answer)
+    return Deferred(
+        lambda request: RemoteQuery(request, "tail", address, name, argument), make_result
+    )
 
 
 def host_statistics(context: CommandContext, name: str) -> Deferred:
-    """Return CPU, memory, load, disks and network of an address."""
+    """Return the CPU, memory, load, disk and network statistics of a host."""
     return _statistics(context, name, "host", HostStatistics)
 
 
 def process_statistics(context: CommandContext, name: str) -> Deferred:
-    """Return CPU and memory of each process that runs on an address."""
+    """Return the CPU and memory use of each process that runs on a host."""
     return _statistics(context, name, "processes", list[ProcessStatistics])
 
 
@@ -92,7 +97,7 @@ def _statistics(context: CommandContext, address: str, subject: str, shape: Any)
 
 
 def checked(address: str, shape: Any, result: str) -> Any:
-    """Return the JSON that an address has answered, if it has this shape."""
+    """Decode a host's JSON response as type `shape`, or raise `CommandRejectedError`."""
     try:
         return msgspec.json.decode(result, type=shape)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
@@ -103,16 +108,16 @@ def checked(address: str, shape: Any, result: str) -> Any:
         raise CommandRejectedError("FAILED", text) from error
 
 
-def _check_length(length: int, least: int) -> None:
-    if not least <= length <= OUTPUT_BYTES_MAX:
+def _check_length(length: int, minimum: int) -> None:
+    if not minimum <= length <= OUTPUT_BYTES_MAX:
         raise CommandRejectedError(
             "BAD_ARGUMENTS",
-            f"invalid length {length}: it must be from {least} to {OUTPUT_BYTES_MAX} bytes",
+            f"invalid length {length}: it must be from {minimum} to {OUTPUT_BYTES_MAX} bytes",
         )
 
 
 def _log_of(context: CommandContext, named: str, address: str, channel: str) -> tuple[str, str]:
-    """Return namespec and address of the log that a caller means."""
+    """Validate the parameters that select a log, and return its namespec and host."""
     status = lookup.one_process(context, named)
     name = lookup.name_of(status)
     if channel not in CHANNELS:
@@ -121,11 +126,11 @@ def _log_of(context: CommandContext, named: str, address: str, channel: str) -> 
         )
     if address:
         lookup.check_address(context.addresses, address)
-    return name, address or _where(context, name, status.addresses)
+    return name, address or _default_host(context, name, status.addresses)
 
 
-def _where(context: CommandContext, name: str, addresses: tuple[str, ...]) -> str:
-    """Return where a process runs, or where it did last."""
+def _default_host(context: CommandContext, name: str, addresses: tuple[str, ...]) -> str:
+    """Return the first host on which a process runs, or else the host of its latest event."""
     if addresses:
         return addresses[0]
     last = max(

@@ -1,4 +1,4 @@
-"""Commands that change who belongs to the site."""
+"""Commands that add hosts to the cluster, remove them, or change their role."""
 
 from __future__ import annotations
 
@@ -23,33 +23,33 @@ _RUNNING: Final = AddressState.RUNNING
 
 
 def add_address(context: CommandContext, name: str, host: str, port: int, key: str) -> Deferred:
-    """Let an address belong to the site; one that belongs to it gets this place and this key."""
-    entry = _newcomers(context).entry(name, host, port, key)
-    return _order(context, Request("add_address", (name,), entry=entry))
+    """Add a host to the cluster, or update the address, port and key of an existing one."""
+    entry = _join_handler(context).entry(name, host, port, key)
+    return _send_to_master(context, Request("add_address", (name,), entry=entry))
 
 
 def remove_address(context: CommandContext, name: str) -> Deferred:
-    """Take an address out of the site."""
+    """Remove a host from the cluster."""
     lookup.check_address(context.addresses, name)
-    return _order(context, Request("remove_address", (name,)))
+    return _send_to_master(context, Request("remove_address", (name,)))
 
 
 def replace_address(context: CommandContext, name: str) -> Deferred:
-    """Let another machine take the name of a host that is dead."""
+    """Allow another machine to take over the name of a dead host."""
     lookup.check_address(context.addresses, name)
-    return _order(context, Request("replace_address", (name,)))
+    return _send_to_master(context, Request("replace_address", (name,)))
 
 
 def promote(context: CommandContext, name: str) -> Deferred:
     """Make a member a director."""
     lookup.check_address(context.addresses, name)
-    return _order(context, Request("promote", (name,)))
+    return _send_to_master(context, Request("promote", (name,)))
 
 
 def demote(context: CommandContext, name: str) -> Deferred:
     """Make a director a member."""
     lookup.check_address(context.addresses, name)
-    return _order(context, Request("demote", (name,)))
+    return _send_to_master(context, Request("demote", (name,)))
 
 
 def remove_addresses(context: CommandContext, names: str, only_dead: bool) -> Deferred:
@@ -59,7 +59,7 @@ def remove_addresses(context: CommandContext, names: str, only_dead: bool) -> De
         text = f"the list of hosts must have 1 to {NAMES_LENGTH_MAX} characters"
         raise CommandRejectedError("BAD_ARGUMENTS", f"{text}. Hint: split a longer list")
     argument = ONLY_DEAD if only_dead else ""
-    return _order(context, Request("remove_address", hosts, argument=argument))
+    return _send_to_master(context, Request("remove_address", hosts, argument=argument))
 
 
 def preview_removal(context: CommandContext, names: str) -> list[RemovalBody]:
@@ -89,15 +89,15 @@ def _split(context: CommandContext, names: str) -> tuple[str, ...]:
 
 
 def invite(context: CommandContext, minutes: int, name: str) -> str:
-    """Return a line by which one new host joins the site."""
-    return _newcomers(context).invite(minutes, name)
+    """Return an invitation with which one new host can join the cluster."""
+    return _join_handler(context).invite(minutes, name)
 
 
-def _order(context: CommandContext, wanted: Request) -> Deferred:
+def _send_to_master(context: CommandContext, wanted: Request) -> Deferred:
     lookup.check_master(context.view)
     return Deferred(lambda request: MasterRequest(request, wanted, wait=False))
 
 
-def _newcomers(context: CommandContext) -> JoinHandler:
-    assert context.newcomers is not None, "every agent has them"
-    return context.newcomers
+def _join_handler(context: CommandContext) -> JoinHandler:
+    assert context.join_handler is not None, "every agent has them"
+    return context.join_handler

@@ -1,7 +1,7 @@
-"""Rules as an operator wrote them.
+"""Commands that return the rules of applications and processes.
 
-Invariants: the keys are the names of the elements of a rules file (semantics, section 9), and
-every one is there; what the file leaves open is told as what holds.
+The keys are the element names of a rules file (semantics, section 9). Every key is present: an
+element that the file omits is returned with its effective value.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from supvisors.model import AddressMarker, ApplicationRule, ProcessRule, Process
 
 
 def application_rules(context: CommandContext, name: str) -> object:
-    """Return the rule of an application, and whether there is one."""
+    """Return the rule of an application, and whether the application is managed."""
     lookup.application(context.view, name)
     return {
         "application_name": name,
@@ -38,7 +38,7 @@ def _process_rule(context: CommandContext, status: ProcessStatus) -> dict[str, o
 
 
 def of_application(rule: ApplicationRule, strategies: Strategies) -> dict[str, object]:
-    """Return a rule of an application by the elements of the rules file."""
+    """Return an application rule as a dict whose keys are the element names of the rules file."""
     return {
         "start_sequence": rule.start_sequence,
         "stop_sequence": rule.stop_rank,
@@ -50,7 +50,7 @@ def of_application(rule: ApplicationRule, strategies: Strategies) -> dict[str, o
 
 
 def of_process(rule: ProcessRule, strategies: Strategies) -> dict[str, object]:
-    """Return a rule of a process by the elements of the rules file."""
+    """Return a process rule as a dict whose keys are the element names of the rules file."""
     marker = isinstance(rule.addresses, AddressMarker)
     return {
         "addresses": [str(rule.addresses)] if marker else list(rule.addresses),

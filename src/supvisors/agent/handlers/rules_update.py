@@ -18,7 +18,7 @@ from supvisors.core import ClusterView
 from supvisors.core.inputs import MasterRequest, RequestId
 from supvisors.core.messages import Request
 from supvisors.core.rulebook import RuleBook, is_automatic
-from supvisors.core.view import HELD, copy_name
+from supvisors.core.view import HELD, replica_name
 
 FILE_NAME_LENGTH_MAX: Final = 500
 #: A warning names at most this many programs.
@@ -38,7 +38,9 @@ def apply_rules(context: CommandContext, text: str, file: str, dry_run: bool) ->
     )
     if dry_run:
         return body
-    return Deferred(_order(context, checked), lambda _: {**body, "hosts": _hosts(context, checked)})
+    return Deferred(
+        _master_request(context, checked), lambda _: {**body, "hosts": _hosts(context, checked)}
+    )
 
 
 def reload_rules(context: CommandContext) -> object:
@@ -60,7 +62,7 @@ def reload_rules(context: CommandContext) -> object:
         hosts = _hosts(context, checked)
         return "\n".join(f"{name}: {texts[state]}" for name, state in hosts.items())
 
-    return Deferred(_order(context, checked), lines)
+    return Deferred(_master_request(context, checked), lines)
 
 
 def _checker(context: CommandContext) -> RulesChecker:
@@ -68,14 +70,16 @@ def _checker(context: CommandContext) -> RulesChecker:
     return context.rules_checker
 
 
-def _order(context: CommandContext, checked: CheckedRules) -> Callable[[RequestId], MasterRequest]:
+def _master_request(
+    context: CommandContext, checked: CheckedRules
+) -> Callable[[RequestId], MasterRequest]:
     lookup.check_master(context.view)
     wanted = Request("apply_rules", rules=checked.record)
     return lambda request: MasterRequest(request, wanted)
 
 
 def _hosts(context: CommandContext, checked: CheckedRules) -> dict[str, str]:
-    """Return whether each host has the new rules by now."""
+    """Return the state of the new rules on each host: 'applied', 'pending' or 'away'."""
     view = context.make_view()
     hosts = dict.fromkeys((status.address_name for status in view.addresses), "away")
     for name, digest in view.rules:
@@ -84,7 +88,7 @@ def _hosts(context: CommandContext, checked: CheckedRules) -> dict[str, str]:
 
 
 def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
-    """Yield what new rules mean for the programs that the hosts have now."""
+    """Yield warnings about the effects of new rules on the programs that the hosts have now."""
     view = context.view
     held = _held(view)
     starting = []
@@ -101,7 +105,9 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
         # A program that has one instance ignores the stops of its former replicas.
         drops_stops = is_single and not was_single and is_automatic(new, group, name)
         if drops_stops and not is_new:
-            is_new = any(copy_name(namespec, host.address_name) in held for host in view.addresses)
+            is_new = any(
+                replica_name(namespec, host.address_name) in held for host in view.addresses
+            )
         if is_new and not status.addresses:
             starting.append(namespec)
         elif is_single and not was_single and len(status.addresses) > 1:

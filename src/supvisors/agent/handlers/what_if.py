@@ -1,12 +1,11 @@
-"""Commands that tell what would happen, and change nothing.
+"""Dry runs, which predict the starts and stops that a command would cause and change nothing.
 
-Invariants: a dry run is refused as the real command would be.
+A dry run is rejected in the same cases as the real command.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import asdict
 from functools import partial
 
 from supvisors.agent.handlers import administration, control, lookup
@@ -24,32 +23,32 @@ from supvisors.model import AddressState
 
 
 def plan_start(context: CommandContext, name: str, strategy: str | int) -> Computation:
-    """Return the orders for the start of an application, or of processes."""
+    """Predict the effect of starting an application or processes."""
     if ":" in name:
-        return _later(context, partial(control.start_process, context, strategy, name, ""))
-    return _later(context, partial(control.start_application, context, strategy, name))
+        return _dry_run(context, partial(control.start_process, context, strategy, name, ""))
+    return _dry_run(context, partial(control.start_application, context, strategy, name))
 
 
 def plan_stop(context: CommandContext, name: str) -> Computation:
-    """Return the orders for the stop of an application, or of processes."""
+    """Predict the effect of stopping an application or processes."""
     command = control.stop_process if ":" in name else control.stop_application
-    return _later(context, partial(command, context, name))
+    return _dry_run(context, partial(command, context, name))
 
 
 def plan_restart(context: CommandContext, name: str, strategy: str | int) -> Computation:
-    """Return the orders for the restart of an application, or of processes."""
+    """Predict the effect of restarting an application or processes."""
     if ":" in name:
-        return _later(context, partial(control.restart_process, context, strategy, name, ""))
-    return _later(context, partial(control.restart_application, context, strategy, name))
+        return _dry_run(context, partial(control.restart_process, context, strategy, name, ""))
+    return _dry_run(context, partial(control.restart_application, context, strategy, name))
 
 
 def plan_rolling_restart(context: CommandContext, named: str, at_a_time: int) -> Computation:
-    """Return the orders for a rolling restart."""
-    return _later(context, partial(control.rolling_restart, context, named, at_a_time))
+    """Predict the effect of a rolling restart."""
+    return _dry_run(context, partial(control.rolling_restart, context, named, at_a_time))
 
 
 def plan_on_host(context: CommandContext, named: str, action: str, address: str) -> Computation:
-    """Return the commands that would follow from an action on the copy on one host."""
+    """Predict the effect of an action on the copy of a process on one host."""
     actions: dict[str, Callable[..., Deferred]] = {
         "start": partial(control.start_on_host, extra_args=""),
         "stop": control.stop_on_host,
@@ -60,21 +59,21 @@ def plan_on_host(context: CommandContext, named: str, action: str, address: str)
     if action not in actions:
         text = f"unknown action '{action}'. Hint: choose one of {', '.join(actions)}"
         raise CommandRejectedError("BAD_ARGUMENTS", text)
-    return _later(context, partial(actions[action], context, named, address))
+    return _dry_run(context, partial(actions[action], context, named, address))
 
 
 def plan_conciliate(context: CommandContext, strategy: str | int) -> Computation:
-    """Return the orders that would resolve all conflicts."""
-    return Computation(partial(_tried, context, control.conciliate(context, strategy)))
+    """Predict the effect of resolving all conflicts."""
+    return Computation(partial(_simulate, context, control.conciliate(context, strategy)))
 
 
 def plan_drain(context: CommandContext, name: str) -> Computation:
-    """Return the orders for the drain of an address."""
-    return _later(context, partial(administration.drain, context, name))
+    """Predict the effect of draining a host."""
+    return _dry_run(context, partial(administration.drain, context, name))
 
 
 def plan_loss(context: CommandContext, name: str) -> Computation:
-    """Return the orders that would follow a power cut of an address."""
+    """Predict the effect of a power failure on a host."""
     view = context.view
     lookup.check_address(view.addresses, name)
     (state,) = (each.state for each in view.addresses if each.address_name == name)
@@ -102,32 +101,40 @@ def dump(context: CommandContext) -> Computation:
     return Computation(work)
 
 
-def _later(context: CommandContext, command: Callable[..., Deferred]) -> Computation:
-    return Computation(lambda: _tried(context, command(wait=False)))
+def _dry_run(context: CommandContext, command: Callable[..., Deferred]) -> Computation:
+    return Computation(lambda: _simulate(context, command(wait=False)))
 
 
-def _tried(context: CommandContext, command: Deferred) -> object:
-    order = command.order(0)
-    assert isinstance(order, MasterRequest), "only requests to the master have dry runs"
+def _simulate(context: CommandContext, command: Deferred) -> object:
+    request = command.make_input(0)
+    assert isinstance(request, MasterRequest), "only requests to the master have dry runs"
     try:
-        return _body(context, try_request(context.view, context.snapshot, order.wanted))
+        return _body(context, try_request(context.view, context.snapshot, request.wanted))
     except RequestRejectedError as rejected:
         raise CommandRejectedError(rejected.fault, str(rejected)) from None
 
 
 def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> object:
     view = context.view
-    doubts = [
+    caveats = [
         f"this prediction includes a start or stop that is in progress: {plan.why}"
         for plan in view.plans
     ]
     if len({digest for _, digest in view.rules}) > 1:
-        doubts.append(
+        caveats.append(
             f"the hosts have different rules; this prediction uses the rules of {view.local}"
         )
     return {
-        "orders": [asdict(order) for order in outcome.orders],
+        "orders": [
+            {
+                "step": each.step,
+                "verb": each.action,
+                "namespec": each.namespec,
+                "address": each.address,
+            }
+            for each in outcome.commands
+        ],
         "down": list(outcome.down),
         "problems": list(outcome.problems),
-        "notes": [*notes, *outcome.notes, *doubts],
+        "notes": [*notes, *outcome.notes, *caveats],
     }

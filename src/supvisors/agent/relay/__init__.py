@@ -1,5 +1,5 @@
-"""The relay: a member shows the whole site as one director publishes it.
+"""The relay, through which a member shows the whole cluster as one director publishes it.
 
-Invariants: a member asks, and a director only answers. So a slow member costs bounded memory, and a
-member without clients costs nothing.
+A member sends requests, and a director only responds. A slow member therefore costs the director a
+bounded amount of memory, and a member without clients costs nothing.
 """

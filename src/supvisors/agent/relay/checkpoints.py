@@ -1,11 +1,12 @@
-"""When a member passed which record of a director's journal: a cursor goes on in another by that.
+"""Records when a member passed each position in a director's journal.
 
-Invariants: the date of a cursor is never later than its record. At most `CHECKPOINTS_MAX` are
-kept, and the older ones are thinned out.
+Each director numbers its events differently, so a client's cursor is valid in only one journal.
+When the member switches directors, the checkpoints convert the cursor to a time, from which the
+replay continues in the new journal. Replaying from the beginning would be wrong: a client remembers
+only the latest runs of each supervisord, and would treat older events as new.
 
-Each director numbers the events in its own way. A client knows only the last lives of each
-supervisord. If it read the next director's journal from its beginning, it would take old events for
-new ones.
+The time found for a cursor is never later than its record. At most `CHECKPOINTS_MAX` checkpoints
+are kept, and the older ones are thinned out.
 """
 
 from __future__ import annotations
@@ -15,47 +16,47 @@ from typing import Final
 
 from supvisors.core.messages import Checkpoint
 
-#: The least time between two checkpoints in one journal.
+#: The minimum interval between two checkpoints in one journal.
 PERIOD_MS: Final = 10_000
 CHECKPOINTS_MAX: Final = 200
-#: How much earlier than one director another one may have heard of an event. A client is told that
-#: it has missed the events beyond that.
+#: How much earlier one director may have received an event than another. If the difference is
+#: larger, the client is notified that it has missed events.
 MARGIN_MS: Final = 30_000
 
 
 class Checkpoints:
-    """Those of one member, the oldest first.
+    """The checkpoints of one member, oldest first.
 
     Args:
-        saved: by the agent before.
-        save: has them outlive this agent.
+        saved: the checkpoints that the previous agent has saved.
+        save: saves all checkpoints for the next agent.
     """
 
     def __init__(
         self, saved: Iterable[Checkpoint], save: Callable[[tuple[Checkpoint, ...]], None]
     ) -> None:
-        self._all = list(saved)
+        self._checkpoints = list(saved)
         self._save = save
 
     @property
     def last_ms(self) -> int:
-        """The date of the last one in POSIX ms, 0 without any."""
-        return self._all[-1].at_ms if self._all else 0
+        """The time of the latest checkpoint in POSIX ms, or 0 if there is none."""
+        return self._checkpoints[-1].at_ms if self._checkpoints else 0
 
-    def take(self, journal: str, seq: int, now_ms: int) -> None:
-        """Take note that a journal goes as far as a record now, in POSIX ms."""
-        last = self._all[-1] if self._all else None
+    def add(self, journal: str, seq: int, now_ms: int) -> None:
+        """Record that `journal` has reached record `seq` at `now_ms`, which is in POSIX ms."""
+        last = self._checkpoints[-1] if self._checkpoints else None
         is_same = last is not None and last.journal == journal
         if last and is_same and (seq == last.seq or 0 <= now_ms - last.at_ms < PERIOD_MS):
             return
-        self._all.append(Checkpoint(journal, seq, now_ms))
-        if len(self._all) > CHECKPOINTS_MAX:
-            del self._all[1 : CHECKPOINTS_MAX // 2 : 2]
-        self._save(tuple(self._all))
+        self._checkpoints.append(Checkpoint(journal, seq, now_ms))
+        if len(self._checkpoints) > CHECKPOINTS_MAX:
+            del self._checkpoints[1 : CHECKPOINTS_MAX // 2 : 2]
+        self._save(tuple(self._checkpoints))
 
     def age_ms(self, journal: str, seq: int, now_ms: int) -> int | None:
-        """Return how old the events after a record are at most; None when that is not known."""
-        before = (each for each in self._all if each.journal == journal and each.seq <= seq)
+        """Return the maximum age of the events after record `seq`, or None if it is unknown."""
+        before = (each for each in self._checkpoints if each.journal == journal and each.seq <= seq)
         passed = max(before, key=lambda each: each.seq, default=None)
         if passed is None or passed.at_ms > now_ms:
             return None

@@ -1,7 +1,7 @@
-"""The orders of members that a director has taken, so that a lost answer can be had again.
+"""Remembers the commands that members have sent, so that a lost response can be sent again.
 
-Invariants: an order that is under way is never forgotten; of those that are over, the last
-`ANSWERS_MAX` of each member are kept.
+A command in progress is never evicted. Of the completed commands, the last `ANSWERS_MAX` of each
+member are kept.
 """
 
 from __future__ import annotations
@@ -9,37 +9,37 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Final
 
-from supvisors.bus import Answered
+from supvisors.bus import ResponseCallback
 
 ANSWERS_MAX: Final = 64
 
 
 class CommandCache:
-    """The orders of all members, each by the key that its member has given it."""
+    """The commands of all members, identified by the member's name and the key that it chose."""
 
     def __init__(self) -> None:
-        self._waiting: dict[tuple[str, str], Answered] = {}
-        self._answers: defaultdict[str, dict[str, bytes]] = defaultdict(dict)
+        self._waiting: dict[tuple[str, str], ResponseCallback] = {}
+        self._responses: defaultdict[str, dict[str, bytes]] = defaultdict(dict)
 
-    def begin(self, member: str, key: str, answer: Answered) -> Answered:
-        """Take note of an order; return the way to answer it."""
-        self._waiting[member, key] = answer
+    def begin(self, member: str, key: str, respond: ResponseCallback) -> ResponseCallback:
+        """Register a command, and return a callback that caches and sends its response."""
+        self._waiting[member, key] = respond
 
-        def end(data: bytes) -> None:
-            answers = self._answers[member]
-            answers[key] = data
-            if len(answers) > ANSWERS_MAX:
-                del answers[next(iter(answers))]
-            self._waiting.pop((member, key), answer)(data)
+        def complete(data: bytes) -> None:
+            responses = self._responses[member]
+            responses[key] = data
+            if len(responses) > ANSWERS_MAX:
+                del responses[next(iter(responses))]
+            self._waiting.pop((member, key), respond)(data)
 
-        return end
+        return complete
 
-    def ask(self, member: str, key: str, answer: Answered) -> bool:
-        """Answer this way, now or when the order is over; return False for an unknown one."""
+    def await_response(self, member: str, key: str, respond: ResponseCallback) -> bool:
+        """Pass a command's response to `respond`, now or later; return False for an unknown key."""
         if (member, key) in self._waiting:
-            self._waiting[member, key] = answer
-        elif key in self._answers.get(member, ()):
-            answer(self._answers[member][key])
+            self._waiting[member, key] = respond
+        elif key in self._responses.get(member, ()):
+            respond(self._responses[member][key])
         else:
             return False
         return True

@@ -1,7 +1,8 @@
-"""The outputs of this agent for the members that follow it, in batches.
+"""Sends this agent's events and statuses in batches to the members that follow it.
 
-Invariants: a follower gets a snapshot, then every output in order and once, or another snapshot.
-An output is encoded once. The more followers there are, the rarer and longer their batches.
+A follower receives a snapshot, and then every output once and in order. If it falls too far behind,
+it receives a new snapshot. Each output is encoded only once. With more followers, batches become
+larger and less frequent.
 """
 
 from __future__ import annotations
@@ -17,144 +18,151 @@ import msgspec
 from supvisors.agent.relay.messages import Batch, Follow, encode_item
 from supvisors.agent.relay.mirror import PublishedState
 from supvisors.api.control_socket import ClusterSummary, as_json
-from supvisors.bus import Answered
+from supvisors.bus import ResponseCallback
 from supvisors.core.outputs import EventOutput
 from supvisors.wire.sync.watermarks import Incarnations
 
 BATCH_ITEMS: Final = 1000
-#: A follower that is so far behind gets a snapshot, and recalls the events from the journal.
+#: A follower with a longer backlog gets a new snapshot, and reads the missed events from the
+#: journal.
 BACKLOG_MAX: Final = 50_000
-#: The longest wait for an answer, by which a follower knows that we live.
+#: The longest delay of a response. An empty batch shows the follower that this agent is alive.
 KEEP_ALIVE_S: Final = 1.0
-#: A follower that has not asked for so long is forgotten.
-GONE_S: Final = 30.0
-#: What each follower adds to the time between two batches: ten times the cost of one.
+#: A follower that sends no request for this long is removed.
+FOLLOWER_TIMEOUT_S: Final = 30.0
+#: Each follower adds this to the interval between batches. It is ten times the cost of one batch.
 PAUSE_S: Final = 0.001
 
 
 @dataclass(slots=True)
 class _Follower:
-    """One member's place in the feed.
+    """The position of one member in the feed.
 
     Attributes:
-        snapshot, backlog: what it has not had yet.
-        lives: where its snapshot stands, until it was told that.
-        count, last: how many batches it was sent, and the last of them.
-        waiting: the way to answer, while it waits.
-        is_partial: the statuses that it has had lack the reports of some hosts.
+        snapshot: the statuses of the snapshot that were not sent yet.
+        backlog: the encoded outputs after the snapshot that were not sent yet.
+        incarnations: the event positions at which the snapshot was taken; None once they are sent.
+        count: the number of batches that were sent.
+        last: the last batch, in case it has to be sent again.
+        waiting: the callback for the response, while a request is pending.
+        summary: the last cluster summary that was sent.
+        is_partial: the statuses that were sent lack the reports of some hosts.
     """
 
     session: str
     snapshot: deque[EventOutput] = field(default_factory=deque)
     backlog: deque[bytes] = field(default_factory=deque)
-    lives: dict[str, list[tuple[str, int]]] | None = None
+    incarnations: dict[str, list[tuple[str, int]]] | None = None
     count: int = 0
     last: bytes = b""
-    waiting: Answered | None = None
-    asked_s: float = 0.0
+    waiting: ResponseCallback | None = None
+    requested_s: float = 0.0
     wants_summary: bool = False
-    board: ClusterSummary | None = None
+    summary: ClusterSummary | None = None
     is_partial: bool = False
 
 
 class ClusterFeed:
-    """The feed of one agent. Made inside the running loop.
+    """The feed of one agent. It requires a running event loop.
 
     Args:
-        journal: returns identity and safe position of the journal, None without one.
-        board: returns the board.
-        lives: the events that earlier agents have told, which a follower may lack.
+        journal: returns the journal's identity and safe position, or None without a journal.
+        summary: returns the cluster summary.
+        incarnations: the positions of the events that previous agents have published.
         is_partial: returns whether this agent lacks the reports of some hosts.
     """
 
     def __init__(
         self,
         journal: Callable[[], tuple[str, int] | None],
-        board: Callable[[], ClusterSummary],
-        lives: Incarnations,
+        summary: Callable[[], ClusterSummary],
+        incarnations: Incarnations,
         is_partial: Callable[[], bool],
     ) -> None:
         self._is_partial = is_partial
         self._journal = journal
-        self._board = board
+        self._summary = summary
         self._loop = asyncio.get_running_loop()
-        self._state = PublishedState(lives)
+        self._state = PublishedState(incarnations)
         self._followers: dict[str, _Follower] = {}
-        self._flushing: asyncio.TimerHandle | None = None
+        self._flush_timer: asyncio.TimerHandle | None = None
         self._flushed_s = 0.0
 
-    def take(self, output: EventOutput) -> None:
-        """Take what the core has for its clients."""
-        self._state.take(output)
+    def publish(self, output: EventOutput) -> None:
+        """Queue an output of the core for all followers."""
+        self._state.apply(output)
         if not self._followers:
             return
         item = encode_item(output)
         for follower in self._followers.values():
             follower.backlog.append(item)
             if len(follower.backlog) > BACKLOG_MAX:
-                self._restart(follower)
+                self._start_snapshot(follower)
         self._flush_soon()
 
-    def knows(self, member: str, asked: Follow) -> bool:
-        """Tell whether a request goes on with a session, so that it costs no snapshot."""
+    def knows(self, member: str, request: Follow) -> bool:
+        """Return whether a request continues an existing session, and so needs no new snapshot."""
         follower = self._followers.get(member)
-        return follower is not None and follower.session == asked.session
+        return follower is not None and follower.session == request.session
 
-    def follow(self, member: str, asked: Follow, answer: Answered) -> None:
-        """Answer with the next batch: at once, or when there is one."""
-        if not self.knows(member, asked):
-            self._followers[member] = _Follower(asked.session, count=asked.number)
-            self._restart(self._followers[member])
+    def follow(self, member: str, request: Follow, respond: ResponseCallback) -> None:
+        """Respond with the member's next batch, immediately or as soon as there is one."""
+        if not self.knows(member, request):
+            self._followers[member] = _Follower(request.session, count=request.number)
+            self._start_snapshot(self._followers[member])
         follower = self._followers[member]
-        follower.asked_s = self._loop.time()
-        follower.wants_summary = asked.board
-        if asked.number == follower.count - 1:  # the last answer was lost
-            answer(follower.last)
-        elif asked.number == follower.count:
-            follower.waiting = answer
-            if follower.snapshot or follower.lives is not None:
+        follower.requested_s = self._loop.time()
+        follower.wants_summary = request.wants_summary
+        if request.number == follower.count - 1:  # the last response was lost
+            respond(follower.last)
+        elif request.number == follower.count:
+            follower.waiting = respond
+            if follower.snapshot or follower.incarnations is not None:
                 self._send(follower)
         self._flush_soon(is_due=bool(follower.backlog))
 
     def close(self) -> None:
-        """Answer no more."""
+        """Remove all followers without responding to them."""
         self._followers.clear()
-        if self._flushing is not None:
-            self._flushing.cancel()
+        if self._flush_timer is not None:
+            self._flush_timer.cancel()
 
-    def _restart(self, follower: _Follower) -> None:
+    def _start_snapshot(self, follower: _Follower) -> None:
         statuses = self._state.statuses
         follower.snapshot = deque(statuses[key] for key in sorted(statuses))
         follower.backlog.clear()
         follower.is_partial = self._is_partial()
-        follower.lives = self._state.marks.lives()
+        follower.incarnations = self._state.marks.incarnations()
 
     def _flush_soon(self, *, is_due: bool = True) -> None:
         pause_s = PAUSE_S * len(self._followers) if is_due else KEEP_ALIVE_S / 4
         due_s = self._flushed_s + min(pause_s, KEEP_ALIVE_S)
-        if self._flushing is None or due_s < self._flushing.when():
-            if self._flushing is not None:
-                self._flushing.cancel()
-            self._flushing = self._loop.call_at(due_s, self._flush)
+        if self._flush_timer is None or due_s < self._flush_timer.when():
+            if self._flush_timer is not None:
+                self._flush_timer.cancel()
+            self._flush_timer = self._loop.call_at(due_s, self._flush)
 
     def _flush(self) -> None:
-        now = self._flushed_s = self._loop.time()
-        self._flushing = None
+        now = self._loop.time()
+        self._flushed_s = now
+        self._flush_timer = None
         for member, follower in list(self._followers.items()):
-            is_due = follower.backlog or follower.lives is not None
-            if follower.waiting is not None and (is_due or now >= follower.asked_s + KEEP_ALIVE_S):
+            is_due = follower.backlog or follower.incarnations is not None
+            if follower.waiting is not None and (
+                is_due or now >= follower.requested_s + KEEP_ALIVE_S
+            ):
                 self._send(follower)
-            elif now >= follower.asked_s + GONE_S:
+            elif now >= follower.requested_s + FOLLOWER_TIMEOUT_S:
                 del self._followers[member]
         if self._followers:
             self._flush_soon(is_due=False)
 
     def _send(self, follower: _Follower) -> None:
-        answer = follower.waiting
+        respond = follower.waiting
         snapshot = follower.snapshot
         backlog = follower.backlog
-        assert answer is not None, "only a follower that waits is sent a batch"
-        is_snapshot = bool(snapshot) or follower.lives is not None
+        assert respond is not None, "only a follower that waits is sent a batch"
+        is_snapshot = bool(snapshot) or follower.incarnations is not None
         if is_snapshot:
             count = min(BATCH_ITEMS, len(snapshot))
             items = [encode_item(snapshot.popleft()) for _ in range(count)]
@@ -162,18 +170,18 @@ class ClusterFeed:
             items = [backlog.popleft() for _ in range(min(BATCH_ITEMS, len(backlog)))]
         if not snapshot and not backlog and not self._is_partial():
             follower.is_partial = False
-        board = self._board() if follower.wants_summary else None
+        summary = self._summary() if follower.wants_summary else None
         batch = Batch(
             msgspec.Raw(b"[%b]" % b",".join(items)),
-            follower.lives,
+            follower.incarnations,
             is_snapshot and not snapshot,
             None if backlog else self._journal(),
-            board if board is not follower.board else None,
+            summary if summary is not follower.summary else None,
             follower.is_partial,
         )
-        follower.lives = None
+        follower.incarnations = None
         follower.waiting = None
-        follower.board = board
-        follower.count = follower.count + 1
+        follower.summary = summary
+        follower.count += 1
         follower.last = as_json(batch)
-        answer(follower.last)
+        respond(follower.last)

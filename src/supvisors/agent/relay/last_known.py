@@ -1,8 +1,8 @@
 """Completes a partial view of the cluster with the last known state.
 
 A view is partial if it lacks the reports of some hosts: it is the member's own, or that of a
-director that has just started. Such a view has a program as STOPPED whenever the hosts that it
-covers do not run it, so it must never be shown as it is.
+director that has just started. Such a view lists a program as STOPPED whenever the hosts that it
+covers do not run it, so it must never be shown unchanged.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.rulebook import RuleBook
-from supvisors.core.state.address import SHUT_OUT
+from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.application_table import Tally, share_of
 from supvisors.core.view import ClusterView
 from supvisors.model import (
@@ -27,7 +27,7 @@ from supvisors.model import (
     SupvisorsStatus,
 )
 
-#: The place of a status in a snapshot: processes come before their applications.
+#: Identifies a status and sorts it in a snapshot, where processes precede their applications.
 StatusKey = tuple[int, str, str]
 PROCESS: Final = 0
 APPLICATION: Final = 1
@@ -36,7 +36,7 @@ SUPVISORS: Final = 3
 
 
 def key_of(body: Body) -> StatusKey:
-    """Return what a status is about."""
+    """Return the key that identifies the subject of a status."""
     match body:
         case ProcessStatus(application_name, process_name):
             return PROCESS, application_name, process_name
@@ -50,7 +50,7 @@ def key_of(body: Body) -> StatusKey:
 
 
 class PartialView:
-    """The statuses of a partial view, and what may be shown in their place.
+    """Merges the statuses of a partial view with the last known ones.
 
     Args:
         known: the last known statuses.
@@ -84,8 +84,8 @@ class PartialView:
         """Return the keys of all statuses that may be shown, in the order of a snapshot."""
         return sorted({*self._known, *self._current})
 
-    def take(self, body: Body, *, exists: bool = True) -> list[StatusKey]:
-        """Take a status of the view, and return the keys for which `shown` may have changed."""
+    def apply(self, body: Body, *, exists: bool = True) -> list[StatusKey]:
+        """Apply a status of the view, and return the keys for which `shown` may have changed."""
         key = key_of(body)
         if exists:
             self._current[key] = body
@@ -119,13 +119,13 @@ class PartialView:
         self, known: AddressStatus | None, current: AddressStatus | None
     ) -> AddressStatus | None:
         if current is not None and (
-            current.address_name in self._covered or current.state in SHUT_OUT
+            current.address_name in self._covered or current.state in ISOLATED_STATES
         ):
             return current
         if known is None and not self._is_own:
             return current
         last = known or current
-        if last is None or last.address_name == self._local or last.state in SHUT_OUT:
+        if last is None or last.address_name == self._local or last.state in ISOLATED_STATES:
             return last
         return replace(last, state=AddressState.SILENT)
 
@@ -157,7 +157,11 @@ class PartialView:
         return isinstance(allowed, tuple) and self._covered.issuperset(allowed)
 
     def _application(self, name: str) -> Body | None:
-        """Return None if it may be running elsewhere: an application has no state UNKNOWN."""
+        """Compute an application's status from its processes.
+
+        Return None if it might be running on an unreachable host, because an application has no
+        state UNKNOWN.
+        """
         tally = Tally()
         has_changed = False
         has_unknown = False
@@ -186,7 +190,7 @@ def completed(view: ClusterView, known: Iterable[Body], rules: RuleBook) -> Clus
     partial = PartialView(by_key, view.local, lambda: rules, is_own=True)
     own: list[Body] = [*view.addresses, *view.applications, *view.processes]
     for body in own:
-        partial.take(body)
+        partial.apply(body)
     shown = list(map(partial.shown, partial.all_keys()))
     return replace(
         view,

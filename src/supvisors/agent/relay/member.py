@@ -1,7 +1,7 @@
-"""The face of a member: its commands, its board and its events are those of a director.
+"""Forwards the commands of a member to a director.
 
-Invariants: every command has one answer. Without a director, questions are answered with the last
-known state and a warning, and orders for other hosts are refused.
+Every command gets exactly one reply. If no director is reachable, queries return the last known
+state with a warning, and commands that change other hosts are rejected.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ from supvisors.agent.relay.messages import AwaitCommand, RunCommand, decode
 from supvisors.agent.relay.service import OWN_COMMANDS, UNKNOWN_OUTCOME
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.table import ROUTED
-from supvisors.bus import Answered
-from supvisors.bus.codec import ASK_BYTES_MAX
+from supvisors.bus import ResponseCallback
+from supvisors.bus.codec import REQUEST_BYTES_MAX
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.view import ReachableDirector
 
-#: Below the time that supervisord gives a call.
-QUESTION_TIMEOUT_S: Final = 8.0
-#: How long an order waits for its answer before the director is asked for it, at every beat.
+#: This must be shorter than supervisord's timeout for a call.
+QUERY_TIMEOUT_S: Final = 8.0
+#: After this time without a response to a command, the member asks for the response at every tick.
 AWAIT_S: Final = 2.0
-#: The commands that concern one host, with the place of its address among their parameters.
-_OF_HOST: Final = {
+#: The commands that concern one host, and the index of the parameter that names the host.
+_ADDRESS_POSITIONS: Final = {
     "tail_process": 1,
     "read_output": 1,
     "get_host_statistics": 0,
@@ -45,30 +45,8 @@ _OF_HOST: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class MemberServices:
-    """The parts of the agent that a member's commands use.
-
-    Attributes:
-        run: does a command with the core of this host.
-        runs_here: tells by a namespec whether that process is present on this host.
-        own_facts: returns the warnings and notes that only this host knows, and its role.
-        stream: returns the identity of this agent's publisher.
-        is_removed: returns whether this host was removed from the cluster.
-    """
-
-    address: str
-    request: Callable[[str, bytes, Answered], None]
-    directors: Callable[[], Sequence[ReachableDirector]]
-    run: Callable[[Invocation], None]
-    runs_here: Callable[[str], bool]
-    own_facts: Callable[[], tuple[Sequence[str], Sequence[str], dict[str, object]]]
-    stream: Callable[[], str]
-    is_removed: Callable[[], bool]
-
-
-@dataclass(frozen=True, slots=True)
 class _Forwarded:
-    """A command that a director has not answered yet."""
+    """A forwarded command whose response is still pending."""
 
     call: Invocation
     director: ReachableDirector
@@ -76,54 +54,82 @@ class _Forwarded:
 
 
 class MemberCommands:
-    """Forwards the commands of one member. Made inside the running loop."""
+    """Runs each command of a member locally or on a director. It requires a running event loop.
 
-    def __init__(self, follower: FeedFollower, services: MemberServices) -> None:
+    Args:
+        address: the name of this host.
+        request: sends a JSON request to the named director.
+        directors: returns the directors whose heartbeats are current.
+        run: runs a command with the local core.
+        runs_here: returns whether the process with a given namespec is running on this host.
+        local_status: returns the warnings, the notes and the cluster information of this host.
+        stream: returns the identity of this agent's event stream.
+        is_removed: returns whether this host was removed from the cluster.
+    """
+
+    def __init__(
+        self,
+        follower: FeedFollower,
+        *,
+        address: str,
+        request: Callable[[str, bytes, ResponseCallback], None],
+        directors: Callable[[], Sequence[ReachableDirector]],
+        run: Callable[[Invocation], None],
+        runs_here: Callable[[str], bool],
+        local_status: Callable[[], tuple[Sequence[str], Sequence[str], dict[str, object]]],
+        stream: Callable[[], str],
+        is_removed: Callable[[], bool],
+    ) -> None:
         self._follower = follower
-        self._services = services
+        self._address = address
+        self._request = request
+        self._directors = directors
+        self._run_locally = run
+        self._runs_here = runs_here
+        self._local_status = local_status
+        self._stream = stream
+        self._is_removed = is_removed
         self._loop = asyncio.get_running_loop()
         self._forwarded: dict[str, _Forwarded] = {}
 
     def run(self, call: Invocation) -> None:
-        """Do a command here, or have a director do it."""
+        """Run a command locally, forward it to a director, or reject it."""
         spec = ROUTED.get(call.method)
         director = self._follower.director()
         is_plain = all(isinstance(param, str | int) for param in call.params)
-        if spec is None or not is_plain or self._is_own(call):
-            self._services.run(call)
-        elif spec.acts and self._services.is_removed():
-            name = self._services.address
+        if spec is None or not is_plain or self._is_local(call):
+            self._run_locally(call)
+        elif spec.is_mutating and self._is_removed():
+            name = self._address
             fix = f"to let it return, run 'supvisors cluster add {name}' on a director"
             call.reply(fault="FAILED", text=f"{name} was removed from the cluster. Hint: {fix}")
-        elif director is None and spec.acts:
+        elif director is None and spec.is_mutating:
             text = (
-                f"{self._services.address} cannot reach any director (a host that can become "
+                f"{self._address} cannot reach any director (a host that can become "
                 "master), and only a director can execute this command"
             )
             call.reply(
                 fault="FAILED", text=f"{text}. Hint: check 'supvisors status', then try again"
             )
-        elif director is None or (director.is_starting and not spec.acts):
-            self._services.run(call)
+        elif director is None or (director.is_starting and not spec.is_mutating):
+            self._run_locally(call)
         else:
-            self._forward(call, director, acts=spec.acts)
+            self._forward(call, director, acts=spec.is_mutating)
 
-    def look(self) -> None:
-        """Ask for answers that may be lost, and end the commands of a director that is gone.
+    def poll(self) -> None:
+        """Request overdue responses again, and handle timeouts and lost directors.
 
-        Called at every beat.
+        Call it at every tick.
         """
-        heard = {each.incarnation for each in self._services.directors()} if self._forwarded else ()
+        reachable = {each.incarnation for each in self._directors()} if self._forwarded else ()
         for key, each in list(self._forwarded.items()):
-            acts = ROUTED[each.call.method].acts
+            acts = ROUTED[each.call.method].is_mutating
             waited_s = self._loop.time() - each.sent_s
-            is_late = waited_s >= (LIMIT_S + 10 if acts else QUESTION_TIMEOUT_S)
-            if not is_late and each.director.incarnation in heard:
+            is_late = waited_s >= (LIMIT_S + 10 if acts else QUERY_TIMEOUT_S)
+            if not is_late and each.director.incarnation in reachable:
                 if acts and waited_s >= AWAIT_S:
                     request = as_json(AwaitCommand(key))
-                    self._services.request(
-                        each.director.name, request, partial(self._answered, key)
-                    )
+                    self._request(each.director.name, request, partial(self._on_response, key))
                 continue
             del self._forwarded[key]
             text = f"the command was forwarded to {each.director.name}, which did not respond"
@@ -134,31 +140,31 @@ class MemberCommands:
             else:
                 self.run(each.call)
 
-    def board(self) -> ClusterSummary | None:
-        """Return the board of the director that is followed, as that of this host; else None."""
-        board = self._follower.board
-        if board is None:
+    def summary(self) -> ClusterSummary | None:
+        """Return the followed director's cluster summary, adapted to this host, or None."""
+        summary = self._follower.summary
+        if summary is None:
             return None
-        warnings = (*board.warnings, *self._services.own_facts()[0])
-        address = self._services.address
-        stream = self._services.stream()
-        return msgspec.structs.replace(board, address=address, stream=stream, warnings=warnings)
+        warnings = (*summary.warnings, *self._local_status()[0])
+        address = self._address
+        stream = self._stream()
+        return msgspec.structs.replace(summary, address=address, stream=stream, warnings=warnings)
 
-    def _is_own(self, call: Invocation) -> bool:
-        place = _OF_HOST.get(call.method)
-        if place is None or len(call.params) <= place:
+    def _is_local(self, call: Invocation) -> bool:
+        position = _ADDRESS_POSITIONS.get(call.method)
+        if position is None or len(call.params) <= position:
             return call.method in OWN_COMMANDS
-        address = call.params[place]
-        if address == "" and place:
-            return self._services.runs_here(str(call.params[0]))
-        return address == self._services.address
+        address = call.params[position]
+        if address == "" and position:
+            return self._runs_here(str(call.params[0]))
+        return address == self._address
 
     def _forward(self, call: Invocation, director: ReachableDirector, *, acts: bool) -> None:
         params: list[Any] = list(call.params)
         key = secrets.token_hex(8)
-        asked = RunCommand(call.method, params, call.by, director.sent_ms, key if acts else "")
-        request = as_json(asked)
-        if len(request) > ASK_BYTES_MAX // 2:
+        command = RunCommand(call.method, params, call.by, director.sent_ms, key if acts else "")
+        request = as_json(command)
+        if len(request) > REQUEST_BYTES_MAX // 2:
             call.reply(
                 fault="BAD_ARGUMENTS",
                 text="the request is too large to send between hosts. Hint: run the command on a "
@@ -166,29 +172,29 @@ class MemberCommands:
             )
             return
         self._forwarded[key] = _Forwarded(call, director, self._loop.time())
-        self._services.request(director.name, request, partial(self._answered, key))
+        self._request(director.name, request, partial(self._on_response, key))
 
-    def _answered(self, key: str, data: bytes) -> None:
-        answer = decode(data, ControlResponse)
+    def _on_response(self, key: str, data: bytes) -> None:
+        response = decode(data, ControlResponse)
         forwarded = self._forwarded.pop(key, None)
         if forwarded is None:
             return
         call = forwarded.call
-        if answer.fault:
-            call.reply(fault=answer.fault, text=answer.text)
+        if response.fault:
+            call.reply(fault=response.fault, text=response.text)
         else:
-            result = msgspec.json.decode(answer.result)
-            call.reply(result=self._as_ours(call.method, result, forwarded.director.name))
+            result = msgspec.json.decode(response.result)
+            call.reply(result=self._with_local_status(call.method, result, forwarded.director.name))
 
-    def _as_ours(self, method: str, result: Any, director: str) -> object:
-        """Return a result with what the director cannot know of this host."""
+    def _with_local_status(self, method: str, result: Any, director: str) -> object:
+        """Add the information that only this host has to a result from a director."""
         if method not in ("get_status", "get_warnings", "get_board"):
             return result
-        warnings, notes, cluster = self._services.own_facts()
+        warnings, notes, cluster = self._local_status()
         if method == "get_warnings":
             return [*result, *warnings]
         result["warnings"] = list(dict.fromkeys([*result["warnings"], *warnings]))
         if method == "get_board":
-            return {**result, "address": self._services.address, "stream": self._services.stream()}
+            return {**result, "address": self._address, "stream": self._stream()}
         cluster = {**result["cluster"], **cluster, "through": director}
         return {**result, "notes": list(notes), "cluster": cluster}

@@ -1,6 +1,7 @@
-"""The requests of a member to a director, and the answers, as JSON.
+"""The JSON requests from a member to a director, and their responses.
 
-Invariants: any bytes give a message or `ValueError`. New fields have defaults, as in envelopes.
+Decoding arbitrary bytes either returns a message or raises `ValueError`. A new field needs a
+default, so that hosts with different versions can communicate.
 """
 
 from __future__ import annotations
@@ -29,21 +30,21 @@ Message = TypeVar("Message")
 
 
 class Follow(msgspec.Struct, frozen=True, tag="follow"):
-    """Asks for the next `Batch`; the director answers when it has one, and within a second.
+    """Requests the next `Batch`. The director responds when it has one, or after a second.
 
     Attributes:
-        session: another one begins with a snapshot.
-        number: how many batches of this session the member has.
-        board: the member has a door, which wants the board.
+        session: a random ID. A new session begins with a snapshot.
+        number: how many batches of this session the member has received.
+        wants_summary: the member has an HTTP server, which needs the cluster summary.
     """
 
     session: Name
     number: Number
-    board: bool = False
+    wants_summary: bool = msgspec.field(default=False, name="board")
 
 
 class RecallEvents(msgspec.Struct, frozen=True, tag="recall"):
-    """Asks for the events of one life of a supervisord after a number; the answer is a `Past`."""
+    """Requests the events after number `after` in one run of a supervisord. See `EventHistory`."""
 
     address: Name
     boot: Name
@@ -51,10 +52,10 @@ class RecallEvents(msgspec.Struct, frozen=True, tag="recall"):
 
 
 class ReplayPage(msgspec.Struct, frozen=True, tag="replay"):
-    """Asks for a page of the journal, as `Journal.read` does; the answer is a `RelayedPage`.
+    """Requests a page of the journal, as `Journal.read` does. Returns a `RelayedPage`.
 
     Attributes:
-        since_ms: by the director's clock.
+        since_ms: POSIX time on the director's clock.
     """
 
     after: tuple[Name, Number] | None
@@ -62,22 +63,23 @@ class ReplayPage(msgspec.Struct, frozen=True, tag="replay"):
 
 
 class RunCommand(msgspec.Struct, frozen=True, tag="command"):
-    """Asks for a command; the answer is a `ControlResponse`.
+    """Requests the execution of a command. Returns a `ControlResponse`.
 
     Attributes:
-        heard_ms: date of the director's last beat by its own clock, so that no order is done late.
-        key: of an order, by which `AwaitCommand` asks for its answer.
+        heartbeat_ms: the timestamp of the director's last heartbeat, on its own clock. The director
+            uses it to reject a command that was delayed.
+        key: identifies the command in `AwaitCommand`. It is empty for a query.
     """
 
     method: Name
     params: list[str | int | bool]
     by: Name
-    heard_ms: Number
+    heartbeat_ms: Number = msgspec.field(name="heard_ms")
     key: Name = ""
 
 
 class AwaitCommand(msgspec.Struct, frozen=True, tag="await"):
-    """Asks again for the answer to an order, which may be lost; it does not repeat the order."""
+    """Requests a command's response again in case it was lost, without repeating the command."""
 
     key: Name
 
@@ -86,11 +88,13 @@ RelayCall = Follow | RecallEvents | ReplayPage | RunCommand | AwaitCommand
 
 
 class FeedItem(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One output of a core for its clients: one of the five bodies, or a `source` alone.
+    """One output in a feed. It has one of the five bodies, or only a `source`.
 
     Attributes:
-        source: of an event; without a body, the events up to it will never be told.
-        gone, removed: as `Publish.gone`, and as `PublishRemoval`.
+        source: the address, boot ID and number of an event. Without a body, it means that the
+            events up to this one will never be sent.
+        gone: as in `Publish`.
+        removed: the item is a `PublishRemoval`.
     """
 
     supvisors: SupvisorsStatus | None = None
@@ -112,19 +116,23 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
     """The next outputs of a director.
 
     Attributes:
-        items: JSON, a list of `FeedItem`.
-        lives: a snapshot begins, at these events; of each address its lives, the latest first.
-        ends_snapshot: the member has had every status with this batch.
-        journal: identity and position of the director's journal; all up to there was in a batch.
-        board: when it is wanted, and another one than before.
+        items: a JSON list of `FeedItem`.
+        incarnations: set if a snapshot begins. For each host, it lists the runs of its supervisord
+            as (boot ID, last event number), latest first.
+        ends_snapshot: this batch completes the snapshot.
+        journal: the identity and position of the director's journal. All events up to that position
+            have been sent.
+        summary: the cluster summary, if it was requested and has changed.
         is_partial: the statuses lack the reports of some hosts; see `agent/relay/last_known.py`.
     """
 
     items: msgspec.Raw = msgspec.Raw(b"[]")
-    lives: dict[str, list[tuple[str, int]]] | None = None
+    incarnations: dict[str, list[tuple[str, int]]] | None = msgspec.field(
+        default=None, name="lives"
+    )
     ends_snapshot: bool = False
     journal: tuple[str, int] | None = None
-    board: ClusterSummary | None = None
+    summary: ClusterSummary | None = msgspec.field(default=None, name="board")
     is_partial: bool = False
 
 
@@ -148,7 +156,7 @@ _FIELDS: Final = {
 
 
 def encode_item(output: EventOutput) -> bytes:
-    """Return an output as a `FeedItem`."""
+    """Encode an output as the JSON of a `FeedItem`."""
     match output:
         case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
             return as_json(FeedItem(source=(address, boot, number)))
@@ -160,10 +168,10 @@ def encode_item(output: EventOutput) -> bytes:
 
 
 def decode(data: bytes | msgspec.Raw, kind: type[Message]) -> Message:
-    """Return the message that some bytes are.
+    """Decode a JSON message of the given type.
 
     Raises:
-        ValueError: they are none of this kind.
+        ValueError: the data is not a valid message of that type.
     """
     try:
         return msgspec.json.decode(data, type=kind)

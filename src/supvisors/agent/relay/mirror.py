@@ -1,7 +1,7 @@
-"""The statuses and events that were published, so that another feed adds only what is new.
+"""Remembers what a member has published, so that a new feed adds only the differences.
 
-Invariants: no event is told twice. After a snapshot the statuses are those of its feed, and only
-their differences were told. A partial feed is completed with the last known state.
+No event is published twice. After a snapshot, the published statuses are those of its feed. A
+partial feed is completed with the last known state.
 """
 
 from __future__ import annotations
@@ -27,27 +27,27 @@ from supvisors.wire.sync.watermarks import HighWatermarks, Incarnations
 
 
 class PublishedState:
-    """All outputs of a core, folded.
+    """The state that results from applying a sequence of outputs.
 
     Args:
-        lives: the events that were told before.
+        incarnations: the positions of the events that were published earlier.
 
     Attributes:
-        statuses: the last one of everything that exists.
-        marks: how far the events of each address go.
+        statuses: the latest status of everything that exists.
+        marks: the position of the latest event of each host.
     """
 
-    def __init__(self, lives: Incarnations | None = None) -> None:
+    def __init__(self, incarnations: Incarnations | None = None) -> None:
         self.statuses: dict[StatusKey, Publish] = {}
-        self.marks = HighWatermarks(lives)
+        self.marks = HighWatermarks(incarnations)
 
-    def take(self, output: EventOutput) -> bool:
-        """Take an output; return False for an event that was taken before."""
+    def apply(self, output: EventOutput) -> bool:
+        """Apply an output; return False if it is an event that was already applied."""
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
-                return self.marks.take((address, boot, number))
+                return self.marks.advance((address, boot, number))
             case Publish(source=source) if source is not None:
-                return self.marks.take(source)
+                return self.marks.advance(source)
             case Publish(gone=False):
                 self.statuses[key_of(output.body)] = output
             case _:
@@ -79,7 +79,7 @@ class ClusterMirror:
 
     @property
     def marks(self) -> HighWatermarks:
-        """How far the events of each address were told."""
+        """The position of the latest published event of each host."""
         return self._state.marks
 
     def last_known(self) -> list[Body]:
@@ -100,15 +100,19 @@ class ClusterMirror:
             tuple(body for body in known if isinstance(body, AddressStatus)),
             tuple(body for body in known if isinstance(body, ApplicationStatus)),
             tuple(body for body in known if isinstance(body, ProcessStatus)),
-            {host: lives for host, lives in self.marks.lives().items() if host != self._local},
+            {
+                host: incarnations
+                for host, incarnations in self.marks.incarnations().items()
+                if host != self._local
+            },
         )
 
     def forget_known(self) -> None:
-        """Use no published status as the last known one, because no feed keeps it current."""
+        """Discard the last known state, because no feed keeps it up to date."""
         self._known = {}
 
     def begin_snapshot(self, *, is_partial: bool, is_own: bool) -> None:
-        """Take the next statuses as all that the feed has."""
+        """Start a snapshot, whose statuses will replace those of the previous feed."""
         self._is_in_snapshot = True
         self._feed = PublishedState()
         self._partial = None
@@ -116,25 +120,25 @@ class ClusterMirror:
             self._known = {key_of(body): body for body in self.last_known()}
             self._partial = PartialView(self._known, self._local, self._rules, is_own=is_own)
 
-    def take(self, item: FeedItem) -> list[EventOutput]:
-        """Return what clients are told of an item."""
+    def apply(self, item: FeedItem) -> list[EventOutput]:
+        """Apply an item of the feed, and return the outputs to publish now."""
         body = item.body
         source = item.source
         if source is not None:
             event = Publish(item.event, source, item.facts) if item.event else EventsBegin(*source)
-            return [event] if self._state.take(event) else []
+            return [event] if self._state.apply(event) else []
         if body is None or item.event is not None:
             return []
         output = (
             PublishRemoval(body) if item.removed else Publish(body, None, item.facts, item.gone)
         )
         if self._partial is None and not self._is_in_snapshot:
-            self._state.take(output)
+            self._state.apply(output)
             return [output]
-        self._feed.take(output)
+        self._feed.apply(output)
         if self._partial is None:
             return []
-        keys = self._partial.take(body, exists=not (item.removed or item.gone))
+        keys = self._partial.apply(body, exists=not (item.removed or item.gone))
         if self._is_in_snapshot:
             return []
         # An application is computed from all its processes, so this is done once for a batch.
@@ -165,16 +169,16 @@ class ClusterMirror:
         outputs: list[EventOutput] = []
         for key in keys:
             before = self._state.statuses.get(key)
-            after = self._wanted(key, before)
+            after = self._status_to_publish(key, before)
             if after is not None and after != before:
                 outputs.append(after)
-                self._state.take(after)
+                self._state.apply(after)
             elif after is None and before is not None:
                 outputs += _removal(before.body)
                 del self._state.statuses[key]
         return outputs
 
-    def _wanted(self, key: StatusKey, before: Publish | None) -> Publish | None:
+    def _status_to_publish(self, key: StatusKey, before: Publish | None) -> Publish | None:
         current = self._feed.statuses.get(key)
         if self._partial is None:
             return current

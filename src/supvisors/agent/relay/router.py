@@ -1,178 +1,205 @@
-"""The way of events, commands and the board through a director or a member.
+"""Routes events, commands and the cluster summary on a director or a member.
 
-Invariants: the journal of a member has its own events alone; its clients hear what its feed brings.
+A member's journal stores only its own events, while its clients receive those of the followed feed.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from supvisors.agent.command_runner import Invocation
+from supvisors.agent.control_socket import ControlSocket
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.relay.checkpoints import Checkpoints
-from supvisors.agent.relay.follower import FeedFollower, RelayHost
+from supvisors.agent.relay.follower import FeedFollower
 from supvisors.agent.relay.last_known import completed
-from supvisors.agent.relay.member import MemberCommands, MemberServices
+from supvisors.agent.relay.member import MemberCommands
 from supvisors.agent.relay.mirror import ClusterMirror
-from supvisors.agent.relay.service import RelayService, RelayServices
-from supvisors.agent.router import Router, RouterServices
+from supvisors.agent.relay.service import RelayService
+from supvisors.agent.router import Router
 from supvisors.api.control_socket import ClusterSummary, NatsMetrics
-from supvisors.bus import Answered
+from supvisors.bus import ResponseCallback
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
-from supvisors.core import ClusterView
-from supvisors.core.messages import PastEvent
-from supvisors.core.outputs import EventOutput, EventsBegin, Publish
+from supvisors.core import ClusterView, Core
+from supvisors.core.messages import PublishedEvent
+from supvisors.core.outputs import EventOutput, EventsBegin, LogEntry, Publish
 from supvisors.journal.outbox import EventOutbox
 from supvisors.model import (
     PRESENT_STATES,
     ProcessEvent,
 )
-from supvisors.storage.background_save import RegisterSaver
+from supvisors.publisher.service import EventService
+from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import CHECKPOINTS, LAST_KNOWN
 from supvisors.system.log import Log
 from supvisors.system.position_file import PositionFile
 
-#: In `state_dir`: the last event that the durable stream has taken.
+#: The file in `state_dir` with the position of the last event that the NATS stream has stored.
 STREAM_MARK: Final = "stream.mark"
 
 
 class RelayRouter(Router):
-    """All that clients and operators get from one agent. Made inside the running loop.
+    """The router for the star and NATS topologies. It requires a running event loop.
 
     Args:
-        store: the durable stream of a hub, None without one.
+        store: the NATS event stream, or None in a star.
+        write_log: writes an entry to the log and the history.
     """
 
     def __init__(
         self,
+        *,
         settings: Settings,
-        services: RouterServices,
+        core: Core,
+        events: EventService,
         peers: PeerBus,
         store: EventStore | None,
+        control_socket: ControlSocket,
+        run: Callable[[Invocation], None],
+        summary: Callable[[], ClusterSummary],
+        write_log: Callable[[LogEntry], None],
         log: Log,
     ) -> None:
-        super().__init__(services)
+        super().__init__(events=events, run=run, summary=summary)
         self._settings = settings
+        self._core = core
         self._peers = peers
         self._address = settings.local.name
-        used = RelayServices(
-            services.events,
-            services.run,
-            services.board,
-            services.note,
-            lambda: services.core.is_partial,
-            services.core.standing,
+        self._relay = RelayService(
+            self._address,
+            settings.consoles,
+            settings.tick_period_s,
+            events=events,
+            run=run,
+            summary=summary,
+            write_log=write_log,
+            is_partial=lambda: core.is_partial,
+            standing=core.standing,
             is_member=settings.is_member,
         )
-        self._relay = RelayService(self._address, settings.consoles, settings.tick_period_s, used)
         self._follower: FeedFollower | None = None
         self._member: MemberCommands | None = None
         self._outbox: EventOutbox | None = None
         #: a heartbeat of this agent has been sent to a NATS server
         self._has_claimed_name = False
-        self._mark: PositionFile | None = None
-        self._saver = RegisterSaver(settings.state_dir, CHECKPOINTS, log)
-        self._known_saver = RegisterSaver(settings.state_dir, LAST_KNOWN, log)
+        self._stream_mark: PositionFile | None = None
+        self._checkpoint_saver = BackgroundSaver(settings.state_dir, CHECKPOINTS, log)
+        self._known_saver = BackgroundSaver(settings.state_dir, LAST_KNOWN, log)
         saved = self._known_saver.load() if settings.is_member else ()
         self._has_saved_known = bool(saved)
-        self._mirror = ClusterMirror(self._address, services.rules, saved[0] if saved else None)
+        self._mirror = ClusterMirror(self._address, lambda: core.rules, saved[0] if saved else None)
         if settings.is_member:
-            self._be_member(log)
+            self._follower = self._make_follower(control_socket, log)
+            events.relay_from(self._follower)
+            self._member = self._make_member_commands(self._follower)
         if store is not None:
-            events = self._events
             if settings.state_dir is not None:
-                self._mark = PositionFile(os.path.join(settings.state_dir, STREAM_MARK))
+                self._stream_mark = PositionFile(os.path.join(settings.state_dir, STREAM_MARK))
             self._outbox = EventOutbox(
-                self._address, store, lambda: events.told, events.recall, self._mark, log
+                self._address,
+                store,
+                lambda: events.journal_incarnations,
+                events.recall,
+                self._stream_mark,
+                log,
             )
             self._outbox.set_paused(True)
 
-    def _be_member(self, log: Log) -> None:
-        services = self._services
-        events = self._events
-        core = self._services.core
+    def _make_follower(self, control_socket: ControlSocket, log: Log) -> FeedFollower:
+        def on_change() -> None:
+            self._events.serve_waiting()
+            control_socket.changed()
 
-        def changed() -> None:
-            events.serve_waiting()
-            services.changed()
-
-        host = RelayHost(
-            core.directors,
-            self._request,
-            events.tell,
-            events.has_clients,
-            services.has_door,
-            changed,
+        return FeedFollower(
+            self._address,
+            self._settings.directors,
+            self._settings.tick_period_s,
+            checkpoints=Checkpoints(self._checkpoint_saver.load(), self._checkpoint_saver.save),
+            mirror=self._mirror,
+            directors=self._core.directors,
+            request=self._request,
+            publish=self._events.publish_only,
+            has_clients=self._events.has_clients,
+            wants_summary=control_socket.has_client,
+            on_change=on_change,
+            log=log,
         )
-        names = self._address, self._settings.directors
-        checkpoints = Checkpoints(self._saver.load(), self._saver.save)
-        tick_s = self._settings.tick_period_s
-        self._follower = FeedFollower(names, tick_s, host, checkpoints, self._mirror, log)
-        events.relay_from(self._follower)
-        self._member = MemberCommands(
-            self._follower,
-            MemberServices(
-                self._address,
-                self._request,
-                core.directors,
-                services.run,
-                lambda named: any(each.info.state in PRESENT_STATES for each in core.infos(named)),
-                lambda: (
-                    self._peers.warnings(core.view()),
-                    self._peers.engine.notes(),
-                    self.cluster(),
-                ),
-                lambda: events.stream,
-                lambda: core.is_removed,
-            ),
+
+    def _make_member_commands(self, follower: FeedFollower) -> MemberCommands:
+        core = self._core
+
+        def runs_here(namespec: str) -> bool:
+            return any(each.info.state in PRESENT_STATES for each in core.infos(namespec))
+
+        def local_status() -> tuple[Sequence[str], Sequence[str], dict[str, object]]:
+            return (
+                self._peers.warnings(core.view()),
+                self._peers.engine.notes(),
+                self.cluster_info(),
+            )
+
+        return MemberCommands(
+            follower,
+            address=self._address,
+            request=self._request,
+            directors=core.directors,
+            run=self._run_locally,
+            runs_here=runs_here,
+            local_status=local_status,
+            stream=lambda: self._events.stream,
+            is_removed=lambda: core.is_removed,
         )
 
     def publish(self, output: EventOutput) -> None:
-        """Take what the core has for its clients."""
+        """Pass an output of the core to the event service, the relay and the NATS stream."""
         if self._member is None:
             self._events.publish(output)
         else:
-            self._events.keep(output)
-        self._relay.take(output)
+            self._events.store_only(output)
+        self._relay.publish(output)
         if self._outbox is not None and isinstance(output, Publish):
             source = output.source
             body = output.body
             if source is not None and source[0] == self._address and isinstance(body, ProcessEvent):
-                self._outbox.take(source[1], PastEvent.of(source[2], body, output.facts))
+                self._outbox.add(source[1], PublishedEvent.of(source[2], body, output.facts))
 
     def run(self, call: Invocation) -> None:
-        """Begin a command of a caller on this host."""
-        (self._member or self._services).run(call)
+        """Start a command that was received on this host. A member may forward it to a director."""
+        if self._member is not None:
+            self._member.run(call)
+        else:
+            self._run_locally(call)
 
-    def serve(self, peer: str, request: bytes, answer: Answered) -> None:
-        """Answer a member, as a director does."""
+    def serve(self, peer: str, request: bytes, respond: ResponseCallback) -> None:
+        """Handle the request of a member, if this host is a director."""
         if self._member is None:
-            self._relay.serve(peer, request, answer)
+            self._relay.serve(peer, request, respond)
 
-    def board(self) -> ClusterSummary:
-        """Return the board for the door."""
-        return (self._member.board() if self._member else None) or self._services.board()
+    def summary(self) -> ClusterSummary:
+        """Return the cluster summary for the HTTP server."""
+        relayed = self._member.summary() if self._member is not None else None
+        return relayed or self._local_summary()
 
-    def completed(self, view: ClusterView) -> ClusterView:
-        """Return the view that commands get in the place of the core's."""
+    def complete_view(self, view: ClusterView) -> ClusterView:
+        """Return the view that commands use. Without a director, it has the last known state."""
         if not self._is_alone():
             return view
-        return completed(view, self._mirror.last_known(), self._services.rules())
+        return completed(view, self._mirror.last_known(), self._core.rules)
 
     def _is_alone(self) -> bool:
         """Return whether this is a member to which no director can show the whole cluster."""
-        directors = self._services.core.directors() if self._member is not None else None
+        directors = self._core.directors() if self._member is not None else None
         return directors is not None and all(each.is_starting for each in directors)
 
-    def cluster(self) -> dict[str, object]:
-        """Return topology, role and server of this agent, as `status` shows them."""
+    def cluster_info(self) -> dict[str, object]:
+        """Return this agent's topology, role and NATS server for `status`."""
         role = "member" if self._member is not None else "director"
         topology = self._settings.topology.value
         server = self._peers.engine.server
-        directors = list(self._services.core.director_names)
+        directors = list(self._core.director_names)
         return {
             "topology": topology,
             "host": self._address,
@@ -187,7 +214,7 @@ class RelayRouter(Router):
         health = self._peers.engine.nats_health()
         if health is None or self._outbox is None:
             return None
-        lease = self._services.core.lease()
+        lease = self._core.lease()
         return NatsMetrics(
             server=health.server,
             disconnect_count=health.disconnect_count,
@@ -197,25 +224,25 @@ class RelayRouter(Router):
             lease=(lease.token, lease.age_s) if lease is not None else None,
         )
 
-    def troubles(self) -> Sequence[str]:
-        """Return what is wrong on this host, for the operators of all."""
+    def host_warnings(self) -> Sequence[str]:
+        """Return the warnings about this host, which are shown on all hosts of the cluster."""
         behind = self._outbox.warnings() if self._outbox and self._peers.engine.server else ()
-        found = [*behind, *self._saver.warnings(), *self._known_saver.warnings()]
-        if self._mark is not None and self._mark.error is not None:
+        found = [*behind, *self._checkpoint_saver.warnings(), *self._known_saver.warnings()]
+        if self._stream_mark is not None and self._stream_mark.error is not None:
             found.append(
-                f"{self._mark.path} cannot be written ({self._mark.error.strerror}). Hint: free "
-                "some disk space, or make the file writable; the agent keeps retrying"
+                f"{self._stream_mark.path} cannot be written ({self._stream_mark.error.strerror}). "
+                "Hint: free some disk space, or make the file writable; the agent keeps retrying"
             )
         return found
 
     def warnings(self) -> Sequence[str]:
         """Return why a member shows the last known state, if it does."""
-        if not self._is_alone() or self._services.core.is_removed:  # the core warns of that
+        if not self._is_alone() or self._core.is_removed:  # the core warns of that
             return ()
-        names = ", ".join(self._services.core.director_names)
+        names = ", ".join(self._core.director_names)
         cause = f"this host cannot reach any director ({names})"
         fix = "check the directors (the hosts that can become master) and the network"
-        if self._services.core.directors():
+        if self._core.directors():
             cause = "the directors that this host can reach are still starting"
             fix = "try again in a few seconds"
         return (
@@ -224,17 +251,17 @@ class RelayRouter(Router):
             f"Hint: {fix}",
         )
 
-    def look(self) -> None:
-        """Do what is due at each beat."""
+    def poll(self) -> None:
+        """Do the periodic work. The agent calls this at every tick."""
         if self._member is not None:
-            self._member.look()
+            self._member.poll()
             self._save_last_known()
-        if self._mark is not None:
-            self._mark.retry()
+        if self._stream_mark is not None:
+            self._stream_mark.retry()
         if self._outbox is not None:
             # A clone must not store events under its original's name. It learns that it is one
             # from the responses to its first heartbeat, which have arrived by the next tick.
-            is_suspended = self._services.core.own_name.is_suspended
+            is_suspended = self._core.own_name.is_suspended
             self._outbox.set_paused(is_suspended or not self._has_claimed_name)
             self._has_claimed_name |= self._peers.engine.server != ""
 
@@ -256,21 +283,21 @@ class RelayRouter(Router):
 
         If the next agent is not a member, it fetches the later events from those hosts.
         """
-        for host, lives in self._mirror.marks.lives().items():
-            for boot, number in reversed(lives) if host != self._address else ():
-                self._events.keep(EventsBegin(host, boot, number))
+        for host, incarnations in self._mirror.marks.incarnations().items():
+            for boot, number in reversed(incarnations) if host != self._address else ():
+                self._events.store_only(EventsBegin(host, boot, number))
 
     def close(self) -> None:
-        """Let go of everything but the event port."""
+        """Release the router's resources. The event service stays open."""
         if self._member is not None:
             self._save_positions()
-        savers = self._saver, self._known_saver
-        for part in (self._outbox, self._follower, self._relay, self._mark, *savers):
+        savers = self._checkpoint_saver, self._known_saver
+        for part in (self._outbox, self._follower, self._relay, self._stream_mark, *savers):
             if part is not None:
                 part.close()
 
-    def _request(self, director: str, request: bytes, answered: Answered) -> None:
+    def _request(self, director: str, request: bytes, on_response: ResponseCallback) -> None:
         if director:
-            self._peers.engine.bus.request(director, request, answered)
+            self._peers.engine.bus.request(director, request, on_response)
         else:
-            self._relay.serve(self._address, request, answered)
+            self._relay.serve(self._address, request, on_response)

@@ -1,8 +1,9 @@
-"""Answers the requests of members: for events, for pages of the journal, for commands.
+"""Handles the requests of members for events, journal pages and commands.
 
-Invariants: a member may ask what the role `watch` may. Orders and output are for the members that
-`consoles` names, and no order is done late. A removed or fenced member is served nothing. No member
-takes more than a share of the agent's time, or keeps another one waiting.
+Every member has the permissions of the role `watch`. Only the members in the option `consoles` may
+change the cluster or read program output, and a command that was delayed is rejected. The requests
+of a removed or fenced member are not served. Throttles ensure that no member can use up the agent's
+CPU time or starve the other members.
 """
 
 from __future__ import annotations
@@ -11,14 +12,13 @@ import secrets
 import time
 from collections import Counter
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
 import msgspec
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.control_socket import BOARD_SHARE, order_facts
+from supvisors.agent.control_socket import SUMMARY_SHARE, command_log_fields
 from supvisors.agent.relay.command_cache import CommandCache
 from supvisors.agent.relay.feed import KEEP_ALIVE_S, ClusterFeed
 from supvisors.agent.relay.messages import (
@@ -35,10 +35,10 @@ from supvisors.agent.throttle import Throttle
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED
-from supvisors.bus import Answered
+from supvisors.bus import ResponseCallback
 from supvisors.bus.codec import ANSWER_BYTES_MAX
 from supvisors.core.cluster.directors import Standing
-from supvisors.core.messages import PastWanted
+from supvisors.core.messages import HistoryQuery
 from supvisors.core.outputs import EventOutput, LogEntry
 from supvisors.journal import PageRead
 from supvisors.publisher.service import EventService
@@ -46,7 +46,7 @@ from supvisors.shared.plain_text import printable
 from supvisors.system.clock import wall_clock_ms
 from supvisors.wire.requests import PAGE_RECORDS_MAX
 
-#: The commands that concern the asked host alone: a member does them itself.
+#: The commands that concern only the host that receives them. A member runs them itself.
 OWN_COMMANDS: Final = frozenset(
     {
         "get_api_version",
@@ -58,14 +58,15 @@ OWN_COMMANDS: Final = frozenset(
         "open_session",
     }
 )
-#: The share of the time for snapshots and pages.
+#: The fraction of CPU time for snapshots and journal pages.
 FEED_SHARE: Final = 0.25
-#: Requests of one member that may wait.
+#: The maximum number of queued requests from one member.
 WAITING_MAX: Final = 16
-#: How many tick periods an order may be older than the beat that dates it, and how much more.
-ORDER_TICKS: Final = 2
-ORDER_MS: Final = 5000
-#: Of the name of a caller, which a member claims and nobody proves.
+#: A command is rejected if the heartbeat that it quotes is older than this many tick periods plus
+#: the margin.
+COMMAND_AGE_TICKS: Final = 2
+COMMAND_AGE_MARGIN_MS: Final = 5000
+#: A member passes on the name of its caller, which is not verified and is truncated to this length.
 CALLER_LENGTH_MAX: Final = 100
 UNKNOWN_OUTCOME: Final = (
     "the command may or may not have been executed. Hint: check 'supvisors status'"
@@ -73,89 +74,93 @@ UNKNOWN_OUTCOME: Final = (
 _ENVELOPE_BYTES: Final = 1024
 
 
-@dataclass(frozen=True, slots=True)
-class RelayServices:
-    """The parts of the agent that the relay uses.
-
-    Attributes:
-        note: takes a line for log and history.
-        is_partial, standing: see `Core`.
-    """
-
-    events: EventService
-    run: Callable[[Invocation], None]
-    board: Callable[[], ClusterSummary]
-    note: Callable[[LogEntry], None]
-    is_partial: Callable[[], bool]
-    standing: Callable[[str], Standing]
-    #: The journal of a member has the positions of other hosts, but not their events.
-    is_member: bool = False
-
-
 class RelayService:
-    """The answers of one agent. Made inside the running loop.
+    """The server side of the relay. It requires a running event loop.
 
     Args:
-        address: our own.
-        consoles: the members whose orders are done.
-        tick_s: time between two beats.
+        address: the name of this host.
+        consoles: the members that may send commands.
+        tick_s: the interval between two heartbeats.
+        run: runs a command with the local core.
+        summary: returns the cluster summary of the local core.
+        write_log: writes an entry to the log and the history.
+        is_partial, standing: see `Core`.
+        is_member: this host is a member, which serves only itself. Its journal has the positions of
+            other hosts, but not their events.
     """
 
     def __init__(
-        self, address: str, consoles: Collection[str], tick_s: float, services: RelayServices
+        self,
+        address: str,
+        consoles: Collection[str],
+        tick_s: float,
+        *,
+        events: EventService,
+        run: Callable[[Invocation], None],
+        summary: Callable[[], ClusterSummary],
+        write_log: Callable[[LogEntry], None],
+        is_partial: Callable[[], bool],
+        standing: Callable[[str], Standing],
+        is_member: bool = False,
     ) -> None:
         self._address = address
         self._consoles = consoles
-        self._services = services
-        self._order_ms = ORDER_TICKS * tick_s * 1000 + ORDER_MS
-        told = services.events.told.items()
+        self._events = events
+        self._run_locally = run
+        self._local_summary = summary
+        self._write_log = write_log
+        self._standing = standing
+        self._command_age_max_ms = COMMAND_AGE_TICKS * tick_s * 1000 + COMMAND_AGE_MARGIN_MS
+        journaled = events.journal_incarnations.items()
         self._feed = ClusterFeed(
-            lambda: services.events.own_position,
-            self._recent_board,
-            {host: lives for host, lives in told if host == address or not services.is_member},
-            services.is_partial,
+            lambda: events.own_position,
+            self._cached_summary,
+            {host: runs for host, runs in journaled if host == address or not is_member},
+            is_partial,
         )
         self._feeds = Throttle(FEED_SHARE)
-        self._questions = Throttle()
-        self._orders = Throttle()
-        self._taken = CommandCache()
+        self._queries = Throttle()
+        self._commands = Throttle()
+        self._command_cache = CommandCache()
         self._waiting: Counter[str] = Counter()
-        self._refused: set[str] = set()
-        self._board = ClusterSummary()
-        self._board_due_s = 0.0
+        self._warned_members: set[str] = set()
+        self._summary = ClusterSummary()
+        self._summary_due_s = 0.0
 
-    def take(self, output: EventOutput) -> None:
-        """Take what the core has for its clients."""
-        self._feed.take(output)
+    def publish(self, output: EventOutput) -> None:
+        """Queue an output of the core for the members that follow this host."""
+        self._feed.publish(output)
 
-    def serve(self, member: str, request: bytes, answer: Answered) -> None:
-        """Answer a request: at once, later, or never."""
+    def serve(self, member: str, data: bytes, respond: ResponseCallback) -> None:
+        """Handle a JSON request. An invalid or excess request may get no response."""
         try:
-            asked: RelayCall = decode(request, RelayCall)  # type: ignore[arg-type]
+            request: RelayCall = decode(data, RelayCall)  # type: ignore[arg-type]
         except ValueError as error:
-            if member not in self._refused:
-                self._refused.add(member)
+            if member not in self._warned_members:
+                self._warned_members.add(member)
                 facts = ("address", member), ("why", str(error)[:200])
-                self._services.note(
+                self._write_log(
                     LogEntry("cannot decode a request from another host", facts, "warn")
                 )
             return
-        if self._reject_if_excluded(member, asked, answer):
+        if self._reject_if_excluded(member, request, respond):
             return
-        if isinstance(asked, Follow) and self._feed.knows(member, asked):
-            self._feed.follow(member, asked, answer)
-        elif not isinstance(asked, AwaitCommand):
-            self._queue(member, asked, answer)
-        elif not self._taken.ask(member, asked.key, answer):
+        if isinstance(request, Follow) and self._feed.knows(member, request):
+            self._feed.follow(member, request, respond)
+        elif not isinstance(request, AwaitCommand):
+            self._queue(member, request, respond)
+        elif not self._command_cache.await_response(member, request.key, respond):
             text = (
                 f"the command was forwarded to {self._address}, which has no record of this "
                 f"command: {UNKNOWN_OUTCOME}"
             )
-            _reply(answer, fault="FAILED", text=text)
+            _reply(respond, fault="FAILED", text=text)
 
-    def _reject_if_excluded(self, member: str, asked: RelayCall, answer: Answered) -> bool:
+    def _reject_if_excluded(
+        self, member: str, request: RelayCall, respond: ResponseCallback
+    ) -> bool:
         """Reject the request of a removed or fenced member, and return whether it is one."""
-        standing = self._services.standing(member)
+        standing = self._standing(member)
         if standing is Standing.REMOVED:
             cause = "was removed from the cluster"
             fix = f"cluster add {member}"
@@ -164,76 +169,76 @@ class RelayService:
             fix = f"unfence {member}"
         else:
             return False
-        if isinstance(asked, RunCommand):
+        if isinstance(request, RunCommand):
             text = f"{member} {cause}. Hint: run 'supvisors {fix}' on {self._address}"
-            _reply(answer, fault="FAILED", text=text)
+            _reply(respond, fault="FAILED", text=text)
         return True
 
-    def _queue(self, member: str, asked: RelayCall, answer: Answered) -> None:
-        lane = self._lane_of(member, asked)
-        if isinstance(asked, RunCommand) and asked.key and member in self._consoles:
-            answer = self._taken.begin(member, asked.key, answer)
-        job = partial(self._perform, member, asked, answer)
-        if self._waiting[member] < WAITING_MAX and lane.add(job):
+    def _queue(self, member: str, request: RelayCall, respond: ResponseCallback) -> None:
+        throttle = self._throttle_for(member, request)
+        if isinstance(request, RunCommand) and request.key and member in self._consoles:
+            respond = self._command_cache.begin(member, request.key, respond)
+        job = partial(self._execute, member, request, respond)
+        if self._waiting[member] < WAITING_MAX and throttle.add(job):
             self._waiting[member] += 1
-        elif isinstance(asked, RunCommand):
+        elif isinstance(request, RunCommand):
             _reply(
-                answer,
+                respond,
                 fault=UNAVAILABLE,
                 text=f"{self._address} is too busy. Hint: try again later",
             )
 
     def close(self) -> None:
-        """Answer no more."""
+        """Discard the followers and the queued requests."""
         self._feed.close()
-        for lane in (self._feeds, self._questions, self._orders):
-            lane.clear()
+        for throttle in (self._feeds, self._queries, self._commands):
+            throttle.clear()
 
-    def _lane_of(self, member: str, asked: RelayCall) -> Throttle:
-        if not isinstance(asked, RunCommand):
+    def _throttle_for(self, member: str, request: RelayCall) -> Throttle:
+        if not isinstance(request, RunCommand):
             return self._feeds
-        acts = asked.method in ROUTED and ROUTED[asked.method].acts
-        return self._orders if acts and member in self._consoles else self._questions
+        acts = request.method in ROUTED and ROUTED[request.method].is_mutating
+        return self._commands if acts and member in self._consoles else self._queries
 
-    def _perform(self, member: str, asked: RelayCall, answer: Answered) -> None:
+    def _execute(self, member: str, request: RelayCall, respond: ResponseCallback) -> None:
         self._waiting[member] -= 1
-        if self._reject_if_excluded(member, asked, answer):  # while the request was queued
+        if self._reject_if_excluded(member, request, respond):  # while the request was queued
             return
-        events = self._services.events
-        match asked:
+        events = self._events
+        match request:
             case Follow():
-                self._feed.follow(member, asked, answer)
+                self._feed.follow(member, request, respond)
             case RecallEvents(address, boot, after):
-                events.recall(PastWanted(0, address, boot, after), lambda p: answer(as_json(p)))
+                events.recall(HistoryQuery(0, address, boot, after), lambda p: respond(as_json(p)))
             case ReplayPage(after, since_ms):
-                events.read_own(partial(_send_page, answer), PAGE_RECORDS_MAX, after, since_ms)
+                events.read_own(partial(_send_page, respond), PAGE_RECORDS_MAX, after, since_ms)
             case RunCommand():
-                self._run(member, asked, answer)
+                self._run(member, request, respond)
 
-    def _run(self, member: str, asked: RunCommand, answer: Answered) -> None:
-        spec = ROUTED.get(asked.method)
-        reply = partial(_reply, answer)
-        is_admitted = self._services.standing(member) is Standing.ADMITTED
+    def _run(self, member: str, request: RunCommand, respond: ResponseCallback) -> None:
+        spec = ROUTED.get(request.method)
+        reply = partial(_reply, respond)
+        is_admitted = self._standing(member) is Standing.ADMITTED
         if spec is None or spec.name in OWN_COMMANDS:
             text = (
-                f"{self._address} does not accept '{asked.method}' from hosts that cannot become "
+                f"{self._address} does not accept '{request.method}' from hosts that cannot become "
                 "master. Hint: check that both hosts run the same Supvisors version"
             )
             reply(fault="UNKNOWN_METHOD", text=text)
-        elif (spec.acts or spec.role is not Role.WATCH) and member not in self._consoles:
+        elif (spec.is_mutating or spec.role is not Role.WATCH) and member not in self._consoles:
             text = (
                 f"{member} is not allowed to send commands to other hosts or read their logs. "
                 f"Hint: run the command on {self._address}, or add {member} to the 'consoles' "
                 "option on the directors (the hosts that can become master)"
             )
             reply(fault="FAILED", text=text)
-        elif (spec.acts or spec.role is not Role.WATCH) and not is_admitted:
+        elif (spec.is_mutating or spec.role is not Role.WATCH) and not is_admitted:
             text = (
                 f"{self._address} has not confirmed yet that {member} belongs to the cluster. "
                 "Hint: try again in a few seconds"
             )
             reply(fault=UNAVAILABLE, text=text)
-        elif spec.acts and wall_clock_ms() > asked.heard_ms + self._order_ms:
+        elif spec.is_mutating and wall_clock_ms() > request.heartbeat_ms + self._command_age_max_ms:
             reply(
                 fault=UNAVAILABLE,
                 text=(
@@ -242,34 +247,38 @@ class RelayService:
                 ),
             )
         else:
-            by = f"{printable(asked.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
+            by = f"{printable(request.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
             # A console filters the result again, for the role of its own caller.
             role = Role.ADMIN if member in self._consoles and is_admitted else Role.WATCH
-            call = Invocation(secrets.token_hex(5), asked.method, asked.params, reply, by, role)
-            if spec.acts:
-                self._services.note(LogEntry("command received from a member", order_facts(call)))
-            self._services.run(call)
+            call = Invocation(secrets.token_hex(5), request.method, request.params, reply, by, role)
+            if spec.is_mutating:
+                self._write_log(
+                    LogEntry("command received from a member", command_log_fields(call))
+                )
+            self._run_locally(call)
 
-    def _recent_board(self) -> ClusterSummary:
-        """Return the board; the same object while nothing has changed."""
-        if time.monotonic() >= self._board_due_s:
+    def _cached_summary(self) -> ClusterSummary:
+        """Return a recent cluster summary, reusing the same object while it is unchanged."""
+        if time.monotonic() >= self._summary_due_s:
             began_s = time.thread_time()
-            board = self._services.board()
-            self._board = self._board if board == self._board else board
-            pause_s = max(KEEP_ALIVE_S / 2, (time.thread_time() - began_s) / BOARD_SHARE)
-            self._board_due_s = time.monotonic() + pause_s
-        return self._board
+            summary = self._local_summary()
+            self._summary = self._summary if summary == self._summary else summary
+            pause_s = max(KEEP_ALIVE_S / 2, (time.thread_time() - began_s) / SUMMARY_SHARE)
+            self._summary_due_s = time.monotonic() + pause_s
+        return self._summary
 
 
-def _send_page(answer: Answered, page: PageRead | None) -> None:
+def _send_page(respond: ResponseCallback, page: PageRead | None) -> None:
     if page is None:
-        answer(as_json(RelayedPage()))
+        respond(as_json(RelayedPage()))
         return
     records = msgspec.Raw(b"[%b]" % b",".join(page.records))
-    answer(as_json(RelayedPage(page.identity, page.safe, records, page.next, page.gone)))
+    respond(as_json(RelayedPage(page.identity, page.safe, records, page.next, page.gone)))
 
 
-def _reply(answer: Answered, *, result: object = None, fault: str = "", text: str = "") -> None:
+def _reply(
+    respond: ResponseCallback, *, result: object = None, fault: str = "", text: str = ""
+) -> None:
     data = as_json(result)
     if len(data) > ANSWER_BYTES_MAX - _ENVELOPE_BYTES:
         data = b"null"
@@ -278,4 +287,4 @@ def _reply(answer: Answered, *, result: object = None, fault: str = "", text: st
             "the response is too large to send between hosts. Hint: run the command on a "
             "director host (one that is listed in the 'directors' option)"
         )
-    answer(as_json(ControlResponse(0, msgspec.Raw(data), fault, text)))
+    respond(as_json(ControlResponse(0, msgspec.Raw(data), fault, text)))
