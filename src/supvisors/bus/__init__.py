@@ -1,4 +1,9 @@
-"""Between agents: the contract that every transport keeps."""
+"""The bus between agents: the interface that every transport implements.
+
+Each agent broadcasts heartbeats and a numbered stream of records, such as process events. A peer
+that joins late or misses records fetches them, or a process snapshot that replaces them. The bus
+passes what it receives to the core as inputs, which are called facts here.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +13,7 @@ from enum import Enum
 from typing import Protocol
 
 from supvisors.core.inputs import (
-    BusFact,
+    BusInput,
     LeaseResult,
     NatsLink,
     PeerSnapshot,
@@ -18,47 +23,47 @@ from supvisors.core.inputs import (
 from supvisors.core.messages import (
     Call,
     CallResult,
+    EventHistory,
     Heartbeat,
+    HistoryQuery,
     HostSets,
     NameMessage,
-    Past,
-    PastWanted,
     TableMessage,
 )
 from supvisors.core.records import Machine
 
 
 class StoreError(Exception):
-    """The servers of a hub did not keep or give something; the text says why, for operators."""
+    """A JetStream read or write failed. The message explains the cause to an operator."""
 
 
 class Interest(Enum):
-    """The broadcasts that an agent hears, by its role."""
+    """Selects the broadcasts that an agent subscribes to, according to its role."""
 
-    #: in a mesh: all beats and all records
+    #: an agent in a mesh receives all heartbeats and records
     ALL = "all"
-    #: the same; and it beats a second time, in the short form for members
+    #: a director receives the same, and also sends a short form of its heartbeat to members
     DIRECTOR = "director"
-    #: those short beats alone
+    #: a member receives only the directors' short heartbeats
     MEMBER = "member"
 
 
-class PeerLists(Protocol):
-    """The agent's source of snapshots, asked when a peer fetches."""
+class SnapshotSource(Protocol):
+    """Provides the process snapshots that peers fetch from this agent."""
 
     def __call__(self, address: str, had: HostSets | None = None, /) -> PeerSnapshot | None:
-        """Return what is known of an address at this instant, None when that is nothing yet.
+        """Return the current snapshot of an address, or None if there is none yet.
 
         Args:
-            had: as the asker gave it to `Bus.fetch`.
+            had: the value that the requester passed to `Bus.fetch`.
         """
 
 
-class Recall(Protocol):
-    """The agent's source of past events, asked when a peer has missed some."""
+class ReplaySource(Protocol):
+    """Provides past process events to peers that have missed them."""
 
-    def __call__(self, wanted: PastWanted, answer: Callable[[Past], None]) -> None:
-        """Have `answer` called with what is held of it: on the loop, at once or later, or never."""
+    def __call__(self, wanted: HistoryQuery, answer: Callable[[EventHistory], None], /) -> None:
+        """Call `answer` on the event loop with the stored events: now, later or never."""
 
 
 class NameGuard(Protocol):
@@ -70,7 +75,7 @@ class NameGuard(Protocol):
 
     @property
     def is_suspended(self) -> bool:
-        """Whether our name belongs to another machine, so that only verdicts are delivered."""
+        """Whether another machine holds this host's name. Only name decisions are then received."""
 
     def admits(self, name: str, machine: Machine, /) -> bool:
         """Return whether the heartbeats of a machine count as those of the peer with this name."""
@@ -89,47 +94,48 @@ class _NoGuard:
 NO_GUARD: NameGuard = _NoGuard()
 
 
-def recall_nothing(wanted: PastWanted, answer: Callable[[Past], None]) -> None:
-    """Answer that nothing is held."""
-    answer(Past(wanted.number, wanted.address))
+def recall_nothing(wanted: HistoryQuery, answer: Callable[[EventHistory], None]) -> None:
+    """Respond that no past events are stored."""
+    answer(EventHistory(wanted.number, wanted.address))
 
 
-#: Takes an answer as JSON.
-Answered = Callable[[bytes], None]
-#: Takes a peer, its request as JSON, and the way to answer it: at once or later, or never.
-Serve = Callable[[str, bytes, Answered], None]
+#: Receives a response as JSON.
+ResponseCallback = Callable[[bytes], None]
+#: Receives a peer's name, its JSON request, and a callback that it may call now, later or never.
+RequestHandler = Callable[[str, bytes, ResponseCallback], None]
 
 
-def serve_nothing(_peer: str, _request: bytes, _answer: Answered) -> None:
-    """Answer no request."""
+def serve_nothing(_peer: str, _request: bytes, _answer: ResponseCallback) -> None:
+    """Ignore the request."""
 
 
 NatsFact = NatsLink | LeaseResult | TableStreamResult
 
 
 def _ignore(_fact: NatsFact) -> None:
-    """Have nothing to do with a hub."""
+    """Ignore the fact; only NATS mode produces these."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalAgent:
-    """The agent that a transport serves.
+    """The identity and callbacks of the agent that a transport serves.
 
     Attributes:
-        incarnation: identity of this life of the agent.
-        lists: asked when a peer fetches.
-        take: gets the facts, on the loop; when it returns, `lists` knows of the fact.
-        recall: asked when a peer wants events of the past.
-        serve: asked when a peer makes a `request`.
-        handle_nats: gets the facts of an engine with a hub, on the loop.
+        incarnation: the unique ID of this run of the agent.
+        lists: returns a process snapshot when a peer fetches one.
+        handle_fact: receives each fact on the event loop. Once it has returned, the snapshots from
+            `lists` must include that fact.
+        recall: handles a peer's request for past events.
+        serve: handles a peer's `Bus.request`.
+        handle_nats: receives the facts that only NATS mode produces, on the event loop.
         directors: the hosts that may change the assignment table; empty for all hosts.
     """
 
     incarnation: str
-    lists: PeerLists
-    take: Callable[[BusFact], None]
-    recall: Recall = recall_nothing
-    serve: Serve = serve_nothing
+    lists: SnapshotSource
+    handle_fact: Callable[[BusInput], None]
+    recall: ReplaySource = recall_nothing
+    serve: RequestHandler = serve_nothing
     handle_nats: Callable[[NatsFact], None] = _ignore
     interest: Interest = Interest.ALL
     directors: Sequence[str] = ()
@@ -137,11 +143,11 @@ class LocalAgent:
 
 
 class Bus(Protocol):
-    """One agent's end of the bus."""
+    """One agent's interface for sending messages to its peers."""
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
-        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
+        """The number of dropped messages, by peer ('' for an unknown sender) and reason."""
 
     @property
     def version_errors(self) -> Mapping[str, str]:
@@ -149,13 +155,13 @@ class Bus(Protocol):
 
     @property
     def bytes_max(self) -> int:
-        """Length of the longest beat or record that leaves; a longer one is dropped and counted."""
+        """The size limit of a heartbeat or record. Longer ones are dropped and counted."""
 
     def tick(self, heartbeat: Heartbeat) -> None:
-        """Tell every peer that we live; with it goes the number of our last record."""
+        """Broadcast a heartbeat, together with the number of this agent's last record."""
 
     def record(self, record: StreamRecord) -> None:
-        """Append a record to our stream."""
+        """Append a record to this agent's stream, and broadcast it."""
 
     def fetch(
         self,
@@ -165,59 +171,61 @@ class Bus(Protocol):
         via: str | None = None,
         had: HostSets | None = None,
     ) -> None:
-        """Ask for the records after the last one that was told, or for the list.
+        """Request the records after the last delivered one, or a process snapshot.
 
-        The list comes when `whole` is wanted, when nothing of this agent was told yet, or when
-        the records are not kept any more. No answer at all may come: the core asks again.
-        When `whole` is wanted of a stream that is followed, its records wait for the list.
-        Through a third host come its list and records, with the boot that it knows, but no
-        ticks; what it has later has to be asked for again.
+        The response is a snapshot if `whole` is set, if nothing of that stream has been delivered
+        yet, or if the records are no longer buffered. The response may be lost, in which case the
+        core repeats the request.
+
+        A third host responds for the incarnation that it knows. It forwards neither heartbeats nor
+        later records, so these must be requested again.
 
         Args:
             address: the owner of the stream.
-            boot: identity of its agent.
-            via: the peer to ask, when it is not the owner of the stream.
-            had: the hosts that the list may leave out; the asked agent's `PeerLists` gets it.
+            boot: the incarnation of the owner's agent.
+            whole: request a snapshot. New records of the stream are held back until it arrives.
+            via: the peer to send the request to, if that is not the owner.
+            had: the hosts that the snapshot may omit; passed to the peer's `SnapshotSource`.
         """
 
-    def ask_past(self, address: str, wanted: PastWanted) -> None:
-        """Ask a peer for events of the past: `PastReceived`, or no answer at all."""
+    def ask_past(self, address: str, wanted: HistoryQuery) -> None:
+        """Request past events from a peer. The response arrives as a fact, or is lost."""
 
     def call(self, address: str, call: Call) -> None:
-        """Bring a call to a peer, or lose it: `CallReceived` there, as often as it is brought."""
+        """Send a call, which may be lost. Each copy that arrives causes a `CallReceived`."""
 
     def answer(self, address: str, answer: CallResult) -> None:
-        """Bring the outcome of a call to the peer whose call it was: `CallResultReceived` there."""
+        """Send the result of a call to the caller, where it arrives as `CallResultReceived`."""
 
     def send_table(self, address: str | None, message: TableMessage) -> None:
-        """Deliver a message of any length or lose it. None addresses all peers except members."""
+        """Send a table message of any length; it may be lost. None sends it to all non-members."""
 
     def send_name_message(self, address: str, message: NameMessage) -> None:
-        """Deliver a claim or a verdict, or lose it.
+        """Send a claim to a host name, or the decision about one. It may be lost.
 
-        A verdict also goes to the connection from which the claim came, because the claimant need
-        not be the machine that the transport connects to.
+        A decision is also sent on the connection from which the claim came, because the claimant
+        may not be the machine that the transport connects to under that name.
         """
 
-    def request(self, address: str, request: bytes, answered: Answered) -> None:
-        """Bring JSON to the `serve` of a peer; `answered` is called once, or never."""
+    def request(self, address: str, request: bytes, answered: ResponseCallback) -> None:
+        """Send JSON to a peer's `LocalAgent.serve`. `answered` is called at most once."""
 
     def set_directors(self, names: Sequence[str]) -> None:
         """Replace `LocalAgent.directors`."""
 
     def cut(self, address: str) -> None:
-        """Take nothing from a peer and answer nothing that it asks, until `join`.
+        """Drop all messages and requests from a peer until `join` is called.
 
-        The peer may still hear our broadcasts, fences included: a transport need not be able to
-        choose its listeners. After `join` nothing of its stream is told before its list was fetched
-        anew.
+        The peer may still receive this agent's broadcasts, including fences, because not every
+        transport can exclude a subscriber. After `join`, no record of the peer is delivered until
+        its snapshot has been fetched again.
         """
 
     def join(self, address: str) -> None:
-        """Make the link to a peer anew."""
+        """Reconnect to a peer after `cut`."""
 
     def close(self) -> None:
-        """Begin to let go of everything; a good-bye that was ticked before still leaves."""
+        """Begin to release all resources. A leave notice passed to `tick` is still sent."""
 
     async def closed(self) -> None:
-        """Return when that has left, or after half a second; the loop may end then."""
+        """Wait up to half a second for the last messages to be sent; the loop may then stop."""

@@ -10,8 +10,8 @@ from supvisors.bus.codec import CallEnvelope, Envelope
 from supvisors.core.messages import Call
 
 
-def is_own(peer: str, envelope: Envelope) -> bool:
-    """Tell whether a message of a peer names no other address as its author."""
+def has_valid_author(peer: str, envelope: Envelope) -> bool:
+    """Return False if a peer's message names another host as the author of a command."""
     return not isinstance(envelope, CallEnvelope) or _is_own_call(peer, envelope.call)
 
 
@@ -20,6 +20,6 @@ def _is_own_call(peer: str, call: Call) -> bool:
         return call.request.by.startswith(f"{peer}#")
     if call.leader is not None:  # a master names the operator whose request it carries out
         return call.leader.address == peer
-    return call.verb not in ("start", "stop", "cancel") or call.cause.startswith(
+    return call.action not in ("start", "stop", "cancel") or call.cause.startswith(
         f"operator {peer}#"
     )

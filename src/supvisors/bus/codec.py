@@ -1,9 +1,11 @@
-"""Envelopes: the messages between agents, as JSON bytes and back.
+"""Defines the messages between agents (envelopes), and converts them to and from JSON.
 
-Invariants: any bytes give an envelope or `PeerMessageError`, and nothing else; an envelope that was
-encoded is decoded to what it was. `v` is the version of its writer and `since` the oldest
-reader that understands it. A reader accepts an envelope if its own version is in that range. This
-version writes `since` equal to `v`, so only agents with the same version can communicate.
+Decoding any bytes either returns an envelope or raises `PeerMessageError`. Decoding an encoded
+envelope returns an equal value.
+
+In each message, `v` is the sender's bus version, and `since` is the oldest version that can read
+it. A receiver accepts the message if its own version is in that range. This version sets `since`
+equal to `v`, so only agents with the same version can communicate.
 """
 
 from __future__ import annotations
@@ -20,13 +22,13 @@ from supvisors.bus.validation import (
     check_call,
     check_heartbeat,
     check_hosts,
-    check_list,
     check_name_message,
-    check_past,
+    check_names,
+    check_range,
     check_record,
-    check_wanted,
-    count,
-    word,
+    check_replay,
+    check_replay_request,
+    check_snapshot,
 )
 from supvisors.core.inputs import (
     GroupAdded,
@@ -40,14 +42,14 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import (
     Call,
+    EventHistory,
     Heartbeat,
+    HistoryQuery,
     HostLost,
     HostRecovered,
     HostSets,
     NameClaim,
-    NameVerdict,
-    Past,
-    PastWanted,
+    NameResponse,
 )
 from supvisors.core.messages import CallResult as CallAnswer
 from supvisors.core.records import DesiredState
@@ -56,22 +58,23 @@ from supvisors.core.records import DesiredState
 VERSION: Final = 3
 #: The reason under which messages of another bus version are counted.
 VERSION_MISMATCH: Final = "incompatible protocol version"
-#: Longest tick or record. A longer record is not sent: peers miss it and fetch the list.
+#: The size limit of a heartbeat or record. A longer record is not sent, so peers detect a gap and
+#: fetch a snapshot.
 STREAM_BYTES_MAX: Final = 1 << 20
-#: Longest request, call or outcome of a call: a few words, or a long command line.
-ASK_BYTES_MAX: Final = 1 << 16
-#: Longest answer: the lists of some ten thousand processes.
+#: The size limit of a request, call or call result. It leaves room for a long command line.
+REQUEST_BYTES_MAX: Final = 1 << 16
+#: The size limit of a response, which is enough for a snapshot of tens of thousands of processes.
 ANSWER_BYTES_MAX: Final = 1 << 24
 #: The most parts that a table message may have.
 TABLE_PARTS_MAX: Final = 10_000
 
 
 class PeerMessageError(Exception):
-    """Bytes that no agent of a version that we understand sends: the peer's fault.
+    """A peer sent bytes that are not a valid message for this bus version.
 
     Attributes:
-        reason: what kind of fault it is: `too long`, `not an envelope`, `version`, `value`.
-        detail: what exactly is wrong, for people.
+        reason: the category under which the message is counted, such as `invalid value`.
+        detail: a description of the exact problem.
     """
 
     def __init__(self, reason: str, detail: str) -> None:
@@ -99,9 +102,9 @@ class HeartbeatEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="tick
     """A heartbeat.
 
     Attributes:
-        boot: identity of the agent.
-        seq: number of its last record, 0 before the first.
-        sent_ms: date on its own clock, in POSIX ms.
+        boot: the incarnation of the sending agent.
+        seq: the number of its last record, 0 before the first.
+        sent_ms: POSIX time on the sender's clock.
     """
 
     boot: str
@@ -111,7 +114,7 @@ class HeartbeatEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="tick
 
 
 class RecordEnvelope(msgspec.Struct, frozen=True):
-    """Record `seq` of the stream of the agent `boot`."""
+    """Record number `seq` in the stream of the agent incarnation `boot`."""
 
     boot: str
     seq: int
@@ -119,14 +122,14 @@ class RecordEnvelope(msgspec.Struct, frozen=True):
 
 
 class StreamRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="ask"):
-    """A request for the records of a stream, or for the list.
+    """A request for the records of a stream, or for a process snapshot.
 
     Attributes:
-        number: comes back in the answer.
+        number: the request ID, which the response repeats.
         address: the owner of the stream.
-        boot: identity of its agent, '' when the asker never heard it.
-        after: the last record that the asker has, None when it wants the list.
-        had: the hosts that a list may leave out, None for a list with all.
+        boot: the incarnation of the owner's agent, or '' if the requester does not know it.
+        after: the last record that the requester has, or None to request a snapshot.
+        had: the hosts that a snapshot may omit, or None for a complete snapshot.
     """
 
     number: int
@@ -137,7 +140,7 @@ class StreamRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="ask"):
 
 
 class RecordsReply(msgspec.Struct, frozen=True):
-    """Answer: the records after `after` of the stream of the agent `boot`."""
+    """A response with the records after number `after` in the stream of incarnation `boot`."""
 
     number: int
     address: str
@@ -147,7 +150,7 @@ class RecordsReply(msgspec.Struct, frozen=True):
 
 
 class SnapshotReply(msgspec.Struct, frozen=True, tag_field="kind", tag="list"):
-    """Answer: the list, true at record `seq` of the stream of the agent `boot`."""
+    """A response with a snapshot that covers the stream of `boot` up to record `seq`."""
 
     number: int
     address: str
@@ -157,7 +160,7 @@ class SnapshotReply(msgspec.Struct, frozen=True, tag_field="kind", tag="list"):
 
 
 class NothingYet(msgspec.Struct, frozen=True, tag_field="kind", tag="not yet"):
-    """Answer: nothing is known of this address yet."""
+    """The response of an agent that has no snapshot of this address yet."""
 
     number: int
     address: str
@@ -181,29 +184,29 @@ class ClaimEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="claim"):
     claim: NameClaim
 
 
-class VerdictEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="verdict"):
-    """A director's verdict on a claim to the name of the receiver."""
+class DecisionEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="verdict"):
+    """A director's decision about a claim to the receiver's name."""
 
-    verdict: NameVerdict
+    verdict: NameResponse
 
 
 class PastRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="past wanted"):
-    """A request for process events that the asker has missed."""
+    """A request for process events that the sender has missed."""
 
-    wanted: PastWanted
+    wanted: HistoryQuery
 
 
 class PastReply(msgspec.Struct, frozen=True, tag_field="kind", tag="past"):
-    """Answer: the past events that the asked agent still has."""
+    """A response with the past events that the agent still has."""
 
-    past: Past
+    past: EventHistory
 
 
 class RelayRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="relay"):
-    """A request of a member to a director; `agent/relay/messages.py` reads it.
+    """A member's request to a director. `agent/relay/messages.py` decodes its data.
 
     Attributes:
-        number: comes back in the answer.
+        number: the request ID, which the response repeats.
     """
 
     number: int
@@ -211,7 +214,7 @@ class RelayRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="relay"):
 
 
 class RelayReply(msgspec.Struct, frozen=True, tag_field="kind", tag="relayed"):
-    """Answer: what the director has for that request."""
+    """A director's response to a `RelayRequest`."""
 
     number: int
     data: msgspec.Raw
@@ -227,7 +230,7 @@ class TablePart(msgspec.Struct, frozen=True, tag_field="kind", tag="table"):
 
 
 Answer = RecordsReply | SnapshotReply | NothingYet
-Directed = CallEnvelope | CallResultEnvelope | ClaimEnvelope | VerdictEnvelope
+Directed = CallEnvelope | CallResultEnvelope | ClaimEnvelope | DecisionEnvelope
 Envelope = (
     HeartbeatEnvelope
     | RecordEnvelope
@@ -242,7 +245,7 @@ Envelope = (
 )
 
 
-# --- the forms on the wire that differ from the values: a record goes under its type's name ---
+# Wire formats that differ from the envelopes: each record is stored under the name of its type.
 
 
 class _AnyRecord(
@@ -296,7 +299,7 @@ _Form = (
     | CallEnvelope
     | CallResultEnvelope
     | ClaimEnvelope
-    | VerdictEnvelope
+    | DecisionEnvelope
     | PastRequest
     | PastReply
     | RelayRequest
@@ -336,10 +339,10 @@ _FIELDS: Final = {
 
 
 class Codec:
-    """Encodes and decodes as an agent of one version does.
+    """Encodes and decodes envelopes.
 
     Args:
-        version: what this agent writes and understands.
+        version: the bus version to write and to accept.
     """
 
     def __init__(self, version: int = VERSION) -> None:
@@ -349,7 +352,7 @@ class Codec:
         self._head = msgspec.json.Decoder(_Head).decode
 
     def encode(self, envelope: Envelope) -> bytes:
-        """Return the bytes of an envelope."""
+        """Return an envelope as JSON."""
         form: Any = envelope
         match envelope:
             case HeartbeatEnvelope(boot, seq, sent_ms, heartbeat):
@@ -361,17 +364,17 @@ class Codec:
         return self._encode(_Outgoing(self.version, self.version, form))
 
     def decode(self, data: bytes) -> Envelope:
-        """Return the envelope that `data` is.
+        """Decode and validate an envelope.
 
         Raises:
-            PeerMessageError: it is none that this version understands.
+            PeerMessageError: the data is too long, is invalid, or has another bus version.
         """
         if len(data) > ANSWER_BYTES_MAX:
             raise PeerMessageError("message too long", f"{len(data)} bytes")
         try:
             incoming = self._decode(data)
             self._check_version(incoming)
-            return _opened(incoming.body)
+            return _validated(incoming.body)
         except InvalidValueError as error:
             raise PeerMessageError("invalid value", str(error)) from None
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -394,7 +397,7 @@ class Codec:
 
 
 def _without_defaults(value: Any) -> Any:
-    """Leave out the fields that a reader fills in: every agent gets every beat."""
+    """Omit fields that have their default value, because heartbeats are sent to every agent."""
     kind: type = type(value)
     defaults = _defaults_of(kind)
     if defaults is None:
@@ -440,58 +443,58 @@ def _record(form: _AnyRecord) -> StreamRecord:
     return given[0]
 
 
-def _opened(form: _Form) -> Envelope:
+def _validated(form: _Form) -> Envelope:
     match form:
         case HeartbeatEnvelope(boot, seq, sent_ms, heartbeat):
-            word("boot", boot)
-            count(seq)
-            count(sent_ms, most=PUBLISHED_MAX)
+            check_names("boot", boot)
+            check_range(seq)
+            check_range(sent_ms, maximum=PUBLISHED_MAX)
             check_heartbeat(heartbeat)
             return form
         case _RecordForm(boot, seq, record):
-            word("boot", boot)
-            count(seq - 1)  # the first one is 1
+            check_names("boot", boot)
+            check_range(seq - 1)  # the first one is 1
             return RecordEnvelope(boot, seq, _record(record))
         case CallEnvelope(call):
             check_call(call)
             return form
         case CallResultEnvelope(answer):
-            word("the call ID", answer.call_id)
+            check_names("the call ID", answer.call_id)
             return form
-        case ClaimEnvelope(message) | VerdictEnvelope(message):
+        case ClaimEnvelope(message) | DecisionEnvelope(message):
             check_name_message(message)
             return form
         case PastRequest(wanted):
-            check_wanted(wanted)
+            check_replay_request(wanted)
             return form
         case PastReply(past):
-            check_past(past)
+            check_replay(past)
             return form
         case RelayRequest() | RelayReply() | TablePart():
-            count(form.number)
+            check_range(form.number)
             if isinstance(form, TablePart):
-                count(form.index, form.count - form.index - 1, most=TABLE_PARTS_MAX)
+                check_range(form.index, form.count - form.index - 1, maximum=TABLE_PARTS_MAX)
             return form
         case _:
-            return _opened_fetch(form)
+            return _validated_fetch(form)
 
 
-def _opened_fetch(form: StreamRequest | _RecordsForm | SnapshotReply | NothingYet) -> Envelope:
-    count(form.number)
-    word("address", form.address)
+def _validated_fetch(form: StreamRequest | _RecordsForm | SnapshotReply | NothingYet) -> Envelope:
+    check_range(form.number)
+    check_names("address", form.address)
     match form:
         case StreamRequest(after=after, had=had):
-            count(after or 0)
+            check_range(after or 0)
             check_hosts(had)
             return form
         case _RecordsForm(number, address, boot, after, records):
-            word("boot", boot)
-            count(after)
+            check_names("boot", boot)
+            check_range(after)
             return RecordsReply(number, address, boot, after, tuple(map(_record, records)))
         case SnapshotReply(boot=boot, seq=seq, peer_list=peer_list):
-            word("boot", boot)
-            count(seq)
-            check_list(peer_list)
+            check_names("boot", boot)
+            check_range(seq)
+            check_snapshot(peer_list)
             return form
         case NothingYet():
             return form

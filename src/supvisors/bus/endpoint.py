@@ -1,6 +1,6 @@
-"""The endpoints of agents, and the look-up of their host names.
+"""The network endpoints of agents, and the resolution of their host names.
 
-Invariants: a look-up never holds up the loop, nor the end of the process.
+A name lookup never blocks the event loop and never delays the exit of the process.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-#: Requests come in two ports above the beats: `event_port` has its default between them.
-ASK_PORT_OFFSET: Final = 2
-#: Where a director listens while it has invitations.
+#: The request port is `internal_port` + 2, because the default `event_port` lies between them.
+REQUEST_PORT_OFFSET: Final = 2
+#: The offset of the port on which a director listens while it has open invitations.
 INVITATION_PORT_OFFSET: Final = 3
-#: Look-ups at the same time; a name server that does not answer holds each for many seconds.
+#: The limit of concurrent lookups. Each can take many seconds if a name server does not respond.
 LOOKUPS_MAX: Final = 8
 
 Lookup = Callable[[str], Sequence[str]]
@@ -26,12 +26,12 @@ Lookup = Callable[[str], Sequence[str]]
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Where the agent of one address listens.
+    """The host and port on which an agent listens.
 
     Attributes:
-        name: the address.
-        host: host name or IP address, without brackets.
-        port: of its ticks and records, its `internal_port`.
+        name: the agent's address, which is its name in the cluster.
+        host: a host name or IP address, without brackets.
+        port: its `internal_port`, on which it publishes heartbeats and records.
     """
 
     name: str
@@ -39,24 +39,24 @@ class Endpoint:
     port: int
 
     @property
-    def ask_port(self) -> int:
-        """Where it takes requests."""
-        return self.port + ASK_PORT_OFFSET
+    def request_port(self) -> int:
+        """The port on which the agent receives requests."""
+        return self.port + REQUEST_PORT_OFFSET
 
     @property
     def is_loopback(self) -> bool:
-        """Tell whether it is on the loopback network, as it is written."""
+        """Whether `host` is a loopback address or `localhost`. Names are not resolved."""
         ip = literal(self.host)
         return ip is not None and ipaddress.ip_address(ip).is_loopback
 
     @property
     def bind_host(self) -> str:
-        """Return what it binds: the IP address that it is given as, else every interface."""
+        """The IP address to bind, or `*` for all interfaces if `host` is a name."""
         return literal(self.host) or "*"
 
 
 def literal(host: str) -> str | None:
-    """Return the IP address that `host` is without a look-up, None when it needs one."""
+    """Return `host` as an IP address, or None if it is a name that must be resolved."""
     if host == "localhost":
         return "127.0.0.1"
     try:
@@ -66,7 +66,7 @@ def literal(host: str) -> str | None:
 
 
 def url(host: str, port: int) -> str:
-    """Return how ZeroMQ writes it."""
+    """Return the ZeroMQ URL of a TCP endpoint."""
     return f"tcp://[{host}]:{port}" if ":" in host else f"tcp://{host}:{port}"
 
 
@@ -74,17 +74,17 @@ def system_lookup(host: str) -> Sequence[str]:
     """Return the IP addresses of a host, the preferred one first.
 
     Raises:
-        OSError: it has none, or nobody who knows them answers.
+        OSError: the name does not resolve, or no name server responds.
     """
     found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     return list(dict.fromkeys(str(entry[4][0]) for entry in found))
 
 
 class Resolver:
-    """Looks up host names in threads, a few at a time.
+    """Resolves host names in threads, a few at a time.
 
-    The threads are our own. An executor would wait for its threads when the process ends, as long
-    as the name server pleases.
+    It uses daemon threads, because an executor would delay the exit of the process until a slow
+    name server responds.
     """
 
     def __init__(self, lookup: Lookup = system_lookup) -> None:
@@ -94,7 +94,7 @@ class Resolver:
         self._running = 0
 
     def find(self, host: str, found: Callable[[Sequence[str] | OSError], None]) -> None:
-        """Call `found` on the loop with the IP addresses of `host`, or with what went wrong."""
+        """Call `found` on the event loop with the IP addresses of `host`, or with the error."""
         ip = literal(host)
         if ip is not None:
             self._loop.call_soon(found, [ip])
@@ -116,7 +116,7 @@ class Resolver:
             result = OSError(str(error))
         try:
             self._loop.call_soon_threadsafe(self._done, found, result)
-        except RuntimeError:  # the loop ended meanwhile: nobody waits any more
+        except RuntimeError:  # the event loop has been closed, so the result is not needed
             pass
 
     def _done(

@@ -1,4 +1,4 @@
-"""The engine of the bus: a transport together with its security, as the agent uses it."""
+"""The interface of a bus engine, which combines a transport with its security and storage."""
 
 from __future__ import annotations
 
@@ -11,7 +11,11 @@ from supvisors.core.outputs import LeaseOutput, TableStreamOutput
 
 
 class EventStore(Protocol):
-    """The durable stream. A message is its number there and its bytes; errors are `StoreError`."""
+    """The durable stream of process events.
+
+    Reads return a message as its sequence number in the stream and its bytes. All methods raise
+    `StoreError` on failure.
+    """
 
     async def append(self, source: tuple[str, str, int], data: bytes) -> None: ...
 
@@ -21,7 +25,7 @@ class EventStore(Protocol):
 
 
 class NatsHealth(NamedTuple):
-    """What an agent knows about its NATS servers, for metrics.
+    """The state of the NATS servers as seen by one agent, for metrics.
 
     Attributes:
         server: the URL of the connected server, '' without a connection.
@@ -35,7 +39,7 @@ class NatsHealth(NamedTuple):
 
 
 class Engine(Protocol):
-    """The links of one agent to all others."""
+    """Manages the connections of one agent to its peers."""
 
     @property
     def bus(self) -> Bus:
@@ -43,34 +47,34 @@ class Engine(Protocol):
 
     @property
     def server(self) -> str:
-        """The server of the hub that is connected; '' without a hub, and while none answers."""
+        """The URL of the connected NATS server; '' if there is none, or outside NATS mode."""
 
     def nats_health(self) -> NatsHealth | None:
         """Return the state of the NATS servers, or None in the other topologies."""
 
-    def look(self) -> None:
-        """Do what is due at each beat."""
+    def poll(self) -> None:
+        """Do the periodic work. The agent calls this at each heartbeat."""
 
-    def change(self, entries: Sequence[RosterEntry]) -> None:
-        """Talk with the addresses that were added, and no more with those that were removed."""
+    def update_roster(self, entries: Sequence[RosterEntry]) -> None:
+        """Connect to the hosts that were added, and disconnect from those that were removed."""
 
     def lease(self, operation: LeaseOutput) -> None:
-        """Read or write the lease; only an engine with a hub is asked."""
+        """Read or write the master lease. This is called only in NATS mode."""
 
     def table_stream(self, operation: TableStreamOutput) -> None:
-        """Read or write the assignment table in JetStream; only an engine with a hub is asked."""
+        """Read or write the assignment table in JetStream. This is called only in NATS mode."""
 
-    def troubles(self) -> Sequence[str]:
-        """Return what is wrong on this host, for the operators of all."""
+    def shared_warnings(self) -> Sequence[str]:
+        """Return the warnings about this host that are shown on all hosts."""
 
     def warnings(self) -> Sequence[str]:
-        """Return what else an operator here should look at."""
+        """Return the warnings that are shown only on this host."""
 
     def peer_warnings(self) -> Mapping[str, str]:
         """Return, by address, why a peer cannot be connected to, if the engine knows."""
 
     def notes(self) -> Sequence[str]:
-        """Return the facts that an operator should know and that need no cure."""
+        """Return informational messages that require no action."""
 
     def close(self) -> None:
-        """Begin to let go of everything; `bus.closed` waits for the good-bye."""
+        """Begin to release all resources. `bus.closed` waits until the leave notice is sent."""

@@ -1,7 +1,7 @@
 """Limits how much a director receives from each member.
 
-`allowance.py` drops the excess of any peer after it has arrived. That is not enough against a flood
-of small messages, because merely receiving them takes all of a director's time. A member that
+`token_bucket.py` drops the excess of any peer after it has arrived. That is not enough against a
+flood of small messages, because merely receiving them takes all of a director's time. A member that
 exceeds this limit is therefore muted, which means that the transport stops receiving from it.
 """
 
@@ -10,9 +10,9 @@ from __future__ import annotations
 from typing import Final
 
 WINDOW_S: Final = 5.0
-#: The limit for one window. A director must be able to process more, or nobody could exceed it.
+#: The limit for one window. It must be below what a director can process, or it would never apply.
 MESSAGES_MAX: Final = 5000
-#: The size that counts as one further message. The limit is then several of the longest lists.
+#: This many bytes count as one more message, so the limit allows several of the largest snapshots.
 BYTES_PER_MESSAGE: Final = 12_800
 #: A member is first muted so briefly that a single burst does not make it SILENT.
 MUTE_MIN_S: Final = 1

@@ -1,6 +1,7 @@
-"""An invitation as one line, and what a new host and the inviting director say to each other.
+"""The invitation format, and the messages between a joining host and the inviting director.
 
-Invariants: a line has no character that a shell reads. A line that was cut or changed is refused.
+An invitation is one line of text without shell metacharacters. Its checksum detects a line that was
+truncated or changed.
 """
 
 from __future__ import annotations
@@ -15,22 +16,22 @@ import msgspec
 from supvisors.core.messages import RosterEntry
 
 PREFIX: Final = "supvisors1_"
-APPLICATION_BYTES_MAX: Final = 4096
-#: A welcome has the roster, the keys and the rules of the site.
+JOIN_REQUEST_BYTES_MAX: Final = 4096
+#: A `Welcome` contains the roster, the keys and the rules of the cluster.
 WELCOME_BYTES_MAX: Final = 32 * 1024 * 1024
 _CHECK_BYTES: Final = 4
 
 
 class Invitation(msgspec.Struct, frozen=True, array_like=True):
-    """The content of the line.
+    """The decoded content of an invitation.
 
     Attributes:
-        director: the address that has invited; it stands for its site.
-        host, port: where that listens for invited hosts.
-        key: the public CURVE key of that port, which is made for these invitations alone.
-        secret: it counts once.
+        director: the address of the inviting director, which identifies the cluster.
+        host, port: where the director listens for invited hosts.
+        key: the public CURVE key of that port, which is used only for invitations.
+        secret: a token that can be used once.
         expires_s: POSIX time.
-        has_keys: the agents of the site know each other by keys.
+        has_keys: whether the agents of the cluster authenticate each other with keys.
         name: the only name under which a host can join with it, or '' if the host chooses one.
     """
 
@@ -50,10 +51,10 @@ class Invitation(msgspec.Struct, frozen=True, array_like=True):
 
 
 def read_invitation(line: str) -> Invitation:
-    """Return what a line says.
+    """Decode an invitation.
 
     Raises:
-        ValueError: it is no invitation, or a damaged one.
+        ValueError: the line is not an invitation, or is damaged.
     """
     text = line.strip()
     if not text.startswith(PREFIX):
@@ -75,11 +76,11 @@ def _check(data: bytes) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class JoinRequest:
-    """What an invited host says.
+    """An invited host's request to join the cluster.
 
     Attributes:
-        key: its public key, '' in a site without keys.
-        identifier: of its supervisord, by which it will look for itself in the roster.
+        key: its public key, or '' in a cluster without keys.
+        identifier: its supervisord's identifier, by which it finds its own roster entry.
     """
 
     secret: bytes = field(repr=False)
@@ -92,14 +93,14 @@ class JoinRequest:
 
 @dataclass(frozen=True, slots=True)
 class Welcome:
-    """What it is answered.
+    """The director's response to a `JoinRequest`.
 
     Attributes:
-        refusal: why it was not added, with the cure; then nothing else is set.
-        roster: for a member the directors and itself, else every entry.
-        keys: address -> the key in force, then the one to which it changes.
-        options: those that all hosts share, each as option and value.
-        rules: the content of the rules file, None without one.
+        refusal: why the host was rejected, with a hint. If it is set, the other fields are empty.
+        roster: for a member, the directors and the member itself; otherwise all entries.
+        keys: by address, the active key, followed by the next key during a rotation.
+        options: the values of the options that all hosts share, by option name.
+        rules: the content of the rules file, or None if there is none.
     """
 
     refusal: str = ""
@@ -110,12 +111,12 @@ class Welcome:
 
 
 def encode_join(message: JoinRequest | Welcome) -> bytes:
-    """Return the bytes of a message."""
+    """Return a request or response as JSON."""
     return msgspec.json.encode(message)
 
 
 def decode_request(data: bytes) -> JoinRequest | None:
-    """Return what an invited host says, None for anything else."""
+    """Decode a join request, or return None if the data is invalid."""
     try:
         return msgspec.json.decode(data, type=JoinRequest)
     except (ValueError, msgspec.MsgspecError, RecursionError):
@@ -123,7 +124,7 @@ def decode_request(data: bytes) -> JoinRequest | None:
 
 
 def decode_welcome(data: bytes) -> Welcome:
-    """Return what a director answers; anything else is a refusal."""
+    """Decode a director's response. Invalid data is returned as a rejection."""
     try:
         return msgspec.json.decode(data, type=Welcome)
     except (ValueError, msgspec.MsgspecError, RecursionError):

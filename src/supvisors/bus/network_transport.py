@@ -1,7 +1,7 @@
-"""The verbs and the arrivals that are the same for every transport with real sockets.
+"""The sending and receiving logic that the ZeroMQ and NATS transports share.
 
-Invariants: no message of a peer ends the agent. What is dropped is said once, and again each time
-that there are ten times as many.
+No message from a peer can crash the agent. Dropped messages are logged at the 1st, 10th, 100th
+occurrence, and so on.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
 from typing import Final
 
-from supvisors.bus import Answered, Interest, LocalAgent
+from supvisors.bus import Interest, LocalAgent, ResponseCallback
 from supvisors.bus.codec import (
     STREAM_BYTES_MAX,
     VERSION_MISMATCH,
@@ -28,15 +28,15 @@ from supvisors.bus.codec import (
 from supvisors.bus.flood_limit import FloodLimit
 from supvisors.bus.session import BusSession
 from supvisors.bus.stream import INBOX_RECORDS_MAX, MEMBER_RECORDS_MAX
-from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
+from supvisors.core.inputs import BusInput, LinkCut, StreamRecord
 from supvisors.core.messages import (
     Call,
     CallResult,
     Heartbeat,
+    HistoryQuery,
     HostSets,
     NameMessage,
-    NameVerdict,
-    PastWanted,
+    NameResponse,
     TableMessage,
 )
 from supvisors.system.clock import wall_clock_ms
@@ -49,19 +49,19 @@ FLOODED: Final = (
 
 
 class Broadcast(Enum):
-    """The kinds of messages that go to everybody with an interest in them."""
+    """The kinds of broadcast messages. The values are used in NATS subjects."""
 
-    BEAT = "beat"
+    HEARTBEAT = "beat"
     RECORD = "rec"
-    SHORT_BEAT = "lead"
+    SHORT_HEARTBEAT = "lead"
     TABLE = "table"
 
 
 class NetworkTransport(ABC):
-    """One agent's end of the bus, but for the way of its bytes. Made inside the running loop.
+    """Base class of the transports; subclasses move the bytes. Requires a running event loop.
 
     Args:
-        address: our own.
+        address: this host's address.
         peers: the other addresses.
     """
 
@@ -71,7 +71,9 @@ class NetworkTransport(ABC):
         self._agent = agent
         self._log = log
         self._loop = asyncio.get_running_loop()
-        kept = MEMBER_RECORDS_MAX if agent.interest is Interest.DIRECTOR else INBOX_RECORDS_MAX
+        inbox_size = (
+            MEMBER_RECORDS_MAX if agent.interest is Interest.DIRECTOR else INBOX_RECORDS_MAX
+        )
         self._session = BusSession(
             address,
             agent.incarnation,
@@ -79,19 +81,19 @@ class NetworkTransport(ABC):
             agent.lists,
             codec,
             self._dropped,
-            kept,
+            inbox_size,
             agent.directors,
             agent.names,
         )
         self._flood_limit = FloodLimit()
         self._is_director = agent.interest is Interest.DIRECTOR
-        #: by peer, the connection of its latest claim, until the verdict is sent
+        #: by peer, the connection of its latest claim, until the decision is sent
         self._claim_replies: dict[str, Callable[[bytes], None]] = {}
         self._is_closed = False
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
-        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
+        """The number of dropped messages, by peer ('' for an unknown sender) and reason."""
         return self._session.counts
 
     @property
@@ -101,16 +103,16 @@ class NetworkTransport(ABC):
 
     @property
     def bytes_max(self) -> int:
-        """Length of the longest beat or record that leaves."""
+        """The size limit of a heartbeat or record."""
         return STREAM_BYTES_MAX
 
     @abstractmethod
     def _broadcast(self, kind: Broadcast, data: bytes) -> None:
-        """Send to all that have an interest in it, or lose it."""
+        """Send a message to all subscribers. It may be lost."""
 
     @abstractmethod
     def _send(self, peer: str, data: bytes) -> None:
-        """Send a request or a call to one peer, or lose it."""
+        """Send a request or a call to one peer. It may be lost."""
 
     @abstractmethod
     def _mute(self, peer: str) -> None:
@@ -120,13 +122,15 @@ class NetworkTransport(ABC):
     def _unmute(self, peer: str) -> None:
         """Receive from that member again, unless it is fenced."""
 
-    # --- verbs -----------------------------------------------------------------------------
+    # Sending
 
     def tick(self, heartbeat: Heartbeat) -> None:
         now_ms = wall_clock_ms()
-        self._broadcast(Broadcast.BEAT, self._session.tick(heartbeat, now_ms))
+        self._broadcast(Broadcast.HEARTBEAT, self._session.tick(heartbeat, now_ms))
         if self._agent.interest is Interest.DIRECTOR:
-            self._broadcast(Broadcast.SHORT_BEAT, self._session.short_tick(heartbeat, now_ms))
+            self._broadcast(
+                Broadcast.SHORT_HEARTBEAT, self._session.short_heartbeat(heartbeat, now_ms)
+            )
 
     def record(self, record: StreamRecord) -> None:
         data = self._session.record(record)
@@ -141,12 +145,12 @@ class NetworkTransport(ABC):
         via: str | None = None,
         had: HostSets | None = None,
     ) -> None:
-        # Each list has the next one asked for. If that left at once, one turn of the loop could
-        # take the lists of all peers, and nobody's beats meanwhile.
+        # Each received snapshot triggers the next fetch. If that were sent at once, one loop
+        # iteration could process the snapshots of all peers and delay every heartbeat.
         peer = via or address
         self._loop.call_soon(self._send, peer, self._session.ask(address, boot, whole, peer, had))
 
-    def ask_past(self, address: str, wanted: PastWanted) -> None:
+    def ask_past(self, address: str, wanted: HistoryQuery) -> None:
         self._send(address, self._session.ask_past(wanted))
 
     def call(self, address: str, call: Call) -> None:
@@ -165,10 +169,10 @@ class NetworkTransport(ABC):
     def send_name_message(self, address: str, message: NameMessage) -> None:
         data = self._session.name_message(message)
         self._send(address, data)
-        if isinstance(message, NameVerdict) and address in self._claim_replies:
+        if isinstance(message, NameResponse) and address in self._claim_replies:
             self._claim_replies.pop(address)(data)
 
-    def request(self, address: str, request: bytes, answered: Answered) -> None:
+    def request(self, address: str, request: bytes, answered: ResponseCallback) -> None:
         self._send(address, self._session.request(address, request, answered))
 
     def set_directors(self, names: Sequence[str]) -> None:
@@ -176,12 +180,12 @@ class NetworkTransport(ABC):
 
     def cut(self, address: str) -> None:
         self._session.cut(address)
-        self._loop.call_soon(self._tell, address, [LinkCut(address)])
+        self._loop.call_soon(self._deliver_facts, address, [LinkCut(address)])
 
     def join(self, address: str) -> None:
         self._session.join(address)
 
-    # --- from peers ------------------------------------------------------------------------
+    # Receiving
 
     def _is_within_limit(self, peer: str, size: int, weight: float = 1) -> bool:
         """Count a message of a member, and mute the member if it has sent too many."""
@@ -202,58 +206,60 @@ class NetworkTransport(ABC):
         if not self._is_closed:
             self._unmute(peer)
 
-    def _heard(self, peer: str, data: bytes) -> None:
+    def _on_broadcast(self, peer: str, data: bytes) -> None:
         now_ms = wall_clock_ms()
         envelope = self._session.open(peer, data, now_ms)
         if envelope is not None:
-            self._tell(peer, self._session.take_broadcast(peer, envelope, now_ms))
+            self._deliver_facts(peer, self._session.handle_broadcast(peer, envelope, now_ms))
 
-    def _answered(self, peer: str, data: bytes) -> None:
+    def _on_response(self, peer: str, data: bytes) -> None:
         envelope = self._session.open(peer, data, wall_clock_ms())
         if envelope is not None:
-            self._guarded(peer, lambda: self._tell(peer, self._session.take_reply(peer, envelope)))
+            self._guarded(
+                peer, lambda: self._deliver_facts(peer, self._session.handle_reply(peer, envelope))
+            )
 
-    def _asked(self, peer: str, data: bytes, reply: Callable[[bytes], None]) -> None:
+    def _on_request(self, peer: str, data: bytes, reply: Callable[[bytes], None]) -> None:
         session = self._session
         agent = self._agent
         envelope = session.open(peer, data, wall_clock_ms())
         if isinstance(envelope, ClaimEnvelope):
             self._claim_replies[peer] = reply
         if isinstance(envelope, Directed):
-            self._tell(peer, [session.take_directed(peer, envelope)])
+            self._deliver_facts(peer, [session.handle_directed(peer, envelope)])
         elif isinstance(envelope, TablePart):
-            self._tell(peer, session.take_table_part(peer, envelope, wall_clock_ms()))
+            self._deliver_facts(peer, session.handle_table_part(peer, envelope, wall_clock_ms()))
         elif isinstance(envelope, PastRequest):
             agent.recall(envelope.wanted, lambda past: reply(session.past(past)))
-        elif isinstance(asked := envelope, RelayRequest):
+        elif isinstance(relayed := envelope, RelayRequest):
             self._guarded(
                 peer,
                 lambda: agent.serve(
-                    peer, bytes(asked.data), lambda answer: reply(session.reply(asked, answer))
+                    peer, bytes(relayed.data), lambda answer: reply(session.reply(relayed, answer))
                 ),
             )
-        elif envelope is not None and (answer := session.take_request(peer, envelope)):
+        elif envelope is not None and (answer := session.handle_request(peer, envelope)):
             reply(answer)
 
-    def _tell(self, peer: str, facts: Sequence[BusFact]) -> None:
-        """Tell facts, as long as those told before have not ended the link."""
+    def _deliver_facts(self, peer: str, facts: Sequence[BusInput]) -> None:
+        """Pass facts to the agent, and stop if one of them causes the peer to be disconnected."""
         for fact in facts:
             gone = self._session.is_cut(fact.address) or self._session.is_cut(peer)
             if self._is_closed or (gone and not isinstance(fact, LinkCut)):
                 return
             try:
-                self._agent.take(fact)
-            except Exception:  # noqa: BLE001 - whatever it is
-                self._survive(peer)
+                self._agent.handle_fact(fact)
+            except Exception:  # noqa: BLE001 - a peer must not be able to crash the agent
+                self._log_internal_error(peer)
 
-    def _guarded(self, peer: str, take: Callable[[], None]) -> None:
+    def _guarded(self, peer: str, action: Callable[[], None]) -> None:
         try:
-            take()
-        except Exception:  # noqa: BLE001 - whatever it is
-            self._survive(peer)
+            action()
+        except Exception:  # noqa: BLE001 - a peer must not be able to crash the agent
+            self._log_internal_error(peer)
 
-    def _survive(self, peer: str) -> None:
-        """What one peer says must not end an agent: its successor would hear it again."""
+    def _log_internal_error(self, peer: str) -> None:
+        """Log the exception instead of exiting, since a restarted agent would fail again."""
         self._log.exception(
             "internal error while handling a message from another host; please report it",
             [("peer", peer)],

@@ -1,4 +1,4 @@
-"""Counts that have risen lately, so that a warning goes when its cause goes."""
+"""Tracks which counters have increased recently, so that a warning ends after its cause does."""
 
 from __future__ import annotations
 
@@ -6,29 +6,29 @@ import time
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-#: How long an operator is told of a count that has risen.
+#: How long a warning is shown after its counter last increased.
 RECENT_S: Final = 60.0
 
-#: Whose messages or connections, and what became of them.
+#: The source of some messages or connections, and what happened to them.
 Key = tuple[str, str]
 
 
 class RecentCounts:
-    """Remembers when each count rose last."""
+    """Remembers when each counter last changed."""
 
     def __init__(self) -> None:
         self._counted: dict[Key, tuple[int, float]] = {}
 
-    def take(self, counts: Mapping[Key, int]) -> None:
-        """Take note of the totals as they are now."""
+    def update(self, counts: Mapping[Key, int]) -> None:
+        """Record the current totals."""
         now = time.monotonic()
         for what, count in counts.items():
             if count != self._counted.get(what, (0, 0.0))[0]:
                 self._counted[what] = (count, now)
 
     def __iter__(self) -> Iterator[tuple[str, str, int]]:
-        """Yield whose, what and the total, of those that rose lately."""
+        """Yield the source, the event and the total of each counter that increased recently."""
         since_s = time.monotonic() - RECENT_S
-        for (whose, what), (count, last_s) in sorted(self._counted.items()):
+        for (owner, what), (count, last_s) in sorted(self._counted.items()):
             if last_s >= since_s:
-                yield whose, what, count
+                yield owner, what, count

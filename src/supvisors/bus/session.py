@@ -1,7 +1,8 @@
-"""The half of the protocol between agents that is the same for every transport.
+"""The part of the protocol between agents that does not depend on the transport.
 
-Invariants: nothing of a cut or unknown peer is taken, and of no peer more than its allowance; what
-is not taken is counted under a reason; names that peers make up are never kept.
+Messages from unknown or disconnected peers, and messages above a peer's rate limit, are dropped and
+counted by reason. Names that are not those of peers are never stored, so a sender cannot fill the
+memory by inventing them.
 """
 
 from __future__ import annotations
@@ -13,9 +14,8 @@ from types import MappingProxyType
 
 import msgspec
 
-from supvisors.bus import NO_GUARD, Answered, NameGuard, PeerLists
-from supvisors.bus.allowance import Allowance
-from supvisors.bus.authors import is_own
+from supvisors.bus import NO_GUARD, NameGuard, ResponseCallback, SnapshotSource
+from supvisors.bus.authors import has_valid_author
 from supvisors.bus.codec import (
     ANSWER_BYTES_MAX,
     STREAM_BYTES_MAX,
@@ -25,6 +25,7 @@ from supvisors.bus.codec import (
     CallResultEnvelope,
     ClaimEnvelope,
     Codec,
+    DecisionEnvelope,
     Directed,
     Envelope,
     HeartbeatEnvelope,
@@ -39,71 +40,71 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
     TablePart,
-    VerdictEnvelope,
 )
 from supvisors.bus.heartbeat_cache import HeartbeatCache
 from supvisors.bus.stream import INBOX_RECORDS_MAX, StreamInbox, StreamOutbox
 from supvisors.bus.table_channel import TableChannel
+from supvisors.bus.token_bucket import TokenBucket
 from supvisors.core.inputs import (
-    BusFact,
+    BusInput,
     CallReceived,
     CallResultReceived,
     GroupRemoved,
     GroupsReset,
+    HistoryReceived,
     NameMessageReceived,
-    PastReceived,
     ProcessChanged,
     ReportsChanged,
     StreamRecord,
 )
 from supvisors.core.messages import (
+    EventHistory,
     Heartbeat,
+    HistoryQuery,
     HostLost,
     HostRecovered,
     HostSets,
     NameClaim,
     NameMessage,
-    Past,
-    PastWanted,
     TableMessage,
 )
 from supvisors.core.plausibility import (
     are_plausible,
     are_plausible_reports,
-    is_count,
+    is_plausible_counter,
     is_plausible_run,
-    is_stamp,
-    is_wait,
+    is_plausible_timestamp,
+    is_plausible_wait,
 )
 from supvisors.core.records import DesiredState
 
-#: Who sent it is not one of our peers.
+#: Stands for any sender that is not a known peer.
 UNKNOWN = ""
 #: The reason under which a machine counts the messages for the holder of its name.
 SUSPENDED = "this host's name belongs to another machine"
-#: What the first bytes of a beat have, and of no other envelope. Beats are taken whatever else a
-#: peer says: it lives. The rest is not even read when a peer has said too much.
-_BEAT_MARK = b'"kind":"tick"'
+#: Only a heartbeat has this in its first `_HEAD_BYTES`. Heartbeats are accepted even above the rate
+#: limit, because they show that the peer is alive. Other messages are then not decoded.
+_HEARTBEAT_MARK = b'"kind":"tick"'
 _HEAD_BYTES = 100
-#: Requests whose answers are waited for; the oldest one is given up for a new one.
+#: The limit of pending requests. Above it, the oldest request is abandoned.
 REQUESTS_MAX = 256
 
 
-def _no_line(_peer: str, _reason: str, _total: int) -> None:
-    """Say nothing of what is dropped."""
+def _ignore_drop(_peer: str, _reason: str, _total: int) -> None:
+    """Do not log dropped messages."""
 
 
 class BusSession:
-    """One agent's place between its core and the network.
+    """Converts the core's outputs to messages, and received messages to facts. Does no I/O.
 
     Args:
-        address: our own.
-        boot: identity of our agent.
+        address: this host's address.
+        boot: this agent's incarnation.
         peers: the other addresses.
-        lists: asked when a peer fetches.
-        codec: what we speak.
-        noticed: told peer, reason and total of each message that is dropped.
-        kept: how many records of each peer a third host can fetch here.
+        lists: returns a process snapshot when a peer fetches one.
+        codec: the codec to use, by default that of the current bus version.
+        noticed: called with the peer, the reason and the total for each dropped message.
+        inbox_size: how many records of each peer are buffered for third hosts to fetch.
         directors, names: as in `LocalAgent`.
     """
 
@@ -112,10 +113,10 @@ class BusSession:
         address: str,
         boot: str,
         peers: Sequence[str],
-        lists: PeerLists,
+        lists: SnapshotSource,
         codec: Codec | None = None,
-        noticed: Callable[[str, str, int], None] = _no_line,
-        kept: int = INBOX_RECORDS_MAX,
+        noticed: Callable[[str, str, int], None] = _ignore_drop,
+        inbox_size: int = INBOX_RECORDS_MAX,
         directors: Sequence[str] = (),
         names: NameGuard = NO_GUARD,
     ) -> None:
@@ -125,23 +126,25 @@ class BusSession:
         self._heartbeats = HeartbeatCache(self.codec)
         self._lists = lists
         self._names = names
-        self._noticed = noticed
-        self._kept = kept
+        self._on_drop = noticed
+        self._inbox_size = inbox_size
         self._outbox = StreamOutbox(boot)
-        self._inboxes = {peer: StreamInbox(peer, partial(self.drop, peer), kept) for peer in peers}
-        self._allowances = {peer: Allowance() for peer in peers}
+        self._inboxes = {
+            peer: StreamInbox(peer, partial(self.drop, peer), inbox_size) for peer in peers
+        }
+        self._allowances = {peer: TokenBucket() for peer in peers}
         self._cut: set[str] = set()
         self._table = TableChannel(directors, self.drop)
-        self._asks = 0
-        self._requests: dict[int, tuple[str, Answered]] = {}
+        self._request_number = 0
+        self._requests: dict[int, tuple[str, ResponseCallback]] = {}
         self._counts: dict[tuple[str, str], int] = {}
         self._version_errors: dict[str, str] = {}
 
-    # --- what was dropped ------------------------------------------------------------------
+    # Dropped messages
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
-        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
+        """The number of dropped messages, by peer ('' for an unknown sender) and reason."""
         return MappingProxyType(self._counts)
 
     @property
@@ -162,22 +165,23 @@ class BusSession:
         self.drop(peer, error.reason)
 
     def drop(self, peer: str, reason: str) -> None:
-        """Count a message of `peer` that changes nothing."""
+        """Count a dropped message from `peer`."""
         key = (peer if peer in self._inboxes or peer == self.address else UNKNOWN, reason)
-        self._counts[key] = total = self._counts.get(key, 0) + 1
-        self._noticed(*key, total)
+        total = self._counts.get(key, 0) + 1
+        self._counts[key] = total
+        self._on_drop(*key, total)
 
     def open(self, peer: str, data: bytes, local_ms: int) -> Envelope | None:
-        """Decode what `peer` sent; None when it is to be dropped, which is counted.
+        """Decode and check a message. If it must be dropped, count it and return None.
 
         Args:
-            local_ms: date of its arrival, in POSIX ms.
+            local_ms: the POSIX time of its arrival.
         """
         if not self.admit(peer):
             return None
-        is_allowed = self._allowances[peer].take(len(data), local_ms)
+        is_allowed = self._allowances[peer].consume(len(data), local_ms)
         try:
-            if is_allowed or _BEAT_MARK in data[:_HEAD_BYTES]:
+            if is_allowed or _HEARTBEAT_MARK in data[:_HEAD_BYTES]:
                 envelope = self._heartbeats.decode(peer, data)
                 if is_allowed or isinstance(envelope, HeartbeatEnvelope):
                     return self.screen(peer, envelope, local_ms)
@@ -188,17 +192,17 @@ class BusSession:
         return None
 
     def screen(self, peer: str, envelope: Envelope, local_ms: int) -> Envelope | None:
-        """Return what `peer` sent; None, and count it, when it cannot be so.
+        """Return the envelope if it is plausible and allowed; else count it and return None.
 
         Args:
-            local_ms: date of its arrival, in POSIX ms.
+            local_ms: the POSIX time of its arrival.
         """
         self._version_errors.pop(peer, None)
-        if self._names.is_suspended and not isinstance(envelope, VerdictEnvelope):
+        if self._names.is_suspended and not isinstance(envelope, DecisionEnvelope):
             self.drop(peer, SUSPENDED)
         elif not _is_plausible(envelope, local_ms * 1_000_000):
             self.drop(peer, "a counter or timestamp is too far in the future")
-        elif not is_own(peer, envelope):
+        elif not has_valid_author(peer, envelope):
             self.drop(
                 peer,
                 "the sender claimed that a command or an operator's request came from another host",
@@ -208,7 +212,7 @@ class BusSession:
         return None
 
     def admit(self, peer: str) -> bool:
-        """Tell whether anything of `peer` is taken; if not, count what it sent."""
+        """Return whether messages from `peer` are accepted. If not, count a dropped message."""
         if peer not in self._inboxes:
             self.drop(peer, "unknown sender")
         elif peer in self._cut:
@@ -217,19 +221,19 @@ class BusSession:
             return True
         return False
 
-    # --- out -------------------------------------------------------------------------------
+    # Sending
 
     def tick(self, heartbeat: Heartbeat, sent_ms: int) -> bytes:
-        """Return our beat as every peer gets it."""
+        """Encode this agent's heartbeat."""
         return self.codec.encode(
             HeartbeatEnvelope(self._outbox.boot, self._outbox.seq, sent_ms, heartbeat)
         )
 
-    def short_tick(self, heartbeat: Heartbeat, sent_ms: int) -> bytes:
-        """Return our beat as members get it: without our stream, and without other members."""
-        said = replace(
+    def short_heartbeat(self, heartbeat: Heartbeat, sent_ms: int) -> bytes:
+        """Encode the heartbeat for members, which omits the stream position and other members."""
+        short = replace(
             heartbeat,
-            heard=(),
+            reachable=(),
             running=(),
             late=(),
             unknown=(),
@@ -238,18 +242,18 @@ class BusSession:
             absences=(),
             absences_sum=0,
             roster=None,
-            troubles=(),
-            witness="",
+            warnings=(),
+            probe_secret="",
         )
-        return self.codec.encode(HeartbeatEnvelope(self._outbox.boot, 0, sent_ms, said))
+        return self.codec.encode(HeartbeatEnvelope(self._outbox.boot, 0, sent_ms, short))
 
     def record(self, record: StreamRecord) -> bytes | None:
-        """Append to our stream; return what every peer gets.
+        """Append a record to this agent's stream, and return it encoded.
 
         Returns:
-            None for a record that is too long to be sent: peers miss it and fetch the list.
+            None if the record is too long to send. Peers then detect a gap and fetch a snapshot.
         """
-        assert _is_of(self.address, record), record
+        assert _may_report(self.address, record), record
         seq = self._outbox.append(record)
         data = self.codec.encode(RecordEnvelope(self._outbox.boot, seq, record))
         if len(data) <= STREAM_BYTES_MAX:
@@ -260,50 +264,50 @@ class BusSession:
     def ask(
         self, address: str, boot: str, whole: bool, peer: str, had: HostSets | None = None
     ) -> bytes:
-        """Return the request for the stream of `address` that `peer` gets."""
+        """Encode a request to `peer` for the stream of `address`."""
         assert peer in self._inboxes, f"{peer} is no peer"
-        self._asks += 1
-        after = self._inboxes[address].ask(self._asks, peer, boot, whole)
-        return self.codec.encode(StreamRequest(self._asks, address, boot, after, had))
+        self._request_number += 1
+        after = self._inboxes[address].ask(self._request_number, peer, boot, whole)
+        return self.codec.encode(StreamRequest(self._request_number, address, boot, after, had))
 
     def table_parts(self, message: TableMessage, bytes_max: int) -> list[bytes]:
         """Return a table message as envelopes of at most `bytes_max` bytes."""
         return [self.codec.encode(part) for part in self._table.split(message, bytes_max)]
 
     def name_message(self, message: NameMessage) -> bytes:
-        """Return a claim or a verdict as an envelope."""
+        """Encode a claim to a host name, or the decision about one."""
         if isinstance(message, NameClaim):
             return self.codec.encode(ClaimEnvelope(message))
-        return self.codec.encode(VerdictEnvelope(message))
+        return self.codec.encode(DecisionEnvelope(message))
 
-    def ask_past(self, wanted: PastWanted) -> bytes:
-        """Return the request for events of the past."""
+    def ask_past(self, wanted: HistoryQuery) -> bytes:
+        """Encode a request for past events."""
         return self.codec.encode(PastRequest(wanted))
 
-    def past(self, past: Past) -> bytes:
-        """Return the answer to such a request."""
+    def past(self, past: EventHistory) -> bytes:
+        """Encode the response to a request for past events."""
         return self.codec.encode(PastReply(past))
 
-    def request(self, peer: str, request: bytes, answered: Answered) -> bytes:
-        """Return a request for the `serve` of a peer, and wait for its answer."""
-        self._asks += 1
-        self._requests[self._asks] = peer, answered
+    def request(self, peer: str, request: bytes, answered: ResponseCallback) -> bytes:
+        """Encode a request for a peer's `LocalAgent.serve`, and register its callback."""
+        self._request_number += 1
+        self._requests[self._request_number] = peer, answered
         if len(self._requests) > REQUESTS_MAX:
             del self._requests[next(iter(self._requests))]
-        return self.codec.encode(RelayRequest(self._asks, msgspec.Raw(request)))
+        return self.codec.encode(RelayRequest(self._request_number, msgspec.Raw(request)))
 
     def reply(self, request: RelayRequest, answer: bytes) -> bytes:
-        """Return the answer to such a request."""
+        """Encode the response to a `RelayRequest`."""
         return self.codec.encode(RelayReply(request.number, msgspec.Raw(answer)))
 
-    # --- in --------------------------------------------------------------------------------
+    # Receiving
 
-    def take_broadcast(self, peer: str, envelope: Envelope, local_ms: int) -> list[BusFact]:
-        """Take what `peer` told everybody; return the facts.
+    def handle_broadcast(self, peer: str, envelope: Envelope, local_ms: int) -> list[BusInput]:
+        """Handle a broadcast message, and return the resulting facts.
 
         Args:
-            peer: the sender, a peer that we hear.
-            local_ms: date of its arrival, in POSIX ms.
+            peer: the sender, which `admit` has accepted.
+            local_ms: the POSIX time of its arrival.
         """
         inbox = self._inboxes[peer]
         match envelope:
@@ -314,9 +318,9 @@ class BusSession:
                     return [NameMessageReceived(peer, NameClaim(heartbeat.machine))]
                 return inbox.tick(boot, seq, sent_ms, heartbeat, local_ms)
             case TablePart():
-                return self.take_table_part(peer, envelope, local_ms)
+                return self.handle_table_part(peer, envelope, local_ms)
             case RecordEnvelope(boot, seq, record):
-                if _is_of(peer, record):
+                if _may_report(peer, record):
                     return inbox.record(boot, seq, record)
                 self.drop(
                     peer,
@@ -327,12 +331,12 @@ class BusSession:
                 self.drop(peer, "unexpected message type")
         return []
 
-    def take_table_part(self, peer: str, part: TablePart, local_ms: int) -> list[BusFact]:
-        """Take a part of a table message; return the message if it is complete."""
-        return self._table.take(peer, part, local_ms * 1_000_000)
+    def handle_table_part(self, peer: str, part: TablePart, local_ms: int) -> list[BusInput]:
+        """Handle a part of a table message, and return the message if it is complete."""
+        return self._table.handle_part(peer, part, local_ms * 1_000_000)
 
-    def take_request(self, peer: str, envelope: Envelope) -> bytes | None:
-        """Take a request of a peer that we hear; return the answer, None for no answer."""
+    def handle_request(self, peer: str, envelope: Envelope) -> bytes | None:
+        """Return the response to an admitted peer's fetch, or None if the request is invalid."""
         if not isinstance(envelope, StreamRequest):
             self.drop(peer, "unexpected message type")
         elif envelope.address != self.address and envelope.address not in self._inboxes:
@@ -341,27 +345,28 @@ class BusSession:
             return self._answer(envelope)
         return None
 
-    def take_directed(self, peer: str, envelope: Directed) -> BusFact:
-        """Take a call, or the outcome of a call, of a peer that we hear; return the fact.
+    def handle_directed(self, peer: str, envelope: Directed) -> BusInput:
+        """Return the fact for a call, call result or name message from an admitted peer.
 
-        A peer that repeats a call lacks its answer: the core knows which calls it has answered.
+        Repeated calls are passed on too, because the caller has not received the result. The core
+        knows which calls it has already executed.
         """
         match envelope:
             case CallEnvelope(call):
                 return CallReceived(peer, call)
             case CallResultEnvelope(answer):
                 return CallResultReceived(peer, answer)
-            case ClaimEnvelope(message) | VerdictEnvelope(message):
+            case ClaimEnvelope(message) | DecisionEnvelope(message):
                 return NameMessageReceived(peer, message)
 
-    def take_reply(self, peer: str, envelope: Envelope) -> list[BusFact]:
-        """Take an answer of a peer that we hear; return the facts."""
+    def handle_reply(self, peer: str, envelope: Envelope) -> list[BusInput]:
+        """Handle a response from an admitted peer, and return the resulting facts."""
         if isinstance(envelope, PastReply):
-            return [PastReceived(peer, envelope.past)]
-        if isinstance(envelope, VerdictEnvelope):
-            return [self.take_directed(peer, envelope)]
+            return [HistoryReceived(peer, envelope.past)]
+        if isinstance(envelope, DecisionEnvelope):
+            return [self.handle_directed(peer, envelope)]
         if isinstance(envelope, RelayReply):
-            self._take_relayed(peer, envelope)
+            self._handle_relay_reply(peer, envelope)
             return []
         if not isinstance(envelope, Answer):
             self.drop(peer, "unexpected message type")
@@ -376,10 +381,10 @@ class BusSession:
             case NothingYet(number):
                 return inbox.no_answer(number, peer)
             case SnapshotReply(number, _, boot, seq, peer_list):
-                return inbox.take_snapshot(number, peer, boot, seq, peer_list)
+                return inbox.handle_snapshot(number, peer, boot, seq, peer_list)
             case RecordsReply(number, address, boot, after, records):
-                if all(_is_of(address, record) for record in records):
-                    return inbox.take_records(number, peer, boot, after, records)
+                if all(_may_report(address, record) for record in records):
+                    return inbox.handle_records(number, peer, boot, after, records)
                 self.drop(
                     peer,
                     "the message claims to report on one host, but contains an event of another "
@@ -387,14 +392,14 @@ class BusSession:
                 )
         return []
 
-    def _take_relayed(self, peer: str, reply: RelayReply) -> None:
+    def _handle_relay_reply(self, peer: str, reply: RelayReply) -> None:
         if reply.number in self._requests and self._requests[reply.number][0] == peer:
             self._requests.pop(reply.number)[1](bytes(reply.data))
         else:
             self.drop(peer, "late response")
 
     def _answer(self, ask: StreamRequest) -> bytes:
-        for answer_for in (self._records_for, self._list_for):
+        for answer_for in (self._records_for, self._snapshot_for):
             if (answer := answer_for(ask)) is not None:
                 data = self.codec.encode(answer)
                 if len(data) <= ANSWER_BYTES_MAX:
@@ -411,21 +416,21 @@ class BusSession:
             return None
         return RecordsReply(ask.number, ask.address, ask.boot, ask.after, records)
 
-    def _list_for(self, ask: StreamRequest) -> SnapshotReply | None:
+    def _snapshot_for(self, ask: StreamRequest) -> SnapshotReply | None:
         boot = self._outbox.boot
         seq = self._outbox.seq
         if ask.address != self.address:
             inbox = self._inboxes[ask.address]
-            if inbox.listed_seq is None:
+            if inbox.delivered_seq is None:
                 return None
             boot = inbox.boot
-            seq = inbox.listed_seq
+            seq = inbox.delivered_seq
         peer_list = self._lists(ask.address, ask.had)
         if peer_list is None:
             return None
         return SnapshotReply(ask.number, ask.address, boot, seq, peer_list)
 
-    # --- links -----------------------------------------------------------------------------
+    # Peers
 
     def __contains__(self, peer: str) -> bool:
         return peer in self._inboxes
@@ -434,9 +439,9 @@ class BusSession:
         return len(self._inboxes)
 
     def add(self, peer: str) -> None:
-        """Take what an address sends that is new, as if nothing was ever heard under its name."""
-        self._inboxes[peer] = StreamInbox(peer, partial(self.drop, peer), self._kept)
-        self._allowances[peer] = Allowance()
+        """Accept messages from a new peer, and discard any earlier state under its name."""
+        self._inboxes[peer] = StreamInbox(peer, partial(self.drop, peer), self._inbox_size)
+        self._allowances[peer] = TokenBucket()
         self._cut.discard(peer)
 
     def set_directors(self, names: Sequence[str]) -> None:
@@ -444,51 +449,61 @@ class BusSession:
         self._table.set_directors(names)
 
     def cut(self, peer: str) -> None:
-        """Take nothing of `peer`, nor of its stream from others, until `join`."""
+        """Drop messages from `peer`, and its records sent by other hosts, until `join`."""
         self._cut.add(peer)
         if peer in self._inboxes:  # a host that cannot be linked yet has none
             self._inboxes[peer].forget()
 
     def join(self, peer: str) -> None:
-        """Take what `peer` sends again, from its list on."""
+        """Accept messages from `peer` again. Its stream resumes with a snapshot."""
         self._cut.discard(peer)
 
     def is_cut(self, peer: str) -> bool:
-        """Tell whether nothing of `peer` is taken."""
+        """Return whether `peer` was disconnected with `cut`."""
         return peer in self._cut
 
 
-def _is_of(address: str, record: StreamRecord) -> bool:
-    """Tell whether `address` may tell this record: of others it says what becomes of them."""
+def _may_report(address: str, record: StreamRecord) -> bool:
+    """Return whether a record may appear in the stream of `address`.
+
+    A host may report the loss or recovery of any host, and desired state, but only its own process
+    events.
+    """
     if isinstance(record, HostLost | HostRecovered | DesiredState):
         return True
     return record.address == address
 
 
 def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
-    """Tell whether numbers that only rise leave room above them."""
+    """Return whether all counters and timestamps are low enough for later ones to exceed them."""
     match envelope:
         case HeartbeatEnvelope(heartbeat=heartbeat):
-            if heartbeat.ending is not None and not is_stamp(
+            if heartbeat.ending is not None and not is_plausible_timestamp(
                 heartbeat.ending.cause.timestamp, wall_ns
             ):
                 return False
-            if heartbeat.directors is not None and not is_stamp(heartbeat.directors.stamp, wall_ns):
+            if heartbeat.directors is not None and not is_plausible_timestamp(
+                heartbeat.directors.stamp, wall_ns
+            ):
                 return False
             epoch = heartbeat.vote.epoch if heartbeat.vote is not None else 0
-            counts = is_count(max(epoch, heartbeat.obeyed), wall_ns) and is_wait(heartbeat.grace_s)
+            counts = is_plausible_counter(
+                max(epoch, heartbeat.followed_epoch), wall_ns
+            ) and is_plausible_wait(heartbeat.grace_s)
             if not heartbeat.fences and not heartbeat.absences:  # as in nearly every heartbeat
                 return counts
             return counts and are_plausible((*heartbeat.fences, *heartbeat.absences), wall_ns)
         case CallEnvelope(call):
             if call.run is not None and not is_plausible_run(call.run, wall_ns):
                 return False
-            return are_plausible(call.desired, wall_ns) and is_wait(call.timeout_s)
+            return are_plausible(call.desired, wall_ns) and is_plausible_wait(call.timeout_s)
         case SnapshotReply(peer_list=peer_list):
             return (
                 are_plausible((*peer_list.desired, *peer_list.roster), wall_ns)
-                and is_stamp(peer_list.timestamp, wall_ns)
-                and all(is_stamp(each.stopped_at, wall_ns) for each in peer_list.locations)
+                and is_plausible_timestamp(peer_list.timestamp, wall_ns)
+                and all(
+                    is_plausible_timestamp(each.stopped_at, wall_ns) for each in peer_list.locations
+                )
                 and are_plausible_reports(peer_list.reports, wall_ns)
                 and all(_is_plausible_record(record, wall_ns) for record in peer_list.recent)
             )

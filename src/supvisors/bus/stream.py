@@ -1,8 +1,9 @@
-"""Both ends of a stream of records, without the network between them.
+"""The sending and receiving ends of an agent's stream of records. This module does no I/O.
 
-Invariants: what an inbox tells of one stream `(address, agent boot)` is a list, then the
-records after it in order and once; a hole is told once, before what follows it; a boot that
-was left never comes back; both ends are bounded.
+A stream is identified by an address and the incarnation (`boot`) of its agent. An inbox delivers a
+snapshot first, and then each later record exactly once and in order. It reports a gap once, before
+the records that follow the gap. A late message from a replaced incarnation never makes the inbox
+switch back. The memory use of both ends is bounded.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from supvisors.core.inputs import (
-    BusFact,
+    BusInput,
     HeartbeatReceived,
     PeerSnapshot,
     SnapshotReceived,
@@ -22,24 +23,25 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import Heartbeat
 
-#: Records of our own that a peer can fetch; before them it gets the list.
+#: How many of this agent's records a peer can fetch. A peer that is further behind gets a snapshot.
 OUTBOX_RECORDS_MAX: Final = 2000
-#: Records of a peer that a third host can fetch here.
+#: How many records of each peer are buffered for third hosts to fetch.
 INBOX_RECORDS_MAX: Final = 200
-#: The same at a director of members: as many of each of a thousand would double its memory.
+#: The lower limit on a director, where 200 records for each of 1,000 members would double its
+#: memory.
 MEMBER_RECORDS_MAX: Final = 20
-#: Records that wait for an earlier one or for the list.
+#: How many records may wait for a missing earlier record or for a snapshot.
 EARLY_RECORDS_MAX: Final = 500
-#: Boots of dead agents that are remembered for each peer.
-LEFT_MAX: Final = 8
-#: Requests under way for one peer; the core asks again before it has as many.
-ASKS_MAX: Final = 8
-#: Beats in a row that a boot needs which we never met and which speaks from the past.
-DOUBTS: Final = 3
+#: How many replaced incarnations are remembered for each peer.
+PAST_BOOTS_MAX: Final = 8
+#: The limit of pending fetches for one peer's stream. Above it, the oldest is abandoned.
+PENDING_FETCHES_MAX: Final = 8
+#: The consecutive heartbeats that confirm a doubtful incarnation; see `_accept_successor`.
+CONFIRMING_HEARTBEATS: Final = 3
 
 
 class _Ring:
-    """The last records of a stream, and the number of the last one."""
+    """A ring buffer with the latest records of a stream. `seq` is the number of the last one."""
 
     def __init__(self, size: int) -> None:
         self.seq = 0
@@ -54,7 +56,7 @@ class _Ring:
         self._records.append(record)
 
     def after(self, seq: int) -> tuple[StreamRecord, ...] | None:
-        """Return the records after `seq`, None when one of them is gone."""
+        """Return the records after `seq`, or None if some of them are no longer buffered."""
         count = self.seq - seq
         if count > len(self._records):
             return None
@@ -62,11 +64,11 @@ class _Ring:
 
 
 class StreamOutbox:
-    """Our stream: numbers our records from 1 and keeps the last ones.
+    """This agent's stream. It numbers the records from 1, and buffers the latest ones.
 
     Args:
-        boot: identity of our agent.
-        size: how many records are kept.
+        boot: this agent's incarnation.
+        size: how many records are buffered.
     """
 
     def __init__(self, boot: str, size: int = OUTBOX_RECORDS_MAX) -> None:
@@ -79,22 +81,22 @@ class StreamOutbox:
         return self._ring.seq
 
     def append(self, record: StreamRecord) -> int:
-        """Take a record; return its number."""
+        """Add a record, and return its number."""
         self._ring.append(record)
         return self._ring.seq
 
     def after(self, boot: str, seq: int) -> tuple[StreamRecord, ...] | None:
-        """Return the records after `seq`, None when they are gone or the boot is not ours."""
+        """Return the records after `seq`; None if they are gone or `boot` is not this agent's."""
         return self._ring.after(seq) if boot == self.boot else None
 
 
 class StreamInbox:
-    """The receiving end for one peer: its heartbeats, and the stream of its agent.
+    """Receives the heartbeats and records of one peer, and puts the records in order.
 
     Args:
         address: the peer.
-        dropped: told a reason for each message that changes nothing.
-        size: how many told records are kept for a third host.
+        dropped: called with the reason for each dropped message.
+        size: how many delivered records are buffered for third hosts to fetch.
         early_max: how many records may wait for an earlier one.
     """
 
@@ -109,99 +111,106 @@ class StreamInbox:
         self.boot = ""
         self._dropped = dropped
         self._early_max = early_max
-        self._left: deque[str] = deque(maxlen=LEFT_MAX)
-        #: The boot is known from the peer itself, not from a third host alone.
+        self._past_boots: deque[str] = deque(maxlen=PAST_BOOTS_MAX)
+        #: Whether the peer itself has confirmed `boot`, and not only a third host.
         self._is_first_hand = False
-        self._beat_number = -1
+        self._heartbeat_number = -1
         self._sent_ms = 0
-        self._doubt = ("", -1, 0)  # boot, number of its last beat, how many beats
+        # An unconfirmed incarnation, the number of its last heartbeat, and its heartbeat count.
+        self._candidate = ("", -1, 0)
         self._delivered = _Ring(size)
-        self._asks: dict[int, str] = {}
-        self.forget()
+        self._fetches: dict[int, str] = {}
+        self._has_snapshot = False
+        self._awaits_snapshot = False
+        self._early: dict[int, StreamRecord] = {}
+        self._known_seq = 0  # the highest record number that is known to exist
+        self._missed_after: int | None = None  # the position of the gap that was reported last
 
     def forget(self) -> None:
-        """Follow nothing until the list was fetched again. Boots that were left stay known."""
-        self._is_listed = False
-        self._awaits_list = False
+        """Deliver no records until the next snapshot. Replaced incarnations stay known."""
+        self._has_snapshot = False
+        self._awaits_snapshot = False
         self._delivered.restart(0)
-        self._early: dict[int, StreamRecord] = {}
-        self._known_seq = 0  # the highest number that we heard of
-        self._missed_after: int | None = None  # where the hole is that was told last
-        self._asks.clear()
+        self._early = {}
+        self._known_seq = 0
+        self._missed_after = None
+        self._fetches.clear()
 
-    # --- what the peer says by itself ------------------------------------------------------
+    # Broadcasts
 
     def tick(
         self, boot: str, last_seq: int, sent_ms: int, heartbeat: Heartbeat, local_ms: int
-    ) -> list[BusFact]:
-        """Take a beat, whose agent had told `last_seq` records; return the facts."""
+    ) -> list[BusInput]:
+        """Handle a heartbeat that was sent after record `last_seq`, and return the facts."""
         if boot != self.boot:
             if not self._accept_successor(boot, sent_ms, heartbeat.number):
                 return []
             if self._is_first_hand:
-                self._left.append(self.boot)
+                self._past_boots.append(self.boot)
             self._follow(boot)
-        elif heartbeat.number <= self._beat_number:
+        elif heartbeat.number <= self._heartbeat_number:
             self._dropped("late heartbeat")
             return []
         self._is_first_hand = True
-        self._doubt = ("", -1, 0)
-        self._beat_number = heartbeat.number
+        self._candidate = ("", -1, 0)
+        self._heartbeat_number = heartbeat.number
         self._sent_ms = sent_ms
         self._known_seq = max(self._known_seq, last_seq)
         return [
             HeartbeatReceived(self.address, sent_ms, local_ms, boot, heartbeat),
-            *self._settle(),
+            *self._deliver_ready(),
         ]
 
     def _accept_successor(self, boot: str, sent_ms: int, number: int) -> bool:
-        """Tell whether the agent that says it is `boot` follows the one that we know.
+        """Return whether the incarnation `boot` replaces the current one.
 
-        A late beat of a dead agent that we never met would make us leave the living one for
-        ever. It gives itself away by its date. As a clock may have been set back, dates decide
-        only until such a boot has beaten alone for some time.
+        A delayed heartbeat from a dead incarnation that this agent never saw must not replace the
+        live one. Its older timestamp reveals it. But the peer's clock may have been set back, so
+        such an incarnation is accepted after `CONFIRMING_HEARTBEATS` heartbeats without one from
+        the current incarnation in between.
 
-        An agent that outlived its supervisord may still beat when its successor has begun, and be
-        taken for the later one. So a boot that was left counts again when it goes on alone.
+        An agent that outlived its supervisord may still send heartbeats after its successor has
+        started, and be mistaken for the newer one. A replaced incarnation is therefore accepted
+        again under the same condition.
         """
         is_later = sent_ms > self._sent_ms
-        is_left = boot in self._left
-        if is_left and not is_later:
+        is_past = boot in self._past_boots
+        if is_past and not is_later:
             self._dropped("sent before the agent restarted")
             return False
-        if not is_left and (is_later or not self._is_first_hand):
+        if not is_past and (is_later or not self._is_first_hand):
             return True
-        doubtful, last, count = self._doubt
-        if boot != doubtful:
+        candidate, last, count = self._candidate
+        if boot != candidate:
             last = -1
             count = 0
         if number > last:
-            self._doubt = (boot, number, count + 1)
-        if self._doubt[2] >= DOUBTS:
-            if is_left:
-                self._left.remove(boot)
+            self._candidate = (boot, number, count + 1)
+        if self._candidate[2] >= CONFIRMING_HEARTBEATS:
+            if is_past:
+                self._past_boots.remove(boot)
             return True
-        self._dropped("sent before the agent restarted" if is_left else "unconfirmed agent restart")
+        self._dropped("sent before the agent restarted" if is_past else "unconfirmed agent restart")
         return False
 
     def _follow(self, boot: str) -> None:
-        asks = dict(self._asks)  # the answers may be those of the new agent
+        asks = dict(self._fetches)  # the pending responses may come from the new agent
         self.forget()
-        self._asks = asks
+        self._fetches = asks
         self.boot = boot
-        self._beat_number = -1
+        self._heartbeat_number = -1
         self._is_first_hand = False
 
-    def record(self, boot: str, seq: int, record: StreamRecord) -> list[BusFact]:
-        """Take a record of the stream; return the facts."""
+    def record(self, boot: str, seq: int, record: StreamRecord) -> list[BusInput]:
+        """Handle a broadcast record, and return the facts."""
         if boot != self.boot:
             self._dropped(
                 "sent before the agent restarted"
-                if boot in self._left
+                if boot in self._past_boots
                 else "from an unknown agent process"
             )
             return []
-        if seq in self._early or (self._is_listed and seq <= self._delivered.seq):
+        if seq in self._early or (self._has_snapshot and seq <= self._delivered.seq):
             self._dropped("duplicate")
             return []
         self._known_seq = max(self._known_seq, seq)
@@ -211,110 +220,112 @@ class StreamInbox:
             self._dropped(
                 "too many messages were waiting for an earlier message that has not arrived"
             )
-        return self._settle()
+        return self._deliver_ready()
 
-    # --- fetches ---------------------------------------------------------------------------
+    # Fetches
 
     def ask(self, number: int, peer: str, boot: str, whole: bool) -> int | None:
-        """Note that `peer` is being asked; return after which record, None for the list.
+        """Register a fetch from `peer`, and return the value for `StreamRequest.after`.
 
-        When the list of a stream that we follow is wanted, its records wait for it.
+        If a snapshot of the current stream is requested, new records wait until it arrives.
         """
-        follows = self._is_listed and boot == self.boot
-        self._awaits_list = follows and whole
-        while len(self._asks) >= ASKS_MAX:
-            del self._asks[next(iter(self._asks))]
-        self._asks[number] = peer
+        follows = self._has_snapshot and boot == self.boot
+        self._awaits_snapshot = follows and whole
+        while len(self._fetches) >= PENDING_FETCHES_MAX:
+            del self._fetches[next(iter(self._fetches))]
+        self._fetches[number] = peer
         return self._delivered.seq if follows and not whole else None
 
-    def no_answer(self, number: int, peer: str) -> list[BusFact]:
-        """Take the answer that there is nothing to answer with yet."""
+    def no_answer(self, number: int, peer: str) -> list[BusInput]:
+        """Handle a `NothingYet` response, and return the facts."""
         if self._close_request(number, peer):
-            self._awaits_list = False
-        return self._settle()
+            self._awaits_snapshot = False
+        return self._deliver_ready()
 
-    def take_snapshot(
+    def handle_snapshot(
         self, number: int, peer: str, boot: str, seq: int, peer_list: PeerSnapshot
-    ) -> list[BusFact]:
-        """Take a list that is true at record `seq`, told by `peer`; return the facts."""
+    ) -> list[BusInput]:
+        """Handle a snapshot from `peer` that covers records up to `seq`; return the facts."""
         if not self._close_request(number, peer):
             return []
         if boot != self.boot:
-            if peer == self.address or boot in self._left:
+            if peer == self.address or boot in self._past_boots:
                 self._dropped(
                     "sent before the agent restarted"
-                    if boot in self._left
+                    if boot in self._past_boots
                     else "from an unknown agent process"
                 )
                 return []
             self._follow(boot)
-        self._awaits_list = False
-        if self._is_listed and seq < self._delivered.seq:
+        self._awaits_snapshot = False
+        if self._has_snapshot and seq < self._delivered.seq:
             self._dropped("late response")
-            return self._settle()
-        advances = not self._is_listed or seq > self._delivered.seq
-        held = self._deliver(up_to=seq) if self._is_listed else []  # no list has the end of a plan
-        self._is_listed = True
+            return self._deliver_ready()
+        advances = not self._has_snapshot or seq > self._delivered.seq
+        # Deliver buffered records first, because a snapshot does not contain all their information.
+        held = self._deliver(up_to=seq) if self._has_snapshot else []
+        self._has_snapshot = True
         self._missed_after = None
         self._delivered.restart(seq)
-        self._let_go(keeps_later=advances)
-        return [*held, SnapshotReceived(self.address, boot, peer_list), *self._settle()]
+        self._discard_obsolete(keeps_later=advances)
+        return [*held, SnapshotReceived(self.address, boot, peer_list), *self._deliver_ready()]
 
-    def take_records(
+    def handle_records(
         self, number: int, peer: str, boot: str, after: int, records: Sequence[StreamRecord]
-    ) -> list[BusFact]:
-        """Take the records after `after`, told by `peer`; return the facts."""
+    ) -> list[BusInput]:
+        """Handle a response from `peer` with the records after `after`; return the facts."""
         if not self._close_request(number, peer):
             return []
-        if boot != self.boot or not self._is_listed or after > self._delivered.seq:
+        if boot != self.boot or not self._has_snapshot or after > self._delivered.seq:
             self._dropped("late response")
             return []
         fresh = records[self._delivered.seq - after :]
         self._early.update(enumerate(fresh, self._delivered.seq + 1))
         self._missed_after = None
-        self._let_go(keeps_later=bool(fresh))
-        return self._settle()
+        self._discard_obsolete(keeps_later=bool(fresh))
+        return self._deliver_ready()
 
     def after(self, boot: str, seq: int) -> tuple[StreamRecord, ...] | None:
-        """Return the told records after `seq`, for a third host; None when we cannot."""
-        return self._delivered.after(seq) if self._is_listed and boot == self.boot else None
+        """Return the delivered records after `seq` for a third host, or None if unavailable."""
+        return self._delivered.after(seq) if self._has_snapshot and boot == self.boot else None
 
     @property
-    def listed_seq(self) -> int | None:
-        """Number of the record up to which all was told, None when nothing was."""
-        return self._delivered.seq if self._is_listed else None
+    def delivered_seq(self) -> int | None:
+        """The number of the last delivered record, or None before the first snapshot."""
+        return self._delivered.seq if self._has_snapshot else None
 
     def _close_request(self, number: int, peer: str) -> bool:
-        if self._asks.get(number) != peer:
+        if self._fetches.get(number) != peer:
             self._dropped("late response")
             return False
-        for older in [ask for ask in self._asks if ask <= number]:
-            del self._asks[older]
+        for older in [ask for ask in self._fetches if ask <= number]:
+            del self._fetches[older]
         return True
 
-    # --- what follows from it --------------------------------------------------------------
+    # Delivery
 
-    def _let_go(self, keeps_later: bool) -> None:
-        """Drop what an answer made void.
+    def _discard_obsolete(self, keeps_later: bool) -> None:
+        """Discard the buffered records that a response has made obsolete.
 
-        Without an advance the peer does not have what it announced. Then the next tick shall
-        show the hole again, and not this answer: it would be asked without a pause.
+        If the response brought nothing new, the peer lacks the records that it announced, and the
+        later records are discarded too. The gap is then reported again at the next heartbeat.
+        Reporting it now would make the core repeat the request without a pause.
         """
         delivered = self._delivered.seq
         self._early = {s: r for s, r in self._early.items() if keeps_later and s > delivered}
         self._known_seq = max(self._early, default=delivered)
 
-    def _deliver(self, up_to: int) -> list[BusFact]:
-        """Tell the records that follow without a hole, as far as a number."""
-        facts: list[BusFact] = []
+    def _deliver(self, up_to: int) -> list[BusInput]:
+        """Deliver the buffered records that follow without a gap, up to number `up_to`."""
+        facts: list[BusInput] = []
         while (seq := self._delivered.seq + 1) <= up_to and seq in self._early:
             self._delivered.append(record := self._early.pop(seq))
             facts.append(StreamRecordReceived(self.address, self.boot, record))
         return facts
 
-    def _settle(self) -> list[BusFact]:
-        """Tell the records whose turn it is, and a hole that was not told yet."""
-        if not self._is_listed or self._awaits_list:
+    def _deliver_ready(self) -> list[BusInput]:
+        """Deliver the records that are next in order, and report a new gap if there is one."""
+        if not self._has_snapshot or self._awaits_snapshot:
             return []
         facts = self._deliver(up_to=self._delivered.seq + len(self._early))
         delivered = self._delivered.seq

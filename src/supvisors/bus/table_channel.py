@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Final
 
-from supvisors.bus.codec import ASK_BYTES_MAX, TablePart
+from supvisors.bus.codec import REQUEST_BYTES_MAX, TablePart
 from supvisors.bus.validation import InvalidValueError, check_table_message
-from supvisors.core.inputs import BusFact, TableMessageReceived
+from supvisors.core.inputs import BusInput, TableMessageReceived
 from supvisors.core.messages import TableFetch, TableMessage
 from supvisors.storage.table_format import TableFormatError, decode_message, encode_message
 
@@ -17,15 +17,15 @@ ENVELOPE_BYTES: Final = 256
 MESSAGE_BYTES_MAX: Final = 16 * 1024 * 1024
 #: The incomplete messages that are kept. The core repeats a request whose response is dropped.
 INCOMPLETE_MAX: Final = 4
-#: The longest JSON of a host that is no director, which may only fetch the table.
+#: The limit of the JSON from a host that is not a director, which may only fetch the table.
 FETCH_BYTES_MAX: Final = 8192
 
 
 class TableChannel:
-    """One agent's end of the table messages.
+    """Splits outgoing table messages, and reassembles and validates incoming ones.
 
     Args:
-        directors: the hosts that may send all of them; empty for all hosts.
+        directors: the hosts that may send any table message; empty for all hosts.
         drop: is called with the peer and the reason for each dropped message.
     """
 
@@ -42,7 +42,7 @@ class TableChannel:
     def split(self, message: TableMessage, bytes_max: int) -> list[TablePart]:
         """Return the parts of a message, each of which is at most `bytes_max` long when encoded."""
         data = encode_message(message)
-        size = (min(bytes_max, ASK_BYTES_MAX) - ENVELOPE_BYTES) * 3 // 4  # base64
+        size = (min(bytes_max, REQUEST_BYTES_MAX) - ENVELOPE_BYTES) * 3 // 4  # base64
         starts = range(0, len(data), size)
         self._count += 1
         return [
@@ -50,7 +50,7 @@ class TableChannel:
             for index, start in enumerate(starts)
         ]
 
-    def take(self, peer: str, part: TablePart, wall_ns: int) -> list[BusFact]:
+    def handle_part(self, peer: str, part: TablePart, wall_ns: int) -> list[BusInput]:
         """Return the message that this part completes, if there is one and it is valid."""
         try:
             if not self._directors or peer in self._directors:
@@ -84,7 +84,7 @@ class TableChannel:
 
 
 class _NotDirectorError(Exception):
-    """A host that is no director sent something else than a fetch."""
+    """A host that is not a director sent a message other than a fetch."""
 
 
 def _decode_fetch(part: TablePart) -> TableFetch:

@@ -1,1 +1,1 @@
-"""The state that an agent keeps over restarts, in `state_dir`."""
+"""The files in `state_dir`, which preserve an agent's state across restarts."""

@@ -1,8 +1,8 @@
-"""The registers of a running agent, kept as well as the disk allows.
+"""Saves records in a thread, so that a slow or failing disk does not stop the agent.
 
-Invariants: a disk that works has the registers before `save` returns. One that hangs holds up the
-loop once, for `PATIENCE_S`. Heartbeats must not wait for it, or the peers would take the host for
-lost. A failed write is retried until the disk has the registers that were saved last.
+With a healthy disk, the records are written before `save` returns. A hanging disk blocks the event
+loop only once, for `PATIENCE_S`, because peers would consider the host lost if its heartbeats
+stopped. A failed write is retried until the latest records are on disk.
 """
 
 from __future__ import annotations
@@ -10,50 +10,50 @@ from __future__ import annotations
 import threading
 from typing import Final, Generic
 
-from supvisors.storage.record_file import RecordKind, Register, StateError, StateFile
+from supvisors.storage.record_file import Record, RecordKind, StateError, StateFile
 from supvisors.system.log import Log
 
-#: How long a save waits for the disk; a good one takes some ms.
+#: How long `save` waits for the disk. A healthy disk takes a few milliseconds.
 PATIENCE_S: Final = 0.5
 #: The time from a failed write to the next attempt.
 RETRY_S: Final = 1.0
 
 
-class RegisterSaver(Generic[Register]):
-    """The registers of one kind.
+class BackgroundSaver(Generic[Record]):
+    """Loads and saves the records of one kind.
 
-    Without `state_dir`, or when the disk refuses or hangs, they are in force all the same, and do
-    not outlive a restart; `warnings` says so.
+    Without `state_dir`, or if the disk fails or hangs, changes still apply but do not survive a
+    restart. `warnings` reports problems with the disk.
 
     Args:
-        state_dir: the option, None without one.
+        state_dir: the value of the option, or None if it is not set.
 
     Attributes:
         save_count: how often `save` was called.
     """
 
-    def __init__(self, state_dir: str | None, kind: RecordKind[Register], log: Log) -> None:
-        self._file: StateFile[Register] | None = (
+    def __init__(self, state_dir: str | None, kind: RecordKind[Record], log: Log) -> None:
+        self._file: StateFile[Record] | None = (
             StateFile(state_dir, kind) if state_dir is not None else None
         )
-        self._kind: RecordKind[Register] = kind
+        self._kind: RecordKind[Record] = kind
         self._log = log
-        self._trouble = ""
+        self._warning = ""
         self._changed = threading.Condition()
-        self._wanted: tuple[Register, ...] | None = None
-        #: the registers of the last write, if that write failed
-        self._failed: tuple[Register, ...] | None = None
+        self._pending: tuple[Record, ...] | None = None
+        #: the records of the last write, if that write failed
+        self._failed: tuple[Record, ...] | None = None
         self.save_count = 0
         self._is_busy = False
         self._is_hanging = False
         self._has_thread = False
 
-    def load(self) -> tuple[Register, ...]:
-        """Return what was saved, nothing when that cannot be had."""
+    def load(self) -> tuple[Record, ...]:
+        """Return the saved records. If they cannot be read, log that and return none."""
         try:
             return self._file.load() if self._file is not None else ()
         except StateError as error:
-            self._refused(error)
+            self._report_error(error)
             return ()
 
     def set_aside(self, suffix: str) -> None:
@@ -62,13 +62,13 @@ class RegisterSaver(Generic[Register]):
             if self._file is not None:
                 self._file.set_aside(suffix)
         except StateError as error:
-            self._refused(error)
+            self._report_error(error)
 
-    def save(self, registers: tuple[Register, ...], *, waits: bool = True) -> None:
-        """Save them if it is possible; if it takes long, some time later.
+    def save(self, records: tuple[Record, ...], *, waits: bool = True) -> None:
+        """Replace the saved records. A slow write continues in the background.
 
         Args:
-            waits: False returns at once, without giving the disk any time.
+            waits: whether to wait up to `PATIENCE_S` for the write to finish.
         """
         if self._file is None:
             return
@@ -78,27 +78,27 @@ class RegisterSaver(Generic[Register]):
             threading.Thread(target=self._run, args=(self._file,), name=name, daemon=True).start()
         with self._changed:
             self.save_count += 1
-            self._wanted = registers
+            self._pending = records
             self._changed.notify_all()
             if not waits or self._is_hanging:
                 return
             if not self._changed.wait_for(self._is_idle, PATIENCE_S):
                 self._is_hanging = True
-                words = (
+                message = (
                     f"changes to {self._kind.file_name} are applied, but the disk has not "
                     "finished saving them"
                 )
-                self._log.write("error", words, [("directory", self._file.directory)])
+                self._log.write("error", message, [("directory", self._file.directory)])
 
     @property
     def is_writing(self) -> bool:
-        """Whether the first attempt to write the latest registers has not finished yet."""
+        """Whether `save` timed out, and the disk has not caught up since."""
         with self._changed:
             return self._is_hanging
 
     @property
     def is_saved(self) -> bool:
-        """Whether the latest registers are on disk."""
+        """Whether the latest records are on disk."""
         with self._changed:
             return self._is_idle() and self._failed is None
 
@@ -106,7 +106,7 @@ class RegisterSaver(Generic[Register]):
         """Retry a failed write once more, because space may have been freed just now."""
         with self._changed:
             if self._failed is not None and self._is_idle():
-                self._wanted = self._failed
+                self._pending = self._failed
                 self._changed.notify_all()
             self._changed.wait_for(self._is_idle, PATIENCE_S)
             is_saved = self.is_saved
@@ -115,7 +115,7 @@ class RegisterSaver(Generic[Register]):
             self._log.write("error", "the agent is exiting with changes that are not saved", facts)
 
     def warnings(self) -> list[str]:
-        """Return what an operator should look at."""
+        """Return a warning if the disk hangs, or if the file could not be read or written."""
         with self._changed:
             if self._is_hanging and self._file is not None:
                 return [
@@ -123,33 +123,33 @@ class RegisterSaver(Generic[Register]):
                     f"until the disk recovers, changes to {self._kind.name} are lost if the agent "
                     "restarts."
                 ]
-            return [self._trouble] if self._trouble else []
+            return [self._warning] if self._warning else []
 
     def _is_idle(self) -> bool:
-        return self._wanted is None and not self._is_busy
+        return self._pending is None and not self._is_busy
 
-    def _run(self, file: StateFile[Register]) -> None:
+    def _run(self, file: StateFile[Record]) -> None:
         while True:
             with self._changed:
                 timeout_s = None if self._failed is None else RETRY_S
-                self._changed.wait_for(lambda: self._wanted is not None, timeout_s)
-                registers = self._failed if self._wanted is None else self._wanted
-                assert registers is not None, "the wait ends for new registers or for a retry"
-                self._wanted = None
+                self._changed.wait_for(lambda: self._pending is not None, timeout_s)
+                records = self._failed if self._pending is None else self._pending
+                assert records is not None, "the wait ends for new records or for a retry"
+                self._pending = None
                 self._is_busy = True
             failed = None
             try:
-                file.save(registers)
-                self._trouble = ""
+                file.save(records)
+                self._warning = ""
             except StateError as error:
-                failed = registers
-                self._refused(error)
+                failed = records
+                self._report_error(error)
             with self._changed:
                 was_hanging = self._is_hanging
                 had_failed = self._failed is not None
                 self._failed = failed
                 self._is_busy = False
-                self._is_hanging = was_hanging and self._wanted is not None
+                self._is_hanging = was_hanging and self._pending is not None
                 is_responding = was_hanging and not self._is_hanging
                 self._changed.notify_all()
             if is_responding:
@@ -157,8 +157,8 @@ class RegisterSaver(Generic[Register]):
             if had_failed and failed is None:
                 self._log.write("info", "state saved on retry", [("file", self._kind.file_name)])
 
-    def _refused(self, error: StateError) -> None:
-        is_new = str(error) != self._trouble
-        self._trouble = str(error)
+    def _report_error(self, error: StateError) -> None:
+        is_new = str(error) != self._warning
+        self._warning = str(error)
         if is_new:
             self._log.write("error", "state", [("why", error)])

@@ -1,7 +1,7 @@
-"""The files by which an agent proves itself to the servers of a hub, and the checks of them.
+"""Checks the credential files with which an agent authenticates to the NATS servers.
 
-Invariants: a secret that other users can read or replace is refused. Agent and `supvisors check`
-say the same words.
+A secret that other users can read or replace is rejected. The agent and `supvisors check` share
+these checks, so they report the same messages.
 """
 
 from __future__ import annotations
@@ -21,46 +21,46 @@ from supvisors.shared.installation import extra_hint
 LIBRARIES: Final = ("nats", "nkeys")
 SEED: Final = re.compile(rb"^SU[A-Z2-7]{56}\s*$", re.M)
 FILE_BYTES_MAX: Final = 64 * 1024
-_MAKE: Final = "Run 'supvisors keys nats --init' to create it"
+_CREATE_HINT: Final = "Run 'supvisors keys nats --init' to create it"
 
 
 def nats_problems(settings: Settings, where: Where) -> Iterator[ConfigProblem]:
-    """Yield why an agent cannot use its hub as it is configured."""
+    """Yield the configuration errors that prevent the agent from using NATS."""
 
-    def mistake(option: str, value: str, problem: str, hint: str) -> ConfigProblem:
+    def config_problem(option: str, value: str, problem: str, hint: str) -> ConfigProblem:
         return ConfigProblem(*where(option), option, value, problem, hint)
 
     servers = ",".join(settings.servers)
     if missing := [name for name in LIBRARIES if importlib.util.find_spec(name) is None]:
         problem = f"NATS mode requires Python packages that are not installed: {', '.join(missing)}"
-        yield mistake("cluster", servers, problem, f"To add them, {extra_hint('nats')}")
+        yield config_problem("cluster", servers, problem, f"To add them, {extra_hint('nats')}")
     hosts = [urlsplit(server).hostname or "" for server in settings.servers]
-    is_far = any(leaves_loopback(AddressEntry(host, host)) for host in hosts)
-    if is_far and settings.cluster_credentials is None and settings.cluster_cert is None:
+    is_remote = any(leaves_loopback(AddressEntry(host, host)) for host in hosts)
+    if is_remote and settings.cluster_credentials is None and settings.cluster_cert is None:
         problem = (
             "without a credential, anyone who can reach these servers could send commands to the "
             "cluster"
         )
         hint = "Set cluster_credentials = %(here)s/nats.nk, and run 'supvisors keys nats --init'"
-        yield mistake("cluster", servers, problem, hint)
+        yield config_problem("cluster", servers, problem, hint)
     for option in ("cluster_credentials", "cluster_key", "cluster_cert", "cluster_ca"):
         path = getattr(settings, option)
-        if path is not None and (fault := _fault_of(option, path)) is not None:
+        if path is not None and (fault := _file_problem(option, path)) is not None:
             is_unreadable = not os.access(path, os.R_OK)  # a secret may be delivered after boot
             yield ConfigProblem(*where(option), option, path, *fault, is_temporary=is_unreadable)
 
 
-def _fault_of(option: str, path: str) -> tuple[str, str] | None:
-    """Return problem and cure of one file, None when it is sound."""
+def _file_problem(option: str, path: str) -> tuple[str, str] | None:
+    """Return the problem with a credential file and a hint, or None if the file is usable."""
     is_credential = option == "cluster_credentials"
     try:
         mode = os.stat(path).st_mode
         content = read_whole(os.path.realpath(path), FILE_BYTES_MAX)
     except OSError as error:
         if option == "cluster_ca" and os.path.isfile(path) and os.access(path, os.R_OK):
-            return None  # a bundle of many authorities is long
+            return None  # a CA bundle may exceed the size limit
         is_missing = is_credential and isinstance(error, FileNotFoundError)
-        hint = _MAKE if is_missing else "Choose a file that the agent's user can read"
+        hint = _CREATE_HINT if is_missing else "Choose a file that the agent's user can read"
         return f"it cannot be read ({error.strerror})", hint
     if mode & 0o077 and (is_credential or option == "cluster_key"):
         return (
@@ -69,6 +69,6 @@ def _fault_of(option: str, path: str) -> tuple[str, str] | None:
     if is_credential and SEED.search(content) is None:
         return (
             "it contains no NATS user nkey seed (secret key)",
-            f"Use a .creds file, or delete this file. {_MAKE}",
+            f"Use a .creds file, or delete this file. {_CREATE_HINT}",
         )
     return None

@@ -1,7 +1,7 @@
-"""Checks of `state_dir` and of the log file, in the same words for agent and `supvisors check`.
+"""Checks `state_dir` and the log file, for both the agent and `supvisors check`.
 
-Invariants: agents and events that leave loopback have keys, or there is a fault. Nobody but root
-and the agent's user may change what lies there, or there is a fault.
+It is an error if keys are missing although agents or event clients connect over the network, or if
+a user other than root and the agent's own can modify the directory.
 """
 
 from __future__ import annotations
@@ -16,17 +16,17 @@ from supvisors.keys import Keys, KeysError, KeyStore
 from supvisors.shared.exposure import exposed
 
 OPTION = "state_dir"
-_SET = "Set an absolute path, for example: state_dir = %(here)s/state"
+_SET_HINT = "Set an absolute path, for example: state_dir = %(here)s/state"
 
 
 @dataclass(frozen=True, slots=True)
 class StateDir:
-    """The result of examining `state_dir`.
+    """The result of checking `state_dir`.
 
     Attributes:
-        keys: those that the agent uses, None when it talks in the clear.
-        faults: why the agent cannot serve.
-        warnings: what an operator should look at.
+        keys: the agent's keys, or None if it communicates without encryption.
+        faults: the errors that prevent the agent from starting.
+        warnings: the problems that do not.
     """
 
     keys: Keys | None
@@ -34,25 +34,25 @@ class StateDir:
     warnings: tuple[ConfigProblem, ...]
 
 
-def examine(settings: Settings, where: Where, agent: int | None = None) -> StateDir:
-    """Return the keys of a configuration, and what is wrong with its `state_dir`.
+def inspect_state_dir(settings: Settings, where: Where, agent: int | None = None) -> StateDir:
+    """Load the keys from `state_dir`, and return them with the problems that were found.
 
     Args:
-        where: option -> file and line.
-        agent: as which user the agent runs; None where that is not known for sure.
+        where: returns the file and line of an option.
+        agent: the agent's user ID, or None to infer it.
     """
 
-    def mistake(option: str, value: str, problem: str, hint: str) -> ConfigProblem:
+    def config_problem(option: str, value: str, problem: str, hint: str) -> ConfigProblem:
         file, line = where(option)
         return ConfigProblem(file, line, option, value, problem, hint)
 
     path = settings.state_dir or ""
-    need = _need(settings)
+    need = _why_keys_required(settings)
     if not path:
-        hint = f"{_SET}; then run 'supvisors keys init'"
+        hint = f"{_SET_HINT}; then run 'supvisors keys init'"
         faults = (
             [
-                mistake(
+                config_problem(
                     OPTION, "", f"it is not set, but keys are stored in state_dir, and {need}", hint
                 )
             ]
@@ -60,37 +60,44 @@ def examine(settings: Settings, where: Where, agent: int | None = None) -> State
             else []
         )
         return StateDir(None, tuple(faults), ())
-    exposure = exposed(path, {_agent(settings, path) if agent is None else agent})
+    exposure = exposed(path, {_agent_uid(settings, path) if agent is None else agent})
     if exposure is not None:
         problem = (
             f"{exposure.problem}, so other users could tamper with the agent's keys and saved state"
         )
         if exposure.path != path:
             problem = f"{exposure.path}: {problem}"
-        return StateDir(None, (mistake(OPTION, path, problem, exposure.hint),), ())
-    warnings = [mistake(OPTION, path, *words) for words in _no_writing(settings, path)]
+        return StateDir(None, (config_problem(OPTION, path, problem, exposure.hint),), ())
+    warnings = [
+        config_problem(OPTION, path, *words) for words in _write_access_problems(settings, path)
+    ]
     try:
         keys = _keys(path, settings)
     except KeysError as error:
-        fault = mistake(OPTION, path, f"{error.file}: {error.problem}", error.hint)
+        fault = config_problem(OPTION, path, f"{error.file}: {error.problem}", error.hint)
         return StateDir(None, (fault,), tuple(warnings))
     if keys is None:
         problem = f"there is no key in {KeyStore(path).own_path}, but {need}"
         hint = "Run 'supvisors keys init'"
-        faults = [mistake(OPTION, path, problem, hint)] if need else []
+        faults = [config_problem(OPTION, path, problem, hint)] if need else []
         return StateDir(None, tuple(faults), tuple(warnings))
-    warnings += [mistake(OPTION, path, *words) for words in _others(settings, keys)]
+    warnings += [
+        config_problem(OPTION, path, *words) for words in _peer_key_problems(settings, keys)
+    ]
     return StateDir(keys, (), tuple(warnings))
 
 
-def examine_logfile(
+def check_logfile(
     settings: Settings, where: Where, agent: int | None = None
 ) -> tuple[ConfigProblem, ...]:
-    """Return what lets others choose the file on which the agent writes; arguments as `examine`."""
+    """Return an error if other users could redirect the log file to another file.
+
+    The arguments are those of `inspect_state_dir`.
+    """
     path = settings.logfile
     if path is None:
         return ()
-    users = {_agent(settings, os.path.dirname(path)) if agent is None else agent}
+    users = {_agent_uid(settings, os.path.dirname(path)) if agent is None else agent}
     exposure = exposed(path, users, to_groups=False)
     if exposure is None:
         return ()
@@ -104,8 +111,8 @@ def examine_logfile(
     return (ConfigProblem(file, line, "logfile", path, problem, exposure.hint),)
 
 
-def _need(settings: Settings) -> str:
-    """Return why there must be keys, '' when there need be none."""
+def _why_keys_required(settings: Settings) -> str:
+    """Return why this configuration requires keys, or '' if it does not."""
     far = [str(entry) for entry in settings.known if leaves_loopback(entry)]
     if far and len(settings.known) > 1 and not settings.servers:
         return f"agents need keys to communicate over the network (with {', '.join(far)})"
@@ -129,8 +136,8 @@ def _keys(path: str, settings: Settings) -> Keys | None:
     return keys
 
 
-def _others(settings: Settings, keys: Keys) -> Iterator[tuple[str, str]]:
-    """Yield problem and cure for each key of others that is missing or wrong."""
+def _peer_key_problems(settings: Settings, keys: Keys) -> Iterator[tuple[str, str]]:
+    """Yield a problem and a hint for each missing or invalid key of a peer or client."""
     yield from keys.problems
     peers = [entry.name for entry in settings.known if entry != settings.local]
     lacking = [name for name in peers if name not in keys.peers and not settings.servers]
@@ -149,8 +156,8 @@ def _others(settings: Settings, keys: Keys) -> Iterator[tuple[str, str]]:
         )
 
 
-def _no_writing(settings: Settings, path: str) -> Iterator[tuple[str, str]]:
-    """Yield problem and cure when the agent's user cannot write there."""
+def _write_access_problems(settings: Settings, path: str) -> Iterator[tuple[str, str]]:
+    """Yield a problem and a hint if the agent's user cannot write to `path`."""
     nearest = path
     while not os.path.lexists(nearest) and nearest != os.path.dirname(nearest):
         nearest = os.path.dirname(nearest)
@@ -174,7 +181,7 @@ def _no_writing(settings: Settings, path: str) -> Iterator[tuple[str, str]]:
 
 
 def _user(settings: Settings) -> pwd.struct_passwd | None:
-    """Return the user that the option names, None when there is none such."""
+    """Return the account in the `user` option, or None if it is unset or does not exist."""
     if settings.user is None:
         return None
     try:
@@ -185,8 +192,8 @@ def _user(settings: Settings) -> pwd.struct_passwd | None:
         return None
 
 
-def _agent(settings: Settings, path: str) -> int:
-    """Return as whom the agent will run: whoever checks a file need not be who runs supervisord."""
+def _agent_uid(settings: Settings, path: str) -> int:
+    """Infer the agent's user ID, which may differ from that of the user running the check."""
     if (user := _user(settings)) is not None:
         return user.pw_uid
     try:

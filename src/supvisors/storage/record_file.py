@@ -1,9 +1,8 @@
-"""The files of the replicated records: fences, desired state, absences, roster.
+"""The JSON files that hold records such as fences, desired state, absences and the roster.
 
-Invariants: a save is whole or did not happen. Nothing that lies in the file, and nothing that
-the disk refuses, gives another exception than `StateError`.
+Saving is atomic. Invalid content and disk failures raise only `StateError`.
 
-The plugin reads `instructions.json`, to hold back what supervisord would start by itself.
+The plugin reads `instructions.json` to prevent supervisord from starting programs by itself.
 """
 
 from __future__ import annotations
@@ -39,8 +38,8 @@ class SavedIntent:
     argument: str = ""
 
 
-Register = TypeVar(
-    "Register",
+Record = TypeVar(
+    "Record",
     Fence,
     DesiredState,
     SavedIntent,
@@ -54,14 +53,14 @@ Register = TypeVar(
     RulesRecord,
 )
 
-#: Of the files; there are only additions.
+#: The version of the file format. Changes to the format may only add fields.
 VERSION: Final = 1
 #: A longer file is damaged: it has about 1 kB for each record of desired state.
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
 class StateError(Exception):
-    """The disk did not do what was asked; the text is one line for the operator."""
+    """A state file cannot be read or written. The message is one line for the operator."""
 
     def __init__(self, file: str, problem: str, hint: str) -> None:
         super().__init__(" ".join(f"{file}: {problem}. {hint}.".split()))
@@ -69,18 +68,18 @@ class StateError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class RecordKind(Generic[Register]):
-    """One kind of register.
+class RecordKind(Generic[Record]):
+    """Describes the file that holds one kind of record.
 
     Attributes:
-        name: of the file and of the list in it.
-        record: what the list is of.
-        unknown: what is not known without the file.
-        hint: what an operator does then.
+        name: the file's base name, which is also the JSON key of the list of records.
+        record: the class of the records.
+        unknown: the consequence of losing the file, for the error message.
+        hint: what the operator should do in that case.
     """
 
     name: str
-    record: type[Register]
+    record: type[Record]
     unknown: str
     hint: str
 
@@ -90,7 +89,7 @@ class RecordKind(Generic[Register]):
 
     @property
     def damaged_name(self) -> str:
-        """The new name of a file that cannot be understood; it replaces an older one."""
+        """The name to which an invalid file is renamed, replacing any earlier one."""
         return f"{self.name}.json.damaged"
 
 
@@ -165,26 +164,26 @@ LAST_KNOWN: Final = RecordKind(
 )
 
 
-class StateFile(Generic[Register]):
-    """The registers of one kind on disk.
+class StateFile(Generic[Record]):
+    """Reads and writes the file of one kind of record, and blocks until the disk has finished.
 
     Args:
-        state_dir: the option; it is made at the first save.
+        state_dir: the directory, which is created by the first save.
 
     Attributes:
-        directory: `state_dir`.
+        directory: the value of `state_dir`.
     """
 
-    def __init__(self, state_dir: str, kind: RecordKind[Register]) -> None:
+    def __init__(self, state_dir: str, kind: RecordKind[Record]) -> None:
         self.directory = state_dir
-        self._kind: RecordKind[Register] = kind
+        self._kind: RecordKind[Record] = kind
         self._path = os.path.join(state_dir, kind.file_name)
 
-    def load(self) -> tuple[Register, ...]:
-        """Return what was saved last, nothing when nothing was.
+    def load(self) -> tuple[Record, ...]:
+        """Return the saved records, or none if the file does not exist.
 
         Raises:
-            StateError: it cannot be read, or was damaged and is now set aside.
+            StateError: the file cannot be read, or it was damaged and has been renamed.
         """
         try:
             return self._decoded(read_whole(self._path, FILE_BYTES_MAX))
@@ -193,29 +192,29 @@ class StateFile(Generic[Register]):
         except UnreadableFileError as error:
             raise self._damaged(error.strerror) from error
         except OSError as error:
-            raise self._refused("cannot be read", error, "read and write") from error
+            raise self._disk_error("cannot be read", error, "read and write") from error
         except (msgspec.MsgspecError, UnicodeDecodeError, KeyError, RecursionError) as error:
             raise self._damaged(error) from error
 
-    def peek(self) -> tuple[Register, ...]:
-        """Return what was saved, nothing where `load` would fail; the file stays as it is."""
+    def peek(self) -> tuple[Record, ...]:
+        """Return the saved records, or none on any error. A damaged file is not renamed."""
         try:
             return self._decoded(read_whole(self._path, FILE_BYTES_MAX))
         except (OSError, msgspec.MsgspecError, UnicodeDecodeError, KeyError, RecursionError):
             return ()
 
-    def save(self, registers: tuple[Register, ...]) -> None:
-        """Write the registers through to the disk.
+    def save(self, records: tuple[Record, ...]) -> None:
+        """Replace the file atomically, and sync it to disk.
 
         Raises:
-            StateError: the disk is full, or refuses for another reason; the last save holds.
+            StateError: the write failed, for example on a full disk. The previous file remains.
         """
-        content = {"v": VERSION, self._kind.name: registers}
+        content = {"v": VERSION, self._kind.name: records}
         try:
             make_directory(self.directory)
             write_file(self._path, msgspec.json.encode(content) + b"\n")
         except OSError as error:
-            raise self._refused("cannot be written", error, "write") from error
+            raise self._disk_error("cannot be written", error, "write") from error
 
     def set_aside(self, suffix: str) -> None:
         """Append a suffix to the file's name, so that it is not loaded again.
@@ -227,26 +226,26 @@ class StateFile(Generic[Register]):
             os.replace(self._path, self._path + suffix)
             sync_directory(self.directory)
         except OSError as error:
-            raise self._refused("cannot be renamed", error, "write") from error
+            raise self._disk_error("cannot be renamed", error, "write") from error
 
-    def _decoded(self, data: bytes) -> tuple[Register, ...]:
+    def _decoded(self, data: bytes) -> tuple[Record, ...]:
         content = msgspec.json.decode(data, type=dict[str, msgspec.Raw])
         msgspec.json.decode(content["v"], type=int)
         many: Any = tuple[self._kind.record, ...]  # type: ignore[name-defined]
-        registers: tuple[Register, ...] = msgspec.json.decode(content[self._kind.name], type=many)
-        return registers
+        records: tuple[Record, ...] = msgspec.json.decode(content[self._kind.name], type=many)
+        return records
 
     def _damaged(self, why: object) -> StateError:
-        """Set the file aside; return what is to be told.
+        """Rename a damaged file, and return the error to report.
 
         Raises:
-            StateError: it cannot be set aside.
+            StateError: the file cannot be renamed.
         """
         try:
             os.replace(self._path, os.path.join(self.directory, self._kind.damaged_name))
             sync_directory(self.directory)
         except OSError as error:
-            raise self._refused("is damaged and cannot be renamed", error, "write") from error
+            raise self._disk_error("is damaged and cannot be renamed", error, "write") from error
         return StateError(
             self._path,
             f"is damaged ({why}), so it was renamed to {self._kind.damaged_name}, and "
@@ -254,7 +253,7 @@ class StateFile(Generic[Register]):
             self._kind.hint,
         )
 
-    def _refused(self, problem: str, error: OSError, action: str) -> StateError:
+    def _disk_error(self, problem: str, error: OSError, action: str) -> StateError:
         return StateError(
             self._path,
             f"{problem} ({error.strerror})",

@@ -1,7 +1,7 @@
-"""The roster on disk, and the settings that follow from it.
+"""Reads the saved roster and directors, and applies them to the settings.
 
-Invariants: once there is a roster, it says who belongs to the site, and `address_list` only says
-which address this host is.
+Once the roster has been changed, it defines which hosts belong to the cluster. `address_list` then
+only identifies this host.
 """
 
 from __future__ import annotations
@@ -17,21 +17,21 @@ from supvisors.storage.record_file import DIRECTORS, ROSTER, StateFile
 
 
 def saved_roster(settings: Settings) -> tuple[RosterEntry, ...]:
-    """Return the roster for a reader beside the agent; none where it cannot be read."""
+    """Return the saved roster without modifying its file; empty if it cannot be read."""
     if settings.state_dir is None or settings.is_member:
         return ()
     return StateFile(settings.state_dir, ROSTER).peek()
 
 
 def saved_directors(settings: Settings) -> DirectorRecord | None:
-    """Return the record of the directors for a reader beside the agent, if it can be read."""
+    """Return the saved directors without modifying their file; None if they cannot be read."""
     if settings.state_dir is None or settings.cluster == MESH:
         return None
     return next(iter(StateFile(settings.state_dir, DIRECTORS).peek()), None)
 
 
 def with_directors(settings: Settings, record: DirectorRecord | None) -> Settings:
-    """Return the settings with the directors of a record in the place of the option."""
+    """Return the settings with the `directors` option replaced by the directors in `record`."""
     if record is None or not record.directors:
         return settings
     listed = {entry.name for entry in settings.addresses}
@@ -39,8 +39,8 @@ def with_directors(settings: Settings, record: DirectorRecord | None) -> Setting
     return replace(settings, directors=record.names, addresses=(*settings.addresses, *added))
 
 
-def first_roster(settings: Settings, saved: Sequence[RosterEntry]) -> tuple[RosterEntry, ...]:
-    """Return the roster with which the agent begins, by slot; it has an entry for this host."""
+def initial_roster(settings: Settings, saved: Sequence[RosterEntry]) -> tuple[RosterEntry, ...]:
+    """Return the roster at agent startup, ordered by slot. It always includes this host."""
     local = settings.local
     if settings.is_member or not any(entry.stamp for entry in saved):
         configured = tuple(
@@ -76,7 +76,7 @@ def _with_earlier_hosts(
 
 
 def with_roster(settings: Settings, roster: Sequence[RosterEntry]) -> Settings:
-    """Return the settings with the addresses of a roster, if that has ever changed."""
+    """Return the settings with the roster's addresses, unless the roster has never changed."""
     if not any(entry.stamp for entry in roster):
         return settings
     local = settings.local
@@ -85,19 +85,20 @@ def with_roster(settings: Settings, roster: Sequence[RosterEntry]) -> Settings:
         for entry in roster
         if not entry.removed or entry.name == local.name
     )
-    # rules may name what `address_list` names: a host may be down while the site grows
+    # Rules may still refer to hosts in `address_list`, since this host may have been down while
+    # hosts were added.
     listed = {entry.name for entry in roster if not entry.removed}
     names = (*(e.name for e in roster), *(e.name for e in settings.addresses), *settings.removed)
     removed = tuple(name for name in dict.fromkeys(names) if name not in listed)
     return replace(settings, addresses=addresses, removed=removed)
 
 
-def overruled(
+def ignored_address_warnings(
     settings: Settings, roster: Sequence[RosterEntry], where: Where
 ) -> Iterator[ConfigProblem]:
-    """Yield the entries of `address_list` that do not count, since the roster says otherwise."""
+    """Yield a warning for each entry of `address_list` that the roster overrides."""
     known = {entry.name: entry for entry in roster if entry.stamp}
-    if not known or settings.servers:  # a hub admits whoever has a credential
+    if not known or settings.servers:  # NATS admits any host that has a credential
         return
     for entry in settings.addresses:
         theirs = known.get(entry.name)

@@ -1,4 +1,4 @@
-"""All replicated records of a running agent: fences, desired state, absences, roster."""
+"""Loads and saves all of an agent's records, such as fences, desired state and the roster."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from supvisors.core.outputs import (
 from supvisors.core.plausibility import are_plausible
 from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, RulesRecord
 from supvisors.runs import Instructions
-from supvisors.storage.background_save import RegisterSaver
+from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.intents_import import to_desired_state
 from supvisors.storage.record_file import (
     ABSENCES,
@@ -37,30 +37,30 @@ from supvisors.storage.record_file import (
 )
 from supvisors.system.log import Log
 
-Register = TypeVar("Register", Fence, DesiredState, Absence, RosterEntry)
+Record = TypeVar("Record", Fence, DesiredState, Absence, RosterEntry)
 
 
 class SavedRecords:
-    """Loads and saves the registers that outlive the agent.
+    """Holds one `BackgroundSaver` for each kind of record that survives an agent restart.
 
     Args:
-        state_dir: the option, None without one: then nothing does.
+        state_dir: the value of the option. If it is None, nothing is saved.
     """
 
     def __init__(self, state_dir: str | None, log: Log) -> None:
         self._log = log
-        self._fences = RegisterSaver(state_dir, FENCES, log)
-        self._intents = RegisterSaver(state_dir, INTENTS, log)
-        self._desired = RegisterSaver(state_dir, DESIRED, log)
-        self._absences = RegisterSaver(state_dir, ABSENCES, log)
-        self._roster = RegisterSaver(state_dir, ROSTER, log)
-        self._directors = RegisterSaver(state_dir, DIRECTORS, log)
+        self._fences = BackgroundSaver(state_dir, FENCES, log)
+        self._intents = BackgroundSaver(state_dir, INTENTS, log)
+        self._desired = BackgroundSaver(state_dir, DESIRED, log)
+        self._absences = BackgroundSaver(state_dir, ABSENCES, log)
+        self._roster = BackgroundSaver(state_dir, ROSTER, log)
+        self._directors = BackgroundSaver(state_dir, DIRECTORS, log)
         self._has_disk = state_dir is not None
-        self._rules = RegisterSaver(state_dir, RULES, log)
+        self._rules = BackgroundSaver(state_dir, RULES, log)
         #: No command waits for these files, so they are not among `_savers`.
-        self._instructions = RegisterSaver(state_dir, INSTRUCTIONS, log)
-        self._reports = RegisterSaver(state_dir, REPORTS, log)
-        self._savers: tuple[RegisterSaver[Any], ...] = (
+        self._instructions = BackgroundSaver(state_dir, INSTRUCTIONS, log)
+        self._reports = BackgroundSaver(state_dir, REPORTS, log)
+        self._savers: tuple[BackgroundSaver[Any], ...] = (
             self._fences,
             self._intents,
             self._desired,
@@ -71,8 +71,8 @@ class SavedRecords:
         )
 
     def load_roster(self) -> tuple[RosterEntry, ...]:
-        """Return the roster that was kept; the core is made with its names."""
-        return self._believed(self._roster.load())
+        """Return the saved roster, which is needed before the core can be created."""
+        return self._plausible(self._roster.load())
 
     def load_directors(self, *, is_mesh: bool) -> DirectorRecord | None:
         """Return the saved record of the directors. A mesh discards it and follows the option."""
@@ -91,40 +91,42 @@ class SavedRecords:
         """Return the stored rules that were saved, or `NO_STORED_RULES`."""
         return next(iter(self._rules.load()), NO_STORED_RULES)
 
-    def load(self, told: Mapping[str, Sequence[tuple[str, int]]]) -> Started:
-        """Return the first input of the core, with what was kept.
+    def load(self, journal_incarnations: Mapping[str, Sequence[tuple[str, int]]]) -> Started:
+        """Return the core's first input, which carries the saved records.
 
         Args:
-            told: as in `Started`.
+            journal_incarnations: passed on to `Started`.
         """
-        desired = self._import_intents(self._believed(self._desired.load()))
-        fences = self._believed(self._fences.load())
-        absences = self._believed(self._absences.load())
-        return Started(fences, desired, told, absences, reports=self._reports.load())
+        desired = self._import_intents(self._plausible(self._desired.load()))
+        fences = self._plausible(self._fences.load())
+        absences = self._plausible(self._absences.load())
+        return Started(
+            fences, desired, journal_incarnations, absences, reports=self._reports.load()
+        )
 
     def _import_intents(self, saved: tuple[DesiredState, ...]) -> tuple[DesiredState, ...]:
         """Return the saved records, and those from the file of an earlier version."""
         intents = self._intents.load()
         if not intents:
             return saved
-        imported = self._believed(tuple(to_desired_state(intents)))
+        imported = self._plausible(tuple(to_desired_state(intents)))
         self._desired.save(saved + imported)
         if self._desired.is_saved:  # otherwise the next agent imports them again, which is harmless
             self._intents.set_aside(".imported")
         self._log.write("info", "imported intents.json", [("entries", len(imported))])
         return saved + imported
 
-    def _believed(self, registers: tuple[Register, ...]) -> tuple[Register, ...]:
-        """Leave out those above which no newer one would count."""
+    def _plausible(self, records: tuple[Record, ...]) -> tuple[Record, ...]:
+        """Omit records dated so far in the future that no later change could replace them."""
         now_ns = time.time_ns()
-        believed = tuple(each for each in registers if are_plausible((each,), now_ns))
-        if len(believed) < len(registers):
-            words = "ignoring saved entries whose timestamps are too far in the future"
-            self._log.write("warn", words, [("entries", len(registers) - len(believed))])
-        return believed
+        plausible = tuple(each for each in records if are_plausible((each,), now_ns))
+        if len(plausible) < len(records):
+            message = "ignoring saved entries whose timestamps are too far in the future"
+            self._log.write("warn", message, [("entries", len(records) - len(plausible))])
+        return plausible
 
-    def keep(self, output: Persist | RosterChanged | DirectorsChanged) -> None:
-        """Save what the core wants kept."""
+    def save(self, output: Persist | RosterChanged | DirectorsChanged) -> None:
+        """Save the records in an output of the core."""
         match output:
             case PersistFences(fences):
                 self._fences.save(fences)
@@ -146,7 +148,7 @@ class SavedRecords:
         self._instructions.save((instructions,), waits=False)
 
     def warnings(self) -> tuple[str, ...]:
-        """Return what an operator should look at."""
+        """Return the warnings about files that cannot be read or written."""
         return tuple(
             line
             for each in (*self._savers, self._instructions, self._reports)
@@ -157,12 +159,12 @@ class SavedRecords:
         """Return a snapshot for `unsaved_since`."""
         return tuple(each.save_count for each in self._savers)
 
-    def unsaved_since(self, counts: Sequence[int]) -> list[RegisterSaver[Any]]:
-        """Return the savers whose registers changed after `save_counts`, and are not on disk."""
+    def unsaved_since(self, counts: Sequence[int]) -> list[BackgroundSaver[Any]]:
+        """Return the savers whose records changed after `save_counts`, and are not on disk."""
         pairs = zip(self._savers, counts, strict=True)
         return [saver for saver, count in pairs if saver.save_count > count and not saver.is_saved]
 
     def close(self) -> None:
-        """Make a last attempt to save the registers that are not on disk."""
+        """Make a last attempt to save the records that are not on disk."""
         for saver in (*self._savers, self._instructions, self._reports):
             saver.close()

@@ -1,9 +1,9 @@
-"""The tokens of HTTP callers: one file each in `state_dir/tokens`, with a hash and no secret.
+"""Stores the tokens of HTTP clients in `state_dir/tokens`, as one file with a hash for each.
 
-Invariants: every check reads the file, so a change is in force at once. A file that others may
-have written opens nothing.
+Every check reads the file, so changes take effect at once. A file that other users could have
+written grants no access.
 
-A token has 256 random bits, so a plain SHA-256 is enough: there is no dictionary to try.
+A token has 256 random bits, so plain SHA-256 is enough: a dictionary attack is not possible.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class TokenRecord:
 
     @property
     def line(self) -> str:
-        """The content of its file, which other hosts can take."""
+        """The content of the token's file, which can be copied to other hosts."""
         return f"sha256:{self.digest}:{self.role}:{self.expires_s}"
 
     @property
@@ -61,10 +61,10 @@ def digest_of(secret: str) -> str:
 
 
 def record_of(name: str, line: str) -> TokenRecord:
-    """Return the record of a line.
+    """Parse the content of a token file.
 
     Raises:
-        ValueError: it is no such line.
+        ValueError: the line has an invalid format.
     """
     match = _LINE.fullmatch(line.strip())
     if match is None:
@@ -104,7 +104,7 @@ class TokenStore:
             return None
         try:
             record = self.read(match[1])
-        except (OSError, ValueError):  # 'supvisors tokens list' tells why
+        except (OSError, ValueError):  # 'supvisors tokens list' shows the cause
             return None
         fits = hmac.compare_digest(record.digest, digest_of(token))
         return record if fits and not record.is_expired else None

@@ -17,35 +17,39 @@ from typing import Any, Final
 from nats import errors
 from nats.aio.subscription import Subscription
 
-from supvisors.bus.nats.overrides import NatsMessage, PatchedClient, Take
-from supvisors.bus.nats.server_errors import NatsWarnings, why_deaf, why_no_connection
+from supvisors.bus.nats.overrides import MessageHandler, NatsMessage, PatchedClient
+from supvisors.bus.nats.server_errors import (
+    NatsWarnings,
+    describe_connection_error,
+    subscription_denial,
+)
 
 CONNECT_TIMEOUT_S: Final = 2
 CLOSE_TIMEOUT_S: Final = 0.5
 #: The data that may wait for a slow server.
 PENDING_BYTES_MAX: Final = 48 * 1024 * 1024
 #: A connection is checked this many times in one inactivity timeout.
-LOOKS: Final = 10
+CHECKS_PER_TIMEOUT: Final = 10
 #: After this many checks without a message it is probed, and after as many more it is closed.
-QUIET_LOOKS: Final = 3
+IDLE_CHECKS: Final = 3
 NO_RESPONSE: Final = "the server stopped responding"
 _NO_RESPONDERS: Final = b"NATS/1.0 503"
 
 
 @dataclass(frozen=True, slots=True)
 class NatsOptions:
-    """The servers, and how this agent proves who it is.
+    """The NATS servers, and this agent's credentials.
 
     Attributes:
-        servers: as `nats://host:port` or `tls://host:port`.
-        site: the option `cluster_name`.
-        credentials: path of an nkey seed or of a `.creds` file; it is read at each connection.
-        cert, key, ca: paths of our certificate, of its key, and of the authority of the servers.
-        inactivity_s: after this silence the core judges a peer.
+        servers: URLs of the form `nats://host:port` or `tls://host:port`.
+        cluster_name: the option of that name.
+        credentials: the path of an nkey seed or a `.creds` file, which is read at each connection.
+        cert, key, ca: the paths of this host's certificate, its key, and the servers' CA.
+        inactivity_s: the inactivity timeout, after which the core considers a silent peer lost.
     """
 
     servers: Sequence[str]
-    site: str
+    cluster_name: str
     credentials: str | None = None
     cert: str | None = None
     key: str | None = None
@@ -57,20 +61,22 @@ class NatsClient:
     """A connection that is opened once. Requires a running event loop.
 
     Args:
-        take: receives every message except the responses to `request`.
+        handler: receives every message except the responses to `request`.
         wake: is called when `ending` or `is_lame_duck` changes.
 
     Attributes:
         nats: the library's client.
         ending: why the owner must close the connection; '' while the connection is usable.
         is_lame_duck: the server has announced that it is going to shut down.
-        quiet_looks: the owner increments it at each check, and every message resets it.
+        idle_checks: the owner increments it at each check, and every message resets it.
     """
 
-    def __init__(self, take: Take, wake: Callable[[], None], troubles: NatsWarnings) -> None:
-        self._take = take
+    def __init__(
+        self, handler: MessageHandler, wake: Callable[[], None], warnings: NatsWarnings
+    ) -> None:
+        self._handle = handler
         self._wake = wake
-        self._troubles = troubles
+        self._warnings = warnings
         self._subscriptions: dict[str, Subscription] = {}
         self._inbox = ""
         self._is_presenting_certificate = False
@@ -79,7 +85,7 @@ class NatsClient:
         self.nats = PatchedClient(self._deliver, self._error)
         self.ending = ""
         self.is_lame_duck = False
-        self.quiet_looks = 0
+        self.idle_checks = 0
 
     @property
     def is_encrypted(self) -> bool:
@@ -115,7 +121,7 @@ class NatsClient:
                     connect_timeout=2 * CONNECT_TIMEOUT_S,
                     inbox_prefix=inbox,
                     pending_size=2 * PENDING_BYTES_MAX,
-                    **proof(options.credentials, options.cert, options.key, options.ca),
+                    **auth_arguments(options.credentials, options.cert, options.key, options.ca),
                 )
                 if inbox:
                     self._inbox = self.nats.new_inbox()
@@ -170,7 +176,9 @@ class NatsClient:
         self.end(self._why(self.nats.last_error or error))
 
     def _why(self, error: Exception) -> str:
-        return why_no_connection(error, is_presenting_certificate=self._is_presenting_certificate)
+        return describe_connection_error(
+            error, is_presenting_certificate=self._is_presenting_certificate
+        )
 
     async def abort(self) -> None:
         """Close at once, and discard the data that is pending in either direction."""
@@ -184,26 +192,28 @@ class NatsClient:
                 await self.nats.close()
 
     def _deliver(self, message: NatsMessage) -> None:
-        self.quiet_looks = 0
+        self.idle_checks = 0
         if self._inbox and message.subject.startswith(self._inbox):
             response = self._responses.get(message.subject)
             if response is not None and not response.done():
                 response.set_result(message)
             return
         try:
-            self._take(message)
+            self._handle(message)
         except Exception as error:  # noqa: BLE001 - the library would log it and stop reading
             _report_internal(error)
 
     async def _error(self, error: Exception) -> None:
-        if why := why_deaf(error):  # the server drops the subscription, so we must connect again
+        if why := subscription_denial(
+            error
+        ):  # the server drops the subscription, so we must connect again
             self.end(why)
         elif not self.nats.is_connected:
             self.end(self._why(error))
         elif isinstance(error, errors.UnexpectedEOF | OSError):
             self.fail(error)
         elif isinstance(error, errors.Error):
-            self._troubles.take(error)
+            self._warnings.handle_error(error)
         else:
             _report_internal(error)
 
@@ -220,10 +230,10 @@ def _report_internal(error: Exception) -> None:
     asyncio.get_running_loop().call_exception_handler(context)
 
 
-def proof(
+def auth_arguments(
     credentials: str | None, cert: str | None, key: str | None, ca: str | None
 ) -> dict[str, Any]:
-    """Return the arguments with which the library authenticates us and verifies the server."""
+    """Return the nats-py arguments that authenticate this host and verify the server."""
     arguments: dict[str, Any] = {}
     if credentials is not None:
         with open(credentials, encoding="ascii") as file:

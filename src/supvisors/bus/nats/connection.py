@@ -21,11 +21,11 @@ import msgspec
 from nats import errors
 
 from supvisors.bus.nats.client import (
+    CHECKS_PER_TIMEOUT,
     CLOSE_TIMEOUT_S,
-    LOOKS,
+    IDLE_CHECKS,
     NO_RESPONSE,
     PENDING_BYTES_MAX,
-    QUIET_LOOKS,
     NatsClient,
     NatsOptions,
 )
@@ -37,20 +37,22 @@ from supvisors.core.inputs import NatsLink
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task
 
-#: Longest pause between two tries; each is drawn at random, so that hosts do not come together.
+#: The longest pause between attempts. It is random, so that hosts do not all reconnect at once.
 RETRY_S: Final = 0.5
-#: The same once every server has failed.
+#: The longest pause after every server has failed.
 ROUND_S: Final = 1.5
-#: How long a new agent listens for an older one under its name, before it speaks.
-HUSH_S: Final = 0.2
+#: How long a new agent waits for a claim from an older agent with its name before it starts
+#: sending.
+CLAIM_WAIT_S: Final = 0.2
 CLAIM_PERIOD_S: Final = 10.0
-#: A refused agent asks so often whether the other one is still there, and gives it so long.
+#: How often an agent whose name is taken repeats its claim, and how long the other agent must be
+#: silent before the name is considered free.
 RIVAL_PERIOD_S: Final = 1.0
 RIVAL_GONE_S: Final = 3.0
 #: Agents leave a server in lame-duck mode at a random time within this period, and retry as often.
 LAME_DUCK_S: Final = 2.0
-#: What a server takes unless it is told otherwise.
-USUAL_BYTES_MAX: Final = 1024 * 1024
+#: The default `max_payload` of a NATS server.
+DEFAULT_PAYLOAD_BYTES_MAX: Final = 1024 * 1024
 
 _CLOSED: Final = "the agent is exiting"
 _LAME_DUCK: Final = "the server is shutting down (lame-duck mode)"
@@ -59,7 +61,7 @@ __all__ = ["NatsConnection", "NatsIdentity", "NatsOptions"]
 
 
 class _Claim(msgspec.Struct, frozen=True):
-    """An agent uses a name. Its own claim comes back to it, which shows that the line works."""
+    """Announces that an agent uses a name. Its echo also shows that the connection works."""
 
     boot: str
     host: str
@@ -69,12 +71,12 @@ class _Claim(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class NatsIdentity:
-    """The agent on the hub.
+    """Identifies this agent on the NATS servers.
 
     Attributes:
-        claim, inbox: its subjects for its name and for the answers of JetStream.
+        claim, inbox: its subjects for name claims and for JetStream's responses.
         place: returns its IP address, port and MAC address. The core distinguishes agents that
-            differ in these, so only the claims of agents with the same place count here.
+            differ in these, so only the claims of agents with the same place are handled here.
     """
 
     name: str
@@ -85,20 +87,20 @@ class NatsIdentity:
 
 
 class NatsConnection:
-    """The connection of one agent. Made inside the running loop.
+    """Keeps one agent connected to a NATS server. Requires a running event loop.
 
     Args:
         subscriber: receives the messages of the main connection.
         member_subscriber: receives those of a director's second connection; None on a member.
-        changed: is told when the connection is made and when it ends.
-        dropped: is told the reason for each message of nobody that is dropped.
+        changed: called when the connection is established and when it is lost.
+        dropped: called with the reason for each dropped message that has no known sender.
 
     Attributes:
-        server: the one that is connected, '' while none is.
-        troubles: what an operator should look at.
+        server: the URL of the connected server, or '' if there is none.
+        warnings: the current warnings about NATS.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0915 - one assignment for each attribute
         self,
         options: NatsOptions,
         identity: NatsIdentity,
@@ -119,7 +121,8 @@ class NatsConnection:
         self._needs_subscriptions = True
         self._is_reported_up = False
         self._loop = asyncio.get_running_loop()
-        self._began_s = self._down_s = self._loop.time()
+        self._began_s = self._loop.time()
+        self._down_s = self._began_s
         self._servers = ServerPool(options.servers)
         self._url = ""
         #: the server that has accepted a connection while ours is in lame-duck mode
@@ -127,27 +130,32 @@ class NatsConnection:
         self._client: NatsClient | None = None
         self._outbox: deque[tuple[str, bytes, dict[str, str] | None]] = deque()
         self._work = asyncio.Event()
-        self._claimed_s = self._rival_s = -CLAIM_PERIOD_S
+        self._claimed_s = -CLAIM_PERIOD_S
+        self._rival_s = -CLAIM_PERIOD_S
         self._rival = ""
         self._has_echo = False
-        self._has_spoken = False
+        self._has_connected = False
         self._is_closed = False
-        self._owes_claim = False
+        self._is_claim_scheduled = False
         self._connected_s = 0.0
         self._failures: dict[str, str] = {}
         self.server = ""
-        self.troubles = NatsWarnings(log)
+        self.warnings = NatsWarnings(log)
         self._task = start_task(self._run())
-        self._looking = self._loop.call_later(options.inactivity_s / LOOKS, self._look)
+        self._check_timer = self._loop.call_later(
+            options.inactivity_s / CHECKS_PER_TIMEOUT, self._check_connection
+        )
 
     @property
     def bytes_max(self) -> int:
         """The `max_payload` of the server."""
-        return self._client.nats.max_payload if self._client is not None else USUAL_BYTES_MAX
+        return (
+            self._client.nats.max_payload if self._client is not None else DEFAULT_PAYLOAD_BYTES_MAX
+        )
 
     @property
     def version(self) -> tuple[int, int]:
-        """The first two numbers of the release of the server; zeros without one."""
+        """The major and minor version of the server, or zeros without a connection."""
         if self._client is None:
             return 0, 0
         version = self._client.nats.connected_server_version
@@ -155,19 +163,19 @@ class NatsConnection:
 
     @property
     def is_encrypted(self) -> bool:
-        """Whether the connection has TLS, be it because the server wants that."""
+        """Whether the connection uses TLS, which the server may require for any URL."""
         return self._client is not None and self._client.is_encrypted
 
     @property
     def server_count(self) -> int:
-        """How many servers the option names, or the server has named."""
+        """The number of configured or of announced servers, whichever is higher."""
         return max(
             len(self._options.servers), len(self._client.nats.servers) if self._client else 0
         )
 
     @property
     def outage(self) -> str:
-        """Since when and why this agent is not on the hub; '' while it is."""
+        """For how long and why this agent has been disconnected, or '' if it is connected."""
         if self.server:
             return ""
         since = f"for {self._loop.time() - self._down_s:.0f} s"
@@ -177,14 +185,16 @@ class NatsConnection:
                 f"agent on {socket.gethostname()} has been disconnected from NATS {since}. Hint: "
                 "give one of the two hosts a different identifier"
             )
-        whys = dict.fromkeys(self._failures.values())
+        reasons = "; ".join(dict.fromkeys(self._failures.values())) or "connecting"
         servers = ",".join(self._options.servers)
-        return (
-            f"no NATS server ({servers}) has responded {since} ({'; '.join(whys) or 'connecting'})"
-        )
+        return f"no NATS server ({servers}) has responded {since} ({reasons})"
 
     def publish(self, subject: str, data: bytes, headers: dict[str, str] | None = None) -> bool:
-        """Send a message, or lose it without a server; return False when that is too slow."""
+        """Queue a message, or discard it without a connection.
+
+        Returns:
+            False if the message was dropped because the server reads too slowly.
+        """
         if not self.server or self._client is None or self._is_closed:
             return True
         if self._client.nats.pending_data_size > PENDING_BYTES_MAX:
@@ -196,10 +206,10 @@ class NatsConnection:
     async def request(
         self, subject: str, data: bytes, timeout_s: float, headers: dict[str, str] | None = None
     ) -> bytes:
-        """Return the answer of JetStream.
+        """Send a request to JetStream, and return the response.
 
         Raises:
-            errors.Error: no server, nobody who answers, or no answer in time.
+            errors.Error: there is no connection, no responder, or no response in time.
         """
         if not self.server or self._client is None:
             raise errors.ConnectionClosedError
@@ -217,32 +227,32 @@ class NatsConnection:
         if self._members is not None:
             self._members.discard_backlog()
 
-    def turn_away(self, why: str) -> None:
-        """End the connection, and try the next server."""
+    def switch_server(self, why: str) -> None:
+        """Close the connection, and try the next server."""
         if self._client is not None:
             self._client.end(why)
 
     def close(self) -> None:
-        """Send what waits, and end."""
+        """Begin to send the queued messages and disconnect."""
         self._is_closed = True
-        self._looking.cancel()
+        self._check_timer.cancel()
         if self.server:
-            self.turn_away(_CLOSED)
+            self.switch_server(_CLOSED)
         else:
             self._task.cancel()
 
     async def closed(self) -> None:
-        """Return when that is done, or takes too long."""
+        """Wait until `close` has finished, for at most `CLOSE_TIMEOUT_S`."""
         await asyncio.wait([self._task], timeout=CLOSE_TIMEOUT_S)
         self._task.cancel()
 
-    # --- one connection after the other ----------------------------------------------------
+    # Connecting and reconnecting
 
     async def _run(self) -> None:
         while True:
             self._url = self._servers.choose(self._successor)
             self._successor = ""
-            client = NatsClient(self._take, self._work.set, self.troubles)
+            client = NatsClient(self._handle, self._work.set, self.warnings)
             try:
                 await client.open(
                     self._url, self._options, self._identity.name, self._identity.inbox
@@ -305,8 +315,8 @@ class NatsConnection:
             name=self._identity.name,
             subscriber=self._member_subscriber,
             changed=self._members_changed,
-            failed=self.turn_away,
-            troubles=self.troubles,
+            failed=self.switch_server,
+            warnings=self.warnings,
         )
 
     def _members_changed(self, why_lost: str) -> None:
@@ -333,7 +343,7 @@ class NatsConnection:
             await asyncio.sleep(random.uniform(0, LAME_DUCK_S))
             self._servers.announce(self._url, client.announced)
             for url in [each for each in self._servers if each != self._url]:
-                probe = NatsClient(lambda _: None, lambda: None, self.troubles)
+                probe = NatsClient(lambda _: None, lambda: None, self.warnings)
                 try:
                     await probe.open(url, self._options, self._identity.name)
                     if not probe.ending and not client.ending:
@@ -373,47 +383,53 @@ class NatsConnection:
         return is_open and (self._members is None or self._members.is_up)
 
     def _come_up(self) -> None:
-        """Speak, once our own claim has come back and no older agent has answered it."""
+        """Start sending, once this agent's claim has echoed and no older agent has objected."""
         if self.server or self._rival or not self._has_echo or not self._is_usable:
             return
-        wait_s = 0 if self._has_spoken else self._connected_s + HUSH_S - self._loop.time()
+        wait_s = 0 if self._has_connected else self._connected_s + CLAIM_WAIT_S - self._loop.time()
         if wait_s > 0:
             self._loop.call_later(wait_s, self._come_up)
             return
         self.server = self._url
-        self._has_spoken = True
+        self._has_connected = True
         self._servers.connected(self._url)
         self._failures.clear()
         self._log.write("info", "connected to a NATS server", [("server", self.server)])
         self._report(NatsLink(True, self.server))
 
-    def _take(self, message: NatsMessage) -> None:
+    def _handle(self, message: NatsMessage) -> None:
         if message.subject == self._identity.claim:
-            self._hear_claim(message)
+            self._handle_claim(message)
         else:
-            self._subscriber.take(message)
+            self._subscriber.handler(message)
 
-    def _look(self) -> None:
-        """Looks are counted, not timed: an agent that was frozen has not read its socket yet."""
-        self._looking = self._loop.call_later(self._options.inactivity_s / LOOKS, self._look)
+    def _check_connection(self) -> None:
+        """Probe or close a silent connection.
+
+        Silence is measured in checks and not in seconds, because an agent that was suspended has
+        not read its socket yet.
+        """
+        self._check_timer = self._loop.call_later(
+            self._options.inactivity_s / CHECKS_PER_TIMEOUT, self._check_connection
+        )
         client = self._client
         now = self._loop.time()
         if client is None:
             return
         if self._members is not None:
-            self._members.look()
-        client.quiet_looks += 1
+            self._members.poll()
+        client.idle_checks += 1
         if not client.nats.is_connected:
             client.fail(errors.UnexpectedEOF())
-        elif client.quiet_looks > 2 * QUIET_LOOKS:
-            client.end(self.troubles.denied or NO_RESPONSE)
-        elif client.quiet_looks == QUIET_LOOKS or now >= self._claimed_s + self._claim_period_s:
+        elif client.idle_checks > 2 * IDLE_CHECKS:
+            client.end(self.warnings.denied or NO_RESPONSE)
+        elif client.idle_checks == IDLE_CHECKS or now >= self._claimed_s + self._claim_period_s:
             self._claim()
         if self._rival and now > self._rival_s + RIVAL_GONE_S:
             self._rival = ""
             self._come_up()
 
-    # --- one agent for each name -----------------------------------------------------------
+    # Detecting duplicate names
 
     @property
     def _claim_period_s(self) -> float:
@@ -421,7 +437,7 @@ class NatsConnection:
 
     def _claim(self) -> None:
         self._claimed_s = self._loop.time()
-        self._owes_claim = False
+        self._is_claim_scheduled = False
         claim = _Claim(
             self._identity.boot, socket.gethostname(), self._age_ms, self._identity.place()
         )
@@ -432,7 +448,7 @@ class NatsConnection:
     def _age_ms(self) -> int:
         return round((self._loop.time() - self._began_s) * 1000)
 
-    def _hear_claim(self, message: NatsMessage) -> None:
+    def _handle_claim(self, message: NatsMessage) -> None:
         try:
             claim = msgspec.json.decode(message.data, type=_Claim)
         except (msgspec.MsgspecError, UnicodeError, RecursionError):
@@ -455,12 +471,12 @@ class NatsConnection:
                     "warn", "this host's name is already in use", [("why", self.outage)]
                 )
         else:
-            self.troubles.say(
+            self.warnings.set(
                 "rival",
                 f"an agent on {host} also tried to use the name {name} and was rejected; the agent "
                 f"on {socket.gethostname()} keeps running. Hint: give one of the two hosts a "
                 "different identifier",
             )
-            if not self._owes_claim:  # a flood of claims is answered now and then
-                self._owes_claim = True
-                self._loop.call_at(self._claimed_s + HUSH_S / 4, self._claim)
+            if not self._is_claim_scheduled:  # limits the responses to a flood of claims
+                self._is_claim_scheduled = True
+                self._loop.call_at(self._claimed_s + CLAIM_WAIT_S / 4, self._claim)

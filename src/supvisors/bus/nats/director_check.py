@@ -45,7 +45,9 @@ async def _is_permitted(options: NatsOptions, url: str, name: str, log: Log) -> 
             await client.open(url, options, name)
             if client.ending:
                 return None
-            await client.subscribe_only([Subjects(options.site).say(token_of(name), "check")])
+            await client.subscribe_only(
+                [Subjects(options.cluster_name).broadcast(token_of(name), "check")]
+            )
             await client.nats.flush()  # its ping can overtake the subscription
             await client.nats.flush()
         return not client.ending if client.nats.is_connected else None

@@ -1,6 +1,6 @@
-"""The engine on NATS, as the agent uses it: the transport, the lease and the stream of events.
+"""The engine for NATS mode, which combines the transport, the lease and the streams.
 
-Invariants: it is made, and the agent supervises, whether a server answers or not.
+Creating it does not wait for a server, so the agent starts even if all servers are down.
 """
 
 from __future__ import annotations
@@ -34,14 +34,14 @@ _UNENCRYPTED: Final = (
 
 
 class NatsEngine:
-    """The connection of one agent to its hub. Made inside the running loop.
+    """Implements `Engine` on NATS. Requires a running event loop.
 
     Args:
-        address: our own.
-        peers: the other addresses that are known now.
+        address: this host's address.
+        peers: the other addresses that are known so far.
 
     Attributes:
-        events: the durable stream.
+        events: the durable stream of process events.
     """
 
     def __init__(
@@ -55,12 +55,12 @@ class NatsEngine:
     ) -> None:
         self._options = options
         self._address = address
-        self._take = agent.handle_nats
+        self._handle = agent.handle_nats
         self.bus = NatsTransport(
             options, address, peers, directors, replace(agent, handle_nats=self._changed), log
         )
         self._connection = self.bus.connection
-        subjects = Subjects(options.site)
+        subjects = Subjects(options.cluster_name)
         self.events = DurableStream(self._connection, subjects)
         is_director = agent.interest is Interest.DIRECTOR
         self._store = LeaseStore(self._connection, subjects) if is_director else None
@@ -71,7 +71,7 @@ class NatsEngine:
 
     @property
     def server(self) -> str:
-        """The server that is connected, '' while none answers."""
+        """The URL of the connected server, or '' if there is none."""
         return self._connection.server
 
     def nats_health(self) -> NatsHealth:
@@ -79,7 +79,7 @@ class NatsEngine:
         replica_counts = self._store.replica_counts if self._store and self.server else {}
         return NatsHealth(self.server, self._disconnect_count, replica_counts)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Check now and then that the table which this agent has written still exists."""
         now_s = asyncio.get_running_loop().time()
         if self._table.has_written and now_s >= self._checked_s + CHECK_PERIOD_S:
@@ -89,8 +89,8 @@ class NatsEngine:
     async def _check_table(self) -> NatsFact | None:
         return TableStreamLost() if await self._table.is_lost() else None
 
-    def change(self, entries: Sequence[RosterEntry]) -> None:
-        """Hear the addresses that were added. The servers' users shut a removed one out."""
+    def update_roster(self, entries: Sequence[RosterEntry]) -> None:
+        """Add new peers. A removed host is excluded by deleting its user on the servers."""
         for entry in entries:
             if entry.name != self._address:
                 self.bus.add(entry.name)
@@ -109,30 +109,32 @@ class NatsEngine:
         self._tasks.add(task)
         task.add_done_callback(self._performed)
 
-    def troubles(self) -> list[str]:
-        """Return what the servers refuse, or lack."""
-        return self._connection.troubles.lines()
+    def shared_warnings(self) -> list[str]:
+        """Return the warnings about the servers, such as missing permissions or replicas."""
+        return self._connection.warnings.lines()
 
     def warnings(self) -> list[str]:
-        """Return why this host is not on the hub, if it is not."""
-        outage = self._connection.outage
-        alone = [
-            f"{outage}; this host keeps running on its own, and shows the last known state of the "
-            "other hosts"
-        ]
-        is_anonymous = self._options.credentials is None and self._options.cert is None
-        return alone * bool(outage) + [_ANONYMOUS] * is_anonymous
+        """Return warnings if this host is disconnected or has no credential."""
+        warnings = []
+        if outage := self._connection.outage:
+            warnings.append(
+                f"{outage}; this host keeps running on its own, and shows the last known state of "
+                "the other hosts"
+            )
+        if self._options.credentials is None and self._options.cert is None:
+            warnings.append(_ANONYMOUS)
+        return warnings
 
     def peer_warnings(self) -> dict[str, str]:
         """Return no warnings, because agents connect only to the NATS servers."""
         return {}
 
     def notes(self) -> list[str]:
-        """Return that the connection is in the clear, if it is."""
+        """Return a note if the connection is not encrypted."""
         return [_UNENCRYPTED] if self.server and not self._connection.is_encrypted else []
 
     def close(self) -> None:
-        """Let the resignation and the good-bye leave, and end."""
+        """Disconnect after sending the queued lease release and leave notice."""
         if self._store is not None:
             self._store.close()
         self.bus.close()
@@ -142,9 +144,9 @@ class NatsEngine:
             self._disconnect_count += 1
         if self._store is not None:
             self._store.check_soon()
-        self._take(link)
+        self._handle(link)
 
     def _performed(self, task: asyncio.Task[NatsFact | None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (result := task.result()) is not None:
-            self._take(result)
+            self._handle(result)

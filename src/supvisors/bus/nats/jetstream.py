@@ -1,14 +1,12 @@
-"""The two things that a site keeps on its servers: the key of the lease, and the process events.
+"""Stores the master lease and the process events with the JetStream API of NATS.
 
-Invariants: no lease is read or written on a server before 2.11, or in a bucket that is not on file.
-Directors make what is missing; a stream that is there stays as its operator has it.
+The lease is never read or written on a server older than 2.11, where several writers could win the
+same compare-and-set. Nor is a bucket in memory used, because it loses its revisions when the
+servers restart. Directors create missing streams, but never reconfigure an existing one.
 
-Source: the JetStream API of NATS. Before 2.11 several writers won one compare-and-set. A bucket in
-memory forgets its revisions when its servers restart.
-
-A server checks no reply subject, so any user can have an answer of JetStream put on any subject.
-The key of the lease therefore has a name that nobody guesses. It is the one subject of its bucket,
-which only directors may ask for.
+A server does not check reply subjects, so any user can have a JetStream response published on any
+subject. The lease key therefore has a random name. It is the only subject of its bucket, and only
+directors may look it up.
 """
 
 from __future__ import annotations
@@ -29,22 +27,22 @@ from supvisors.bus.nats.subjects import Subjects, api, token_of
 from supvisors.core.inputs import LeaseResult
 from supvisors.core.messages import LeaseValue
 from supvisors.core.outputs import LeaseOutput, WriteLease
-from supvisors.core.plausibility import is_count
+from supvisors.core.plausibility import is_plausible_counter
 from supvisors.system.tasks import start_task
 
 VERSION_MIN: Final = (2, 11)
 REPLICAS: Final = 3
 TIMEOUT_S: Final = 3.0
-#: To make a stream, its servers elect a leader.
+#: Creating a stream takes longer, because its servers must elect a leader.
 CREATE_TIMEOUT_S: Final = 5.0
-#: How often a director looks at the streams: while they are well, and while they are not.
+#: How often a director checks the streams: normally, and after a failed check.
 CHECK_PERIOD_S: Final = 10.0
 CHECK_AGAIN_S: Final = 0.5
-#: The same while the copy of a server is not current, which may last for days.
+#: The check period while a server's replica is out of date, which may last for days.
 CHECK_STALE_S: Final = 2.0
-#: After this time such a server is named: each write makes a copy stale for a moment.
+#: How long a replica must be out of date to cause a warning. Every write makes it briefly stale.
 STALE_S: Final = 5.0
-#: JetStream takes up to nine seconds for a new leader; longer failures are told.
+#: JetStream takes up to nine seconds to elect a leader, so only longer failures are reported.
 PATIENCE_S: Final = 10.0
 EVENT_BYTES_MAX: Final = 512 * 1024 * 1024
 _NS_PER_S: Final = 1_000_000_000
@@ -53,7 +51,7 @@ DUPLICATE_WINDOW_NS: Final = 120 * _NS_PER_S
 
 _NO_MESSAGE: Final = 10037
 NO_STREAM: Final = 10059
-OTHER_REVISION: Final = (10071, 10164)
+REVISION_CONFLICT: Final = (10071, 10164)
 _NO_JETSTREAM: Final = (
     "JetStream is disabled or has no leader. Hint: add 'jetstream { store_dir: DIR }' to each NATS "
     "server's configuration, and keep a majority of the servers running"
@@ -94,7 +92,7 @@ class _State(msgspec.Struct):
 
 
 class Answer(msgspec.Struct):
-    """Any answer of JetStream."""
+    """A response of the JetStream API, with the fields that any of the calls here need."""
 
     error: _Fault | None = None
     seq: int = 0
@@ -112,7 +110,7 @@ class StoredMessage(NamedTuple):
 
 
 class JetStreamError(StoreError):
-    """JetStream has answered with an error."""
+    """JetStream responded with an error. `code` is its `err_code`."""
 
     def __init__(self, fault: _Fault) -> None:
         super().__init__(" ".join(fault.description.split())[:200])
@@ -126,7 +124,7 @@ async def ask(
     headers: dict[str, str] | None = None,
     timeout_s: float = TIMEOUT_S,
 ) -> Answer:
-    """Return the answer of JetStream; raise `StoreError` for all but success."""
+    """Send a JetStream request, and return the response. Raise `StoreError` on any failure."""
     data = body if isinstance(body, bytes) else msgspec.json.encode(body)
     try:
         raw = await connection.request(subject, data, timeout_s, headers)
@@ -147,7 +145,7 @@ async def ask(
 async def get_message(
     connection: NatsConnection, stream: str, **which: object
 ) -> StoredMessage | None:
-    """Return one message, as the leader of its stream has it; None when there is none."""
+    """Read one message from the leader of a stream, or return None if none matches."""
     try:
         found = (await ask(connection, api("MSG.GET", stream), which)).message
     except JetStreamError as refused:
@@ -165,19 +163,19 @@ class DurableStream:
         self._subjects = subjects
 
     async def append(self, source: tuple[str, str, int], data: bytes) -> None:
-        """Return when an event is stored; one that was stored a moment ago is not stored again."""
+        """Store an event, and wait for the acknowledgement. Recent duplicates are ignored."""
         address, boot, number = source
         identity = {"Nats-Msg-Id": f"{token_of(address)}.{token_of(boot)}.{number}"}
         await ask(self._connection, self._subject(address, boot), data, identity)
 
     async def last(self, address: str, boot: str) -> StoredMessage | None:
-        """Return the last event of one life of a supervisord."""
+        """Return the last event of one run of a supervisord."""
         stream = self._subjects.event_stream
         subject = self._subject(address, boot)
         return await get_message(self._connection, stream, last_by_subj=subject)
 
     async def first_from(self, address: str, boot: str, seq: int) -> StoredMessage | None:
-        """Return its first event that has this number in the stream, or a higher one."""
+        """Return the first event of that run whose stream sequence number is at least `seq`."""
         stream = self._subjects.event_stream
         subject = self._subject(address, boot)
         return await get_message(self._connection, stream, seq=seq, next_by_subj=subject)
@@ -187,26 +185,29 @@ class DurableStream:
 
 
 class LeaseStore:
-    """The key of the lease, and the care for both streams. Made inside the running loop."""
+    """Stores the master lease in NATS, and creates the lease bucket and the event stream.
+
+    It checks both periodically, and warns about problems. Requires a running event loop.
+    """
 
     def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:
         self._connection = connection
         self._subjects = subjects
-        #: the subject of the key, as the bucket has it; '' before that was seen
+        #: the subject of the lease key, or '' until the bucket's configuration has been read
         self._key = ""
-        self._is_sound = False
-        #: by server, since when its copy of the lease is not current
+        self._is_on_disk = False
+        #: by server, the time since which its replica of the lease has been out of date
         self._stale_s: dict[str, float] = {}
         self._failing_s: dict[str, float] = {}
         #: for "lease", "table" and "events": how many servers had a current copy at the last check
         self.replica_counts: dict[str, int] = {}
         self._again = asyncio.Event()
-        self._task = start_task(self._keep())
+        self._task = start_task(self._check_periodically())
 
     async def perform(self, operation: LeaseOutput) -> LeaseResult:
-        """Read or write the key; whatever goes wrong is an outcome."""
+        """Read or write the lease. Failures are returned in the result instead of raised."""
         number = operation.number
-        if not self._is_sound or self._connection.version < VERSION_MIN:
+        if not self._is_on_disk or self._connection.version < VERSION_MIN:
             return LeaseResult(number, "failed")
         try:
             if isinstance(operation, WriteLease):
@@ -217,26 +218,26 @@ class LeaseStore:
                 self._connection, self._subjects.lease_stream, last_by_subj=self._key
             )
         except StoreError as error:
-            if isinstance(error, JetStreamError) and error.code in OTHER_REVISION:
+            if isinstance(error, JetStreamError) and error.code in REVISION_CONFLICT:
                 return LeaseResult(number, "refused")
             self._again.set()
             if isinstance(error, JetStreamError) and error.code == NO_STREAM:
-                self._is_sound = False  # the next one may be in memory
+                self._is_on_disk = False  # a recreated bucket may be in memory
             return LeaseResult(number, "failed")
         if found is None:
-            self._again.set()  # the bucket may be another one, with another key
+            self._again.set()  # the bucket may have been recreated with another key
             return LeaseResult(number, "done")
         return LeaseResult(number, "done", found.seq, _value_of(found.data))
 
     def check_soon(self) -> None:
-        """Have the streams looked at: the connection is a new one."""
+        """Schedule a check of the streams, for example after reconnecting."""
         self._again.set()
 
     def close(self) -> None:
-        """Look at the streams no more."""
+        """Stop checking the streams."""
         self._task.cancel()
 
-    async def _keep(self) -> None:
+    async def _check_periodically(self) -> None:
         while True:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(CHECK_STALE_S if self._stale_s else CHECK_PERIOD_S):
@@ -248,8 +249,8 @@ class LeaseStore:
                 await asyncio.sleep(CHECK_AGAIN_S)
 
     async def _check(self) -> bool:
-        """Make the streams that are missing, say what is wrong; return whether both are there."""
-        troubles = self._connection.troubles
+        """Create missing streams and update the warnings. Return False if a retry is needed."""
+        warnings = self._connection.warnings
         version = self._connection.version
         if version == (0, 0):  # the connection has just been closed
             return False
@@ -258,23 +259,23 @@ class LeaseStore:
                 f"the server runs NATS {version[0]}.{version[1]}, which can grant the master "
                 "lease to several hosts at once"
             )
-            troubles.say(
+            warnings.set(
                 "version",
                 f"{line}, so there is no master. Hint: upgrade that server to 2.11 or newer",
             )
             return True
-        troubles.end("version")
-        bucket = await self._find("the master lease", self._bucket_config())
+        warnings.clear("version")
+        bucket = await self._find_or_create("the master lease", self._bucket_config())
         if bucket is None:
             self.replica_counts = dict.fromkeys(self.replica_counts, 0)
             return False
-        self._is_sound = bucket.config.storage == "file"
-        self._judge(bucket.config)
-        self._take_key(bucket.config)
-        self._judge_servers(bucket.cluster or _Cluster())
+        self._is_on_disk = bucket.config.storage == "file"
+        self._check_bucket(bucket.config)
+        self._update_key(bucket.config)
+        self._check_replicas(bucket.cluster or _Cluster())
         self._check_for_removed_server(bucket)
-        if (events := await self._find("the events", self._event_config())) is not None:
-            self._judge_events(events.config)
+        if (events := await self._find_or_create("the events", self._event_config())) is not None:
+            self._check_event_stream(events.config)
         streams = {"lease": bucket, "table": await self._table_info(), "events": events}
         self.replica_counts = {kind: _current_copies(info) for kind, info in streams.items()}
         return events is not None
@@ -290,16 +291,16 @@ class LeaseStore:
         cluster = bucket.cluster or _Cluster()
         count = 1 + len(cluster.replicas)
         if not cluster.leader or count >= bucket.config.num_replicas:
-            self._connection.troubles.end("removed")
+            self._connection.warnings.clear("removed")
             return
-        self._connection.troubles.say(
+        self._connection.warnings.set(
             "removed",
             f"a NATS server was removed, and the master lease is stored on only {count} of "
             f"{bucket.config.num_replicas} servers, so the cluster may not survive a server "
             "failure. Hint: start a new NATS server in its place",
         )
 
-    def _judge_servers(self, cluster: _Cluster) -> None:
+    def _check_replicas(self, cluster: _Cluster) -> None:
         now = time.monotonic()
         stale = (each.name for each in cluster.replicas if not each.current)
         self._stale_s = {name: self._stale_s.get(name, now) for name in stale}
@@ -310,79 +311,84 @@ class LeaseStore:
                 "names the master)"
             )
             hint = "start that server, fix its network, or replace it with a new server"
-            self._connection.troubles.say(
+            self._connection.warnings.set(
                 "gone",
                 f"{line}, so the cluster may not survive another server failure. Hint: {hint}",
             )
         else:
-            self._connection.troubles.end("gone")
+            self._connection.warnings.clear("gone")
 
-    def _judge_events(self, events: _Config) -> None:
-        troubles = self._connection.troubles
+    def _check_event_stream(self, events: _Config) -> None:
+        warnings = self._connection.warnings
         name = self._subjects.event_stream
         if events.storage != "file":
-            troubles.say(
+            warnings.set(
                 "events",
                 f"the NATS stream {name} is stored in memory and would not survive a server "
                 f"restart. Hint: delete the stream {as_operator(f'stream rm {name}')}, and "
                 "Supvisors recreates it on disk",
             )
         elif events.num_replicas < REPLICAS:
-            troubles.say(
+            warnings.set(
                 "events",
-                _too_few(f"the NATS stream {name}", name, events, "stops the storing of events"),
+                _too_few_replicas(
+                    f"the NATS stream {name}", name, events, "stops the storing of events"
+                ),
             )
         else:
-            troubles.end("events")
+            warnings.clear("events")
 
-    def _take_key(self, bucket: _Config) -> None:
-        troubles = self._connection.troubles
+    def _update_key(self, bucket: _Config) -> None:
+        warnings = self._connection.warnings
         plain = self._subjects.key("master")
         secret = re.compile(rf"{re.escape(plain)}\.[0-9a-f]{{1,64}}")
         key = next(filter(secret.fullmatch, bucket.subjects), plain)
         if self._key not in ("", key):
             line = "the NATS bucket of the master lease was deleted or recreated"
-            troubles.say("anew", f"{line}: the master steps down, and a new master is elected")
-        if key == plain and self._is_sound:
+            warnings.set("anew", f"{line}: the master steps down, and a new master is elected")
+        if key == plain and self._is_on_disk:
             line = (
                 f"the NATS bucket {self._subjects.bucket} accepts any key name, so even hosts "
                 "that cannot become master could corrupt the master lease (the entry that names "
                 "the master)"
             )
             how = as_operator(f"kv del {self._subjects.bucket}")
-            troubles.say(
+            warnings.set(
                 "open",
                 f"{line}. Hint: delete the bucket {how}, and Supvisors recreates it correctly",
             )
         else:
-            troubles.end("open")
+            warnings.clear("open")
         self._key = key
 
-    def _judge(self, bucket: _Config) -> None:
-        troubles = self._connection.troubles
+    def _check_bucket(self, bucket: _Config) -> None:
+        warnings = self._connection.warnings
         name = self._subjects.bucket
-        if not self._is_sound:
+        if not self._is_on_disk:
             line = (
                 f"the NATS bucket {name} is stored in memory, where a server restart would erase "
                 "the master lease"
             )
-            troubles.say(
+            warnings.set(
                 "bucket",
                 f"{line}, so there is no master. Hint: delete the bucket "
                 f"{as_operator(f'kv del {name}')}, and Supvisors recreates it on disk",
             )
         elif bucket.num_replicas < REPLICAS:
-            troubles.say(
+            warnings.set(
                 "bucket",
-                _too_few(
+                _too_few_replicas(
                     "the master lease", f"KV_{name}", bucket, "leaves the cluster without a master"
                 ),
             )
         else:
-            troubles.end("bucket")
+            warnings.clear("bucket")
 
-    async def _find(self, what: str, config: dict[str, Any]) -> Answer | None:
-        """Return a stream as it is, made if need be; None, and in time a line, when that fails."""
+    async def _find_or_create(self, what: str, config: dict[str, Any]) -> Answer | None:
+        """Return a stream's description, creating the stream if it is missing.
+
+        On failure, return None, and warn once the failures have lasted for `PATIENCE_S`.
+        """
         connection = self._connection
         name = config["name"]
         try:
@@ -395,10 +401,10 @@ class LeaseStore:
         except StoreError as error:
             since_s = self._failing_s.setdefault(what, time.monotonic())
             if time.monotonic() >= since_s + PATIENCE_S:
-                connection.troubles.say(what, f"the NATS servers cannot store {what} ({error})")
+                connection.warnings.set(what, f"the NATS servers cannot store {what} ({error})")
             return None
         self._failing_s.pop(what, None)
-        connection.troubles.end(what)
+        connection.warnings.clear(what)
         return found
 
     def _config(self, name: str, subject: str) -> dict[str, Any]:
@@ -416,10 +422,10 @@ class LeaseStore:
         return {**config, **limits, "discard": "old", "duplicate_window": DUPLICATE_WINDOW_NS}
 
 
-def _too_few(what: str, stream: str, config: _Config, ended: str) -> str:
-    """Return the line about a stream that lacks replicas, with its cure."""
+def _too_few_replicas(what: str, stream: str, config: _Config, consequence: str) -> str:
+    """Return the warning and hint for a stream that has too few replicas."""
     line = f"{what} has {config.num_replicas} of {REPLICAS} replicas"
-    return f"{line}, so the loss of one server {ended}. Hint: {replicas_hint(stream)}"
+    return f"{line}, so the loss of one server {consequence}. Hint: {replicas_hint(stream)}"
 
 
 def replicas_hint(stream: str) -> str:
@@ -442,9 +448,9 @@ def _current_copies(info: Answer | None) -> int:
 
 
 def _value_of(data: bytes) -> LeaseValue | None:
-    """Return the value of the key; None for a deletion, and for what no director has written."""
+    """Decode the lease, or return None if the key was deleted or its value is invalid."""
     try:
         value = msgspec.json.decode(data, type=LeaseValue)
     except (msgspec.MsgspecError, UnicodeError, RecursionError):
         return None
-    return value if value.token >= 0 and is_count(value.token, time.time_ns()) else None
+    return value if value.token >= 0 and is_plausible_counter(value.token, time.time_ns()) else None

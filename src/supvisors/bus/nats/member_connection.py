@@ -15,8 +15,8 @@ from typing import Final
 
 from nats import errors
 
-from supvisors.bus.nats.client import NO_RESPONSE, QUIET_LOOKS, NatsClient, NatsOptions
-from supvisors.bus.nats.overrides import Take
+from supvisors.bus.nats.client import IDLE_CHECKS, NO_RESPONSE, NatsClient, NatsOptions
+from supvisors.bus.nats.overrides import MessageHandler
 from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.system.tasks import start_task
 
@@ -29,12 +29,12 @@ class Subscriber:
 
     Attributes:
         subjects: returns the subjects to subscribe to.
-        take: receives the messages.
+        handler: receives the messages.
         read_pause_s: returns how long messages may wait so that they are read in batches.
     """
 
     subjects: Callable[[], Iterable[str]]
-    take: Take
+    handler: MessageHandler
     read_pause_s: Callable[[], float] = float
 
 
@@ -57,7 +57,7 @@ class MemberConnection:
         subscriber: Subscriber,
         changed: Callable[[str], None],
         failed: Callable[[str], None],
-        troubles: NatsWarnings,
+        warnings: NatsWarnings,
     ) -> None:
         self._url = url
         self._options = options
@@ -65,12 +65,12 @@ class MemberConnection:
         self._subscriber = subscriber
         self._changed = changed
         self._failed = failed
-        self._troubles = troubles
+        self._warnings = warnings
         self._work = asyncio.Event()
-        self._client = NatsClient(subscriber.take, self._work.set, troubles)
+        self._client = NatsClient(subscriber.handler, self._work.set, warnings)
         self._is_closed = False
         self._probing: asyncio.Task[None] | None = None
-        self._looks_since_response = 0
+        self._checks_since_response = 0
         self._needs_subscriptions = True
         self.is_up = False
         self._task = start_task(self._run())
@@ -84,21 +84,21 @@ class MemberConnection:
         """Reconnect, because the server may hold a million messages, which take long to read."""
         self._client.end(_BACKLOG_DISCARDED)
 
-    def look(self) -> None:
-        """Check the connection. Call this `LOOKS` times in each inactivity timeout."""
+    def poll(self) -> None:
+        """Check the connection. Call this `CHECKS_PER_TIMEOUT` times in each inactivity timeout."""
         client = self._client
         if self._probing is None:  # still connecting
             return
         client.nats.read_pause_s = self._subscriber.read_pause_s()
-        client.quiet_looks += 1
-        self._looks_since_response += 1
+        client.idle_checks += 1
+        self._checks_since_response += 1
         if not client.nats.is_connected:
             client.fail(errors.UnexpectedEOF())
-        elif client.quiet_looks > 2 * QUIET_LOOKS:
+        elif client.idle_checks > 2 * IDLE_CHECKS:
             client.end(NO_RESPONSE)
         elif self._probing.done():
             self._probing = start_task(self._probe(client))
-        if self.is_up and not client.ending and self._looks_since_response >= QUIET_LOOKS:
+        if self.is_up and not client.ending and self._checks_since_response >= IDLE_CHECKS:
             self._changed("")
 
     async def close(self) -> None:
@@ -129,7 +129,7 @@ class MemberConnection:
                     return
                 self._changed(client.ending)
             await client.abort()
-            self._client = NatsClient(self._subscriber.take, self._work.set, self._troubles)
+            self._client = NatsClient(self._subscriber.handler, self._work.set, self._warnings)
 
     async def _serve(self, client: NatsClient) -> None:
         self._needs_subscriptions = True
@@ -149,8 +149,8 @@ class MemberConnection:
         """
         with contextlib.suppress(OSError, errors.Error):
             await client.nats.flush(math.ceil(self._options.inactivity_s))
-            client.quiet_looks = 0
-            self._looks_since_response = 0
+            client.idle_checks = 0
+            self._checks_since_response = 0
             if not self.is_up and not client.ending:
                 self.is_up = True
                 self._changed("")

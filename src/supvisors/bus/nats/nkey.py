@@ -1,8 +1,7 @@
-"""The nkey of a host, by which the servers know it: a secret seed, and its public half.
+"""Creates and checks nkeys, the Ed25519 key pairs with which NATS authenticates users.
 
-Invariants: the library is loaded only when a key is made or derived, since it is an extra.
-
-Source: the nkeys of NATS. A key is base 32 of a kind, 32 bytes of Ed25519, and a CRC-16.
+The secret half is called the seed. A key is the base32 encoding of its type, 32 key bytes and a
+CRC-16. The `nkeys` library is an optional extra, so it is imported only when it is needed.
 """
 
 from __future__ import annotations
@@ -29,11 +28,11 @@ def new_seed() -> bytes:
 
 
 def public_nkey(seed: bytes) -> str:
-    """Return the public half of what has the form of a seed.
+    """Return the public key of a seed.
 
     Raises:
         ImportError: the extra `nats` is not installed.
-        ValueError: it is no seed.
+        ValueError: the seed is invalid.
     """
     nkeys = import_module("nkeys")
     try:
@@ -43,7 +42,7 @@ def public_nkey(seed: bytes) -> str:
 
 
 def is_nkey(text: str) -> bool:
-    """Tell whether a text is the public nkey of a user, with the right checksum."""
+    """Return whether `text` is a user's public nkey with a valid checksum."""
     if _PUBLIC.fullmatch(text) is None:
         return False
     raw = base64.b32decode(text)

@@ -53,14 +53,14 @@ class NatsMessage(NamedTuple):
     headers: bytes
 
 
-Take = Callable[[NatsMessage], None]
+MessageHandler = Callable[[NatsMessage], None]
 
 
 class PatchedClient(Client):
     """The library's client with the workarounds.
 
     Args:
-        take: receives the messages of all subscriptions in the server's order. The library's own
+        handler: receives the messages of all subscriptions in the server's order. The library's own
             callbacks and `request` receive nothing.
         denied: receives each permission error.
 
@@ -68,9 +68,11 @@ class PatchedClient(Client):
         read_pause_s: how long the socket is not read after all its messages have been delivered.
     """
 
-    def __init__(self, take: Take, denied: Callable[[errors.Error], Awaitable[None]]) -> None:
+    def __init__(
+        self, handler: MessageHandler, denied: Callable[[errors.Error], Awaitable[None]]
+    ) -> None:
         super().__init__()
-        self._ps = _MessageParser(self, take, denied)
+        self._ps = _MessageParser(self, handler, denied)
         self.read_pause_s = 0.0
 
     @property
@@ -98,11 +100,14 @@ class _MessageParser(Parser):
     """Parses messages and permission errors, and passes all other lines to the library."""
 
     def __init__(
-        self, client: PatchedClient, take: Take, denied: Callable[[errors.Error], Awaitable[None]]
+        self,
+        client: PatchedClient,
+        handler: MessageHandler,
+        denied: Callable[[errors.Error], Awaitable[None]],
     ) -> None:
         super().__init__(client)
         self._client = client
-        self._take = take
+        self._handle = handler
         self._denied = denied
         self._unparsed = bytearray()
 
@@ -120,7 +125,7 @@ class _MessageParser(Parser):
                 headers = bytes(unparsed[begin : begin + header_bytes]) if header_bytes else b""
                 body = bytes(unparsed[begin + header_bytes : begin + length])
                 del unparsed[: begin + length + len(_END)]
-                self._take(NatsMessage(subject, body, headers))
+                self._handle(NatsMessage(subject, body, headers))
             elif line.startswith(_DENIED):
                 del unparsed[:begin]
                 await self._denied(errors.Error(line.decode(errors="replace")))

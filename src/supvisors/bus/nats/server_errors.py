@@ -1,7 +1,7 @@
-"""The errors of servers and of the library, in words for operators, each with its cure.
+"""Converts errors from NATS servers and nats-py into messages with hints for operators.
 
-Invariants: a trouble is one line, is logged when it begins, and is shown until a minute after it
-was seen last.
+Each warning is one line. It is logged when it first occurs, and shown until a minute after its last
+occurrence.
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ from supvisors.bus.recent import RECENT_S
 from supvisors.system.log import Log
 
 _DENIED: Final = re.compile(r'permissions violation for (publish|subscription) to "(.*?)"', re.I)
-#: The name of that key is a secret of the directors.
+#: Hides the name of the lease key, which only directors may know.
 _LEASE_KEY: Final = re.compile(r"^(\$KV\.[^.]*\.).*")
-_USERS_CURE: Final = (
+_USERS_HINT: Final = (
     "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload the "
     "servers"
 )
 WARNINGS_MAX: Final = 8
-#: The errors that only their words tell apart.
-_BY_WORDS: Final = {
+#: Explanations of the errors that can be recognised only by their text, by regular expression.
+_EXPLANATIONS: Final = {
     "authorization|authentication": (
-        f"this host's NATS credential is wrong or revoked. Hint: {_USERS_CURE}"
+        f"this host's NATS credential is wrong or revoked. Hint: {_USERS_HINT}"
     ),
     "info message": "the program on that port is not a NATS server. Hint: check the port in the "
     "'cluster' option",
@@ -84,13 +84,13 @@ def _why_certificate_is_invalid(error: ssl.SSLCertVerificationError) -> str:
     )
 
 
-def why_no_connection(error: Exception, *, is_presenting_certificate: bool = False) -> str:
-    """Return why a connection was not made, or has ended.
+def describe_connection_error(error: Exception, *, is_presenting_certificate: bool = False) -> str:
+    """Return a message that explains why a connection failed or was lost.
 
     Args:
         is_presenting_certificate: the host was authenticating with `cluster_cert`.
     """
-    words = " ".join(str(error).removeprefix("nats: ").split()).strip("' ")[:200]
+    text = " ".join(str(error).removeprefix("nats: ").split()).strip("' ")[:200]
     match error:
         case errors.SecureConnWantedError():
             return (
@@ -102,7 +102,7 @@ def why_no_connection(error: Exception, *, is_presenting_certificate: bool = Fal
         case ssl.SSLError(reason=reason) if reason in _OWN_CERTIFICATE_REJECTED:
             return _OWN_CERTIFICATE_REJECTED[reason]
         case ssl.SSLError():
-            why = error.reason or words
+            why = error.reason or text
             return (
                 f"the TLS handshake failed ({why}). "
                 "Hint: check cluster_cert, cluster_key and cluster_ca"
@@ -127,59 +127,59 @@ def why_no_connection(error: Exception, *, is_presenting_certificate: bool = Fal
             )
         case OSError(filename=str(path)):
             return f"{path} cannot be read ({error.strerror})"
-    known = (why for sign, why in _BY_WORDS.items() if re.search(sign, words, re.I))
-    return next(known, words or type(error).__name__)
+    known = (why for sign, why in _EXPLANATIONS.items() if re.search(sign, text, re.I))
+    return next(known, text or type(error).__name__)
 
 
-def _denial(error: Exception, verb: str) -> str:
-    """Return the line for a permission of this kind that the server has refused, else ''."""
+def _denial(error: Exception, action: str) -> str:
+    """Return a warning if the error denies `action` (`publish` or `subscription`), else ''."""
     denied = _DENIED.search(str(error))
-    if denied is None or denied[1].lower() != verb:
+    if denied is None or denied[1].lower() != action:
         return ""
-    words = "publish on" if verb == "publish" else "subscribe to"
+    text = "publish on" if action == "publish" else "subscribe to"
     subject = _LEASE_KEY.sub(r"\1>", denied[2])[:200]
-    return f"the NATS server does not let this host {words} {subject}. Hint: {_USERS_CURE}"
+    return f"the NATS server does not let this host {text} {subject}. Hint: {_USERS_HINT}"
 
 
-def why_deaf(error: Exception) -> str:
-    """Return which subscription the server has refused, and the cure; '' for another error."""
+def subscription_denial(error: Exception) -> str:
+    """Return a warning if the error is a denied subscription, else ''."""
     return _denial(error, "subscription")
 
 
 class NatsWarnings:
-    """The troubles of one agent with its hub."""
+    """The current warnings about NATS, with at most one of each kind."""
 
     def __init__(self, log: Log) -> None:
         self._log = log
-        #: by kind: the line, and until when it is shown
-        self._said: dict[str, tuple[str, float]] = {}
+        #: by kind: the message, and the monotonic time at which it expires
+        self._active: dict[str, tuple[str, float]] = {}
 
     @property
     def denied(self) -> str:
-        """The first permission that was missed lately, '' without one."""
-        return next((line for line in self.lines() if line.endswith(_USERS_CURE)), "")
+        """The first current warning about a missing permission, or '' if there is none."""
+        return next((line for line in self.lines() if line.endswith(_USERS_HINT)), "")
 
-    def take(self, error: errors.Error) -> None:
-        """Take an error that the library tells on the side."""
+    def handle_error(self, error: errors.Error) -> None:
+        """Add a warning if an asynchronous error from the library is a denied publication."""
         if line := _denial(error, "publish"):
-            self.say(line, line)
+            self.set(line, line)
 
-    def say(self, kind: str, line: str) -> None:
-        """Show a line in the place of the last one of its kind."""
-        shown = len(self.lines()) - ("more" in self._said)
-        if kind not in self._said and shown >= WARNINGS_MAX:
+    def set(self, kind: str, line: str) -> None:
+        """Show a warning, replacing the previous one of the same kind."""
+        shown = len(self.lines()) - ("more" in self._active)
+        if kind not in self._active and shown >= WARNINGS_MAX:
             kind = "more"
             line = "further NATS problems are not shown. Hint: fix the listed ones first"
-        if kind not in self._said:
+        if kind not in self._active:
             self._log.write("warn", "NATS problem", [("message", line)])
-        self._said[kind] = line, time.monotonic() + RECENT_S
+        self._active[kind] = line, time.monotonic() + RECENT_S
 
-    def end(self, kind: str) -> None:
-        """Show a kind of trouble no more: its cause is gone."""
-        self._said.pop(kind, None)
+    def clear(self, kind: str) -> None:
+        """Remove the warning of this kind, because its cause is gone."""
+        self._active.pop(kind, None)
 
     def lines(self) -> list[str]:
-        """Return what is shown now."""
+        """Return the warnings that have not expired."""
         now = time.monotonic()
-        self._said = {kind: said for kind, said in self._said.items() if now < said[1]}
-        return [line for line, _ in self._said.values()]
+        self._active = {kind: entry for kind, entry in self._active.items() if now < entry[1]}
+        return [line for line, _ in self._active.values()]

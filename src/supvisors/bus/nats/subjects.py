@@ -1,7 +1,7 @@
-"""The names that a site has on its servers: subjects, the bucket of the lease, the event stream.
+"""The names of a cluster's NATS subjects, streams and lease bucket.
 
-Invariants: the sender of a message is one token of its subject, so that the server checks it. Every
-name has one token, and a token that no name has is refused.
+The sender of a message is one token of its subject, so that the server's permissions can check it.
+Each host name maps to exactly one token, and any other spelling of that token is rejected.
 """
 
 from __future__ import annotations
@@ -15,87 +15,87 @@ _ESCAPED: Final = re.compile(r"[^A-Za-z0-9_-]")
 
 
 def token_of(name: str) -> str:
-    """Return a name as one token: `%2E` for a dot, and so for all but letters and digits."""
+    """Return a name as one subject token, percent-encoding all but `A-Za-z0-9_-`."""
     return _ESCAPED.sub(
         lambda found: "".join(f"%{byte:02X}" for byte in found[0].encode(errors="replace")), name
     )
 
 
 def name_of(token: str) -> str:
-    """Return the name of a token, '' when `token_of` does not make that token."""
+    """Return the name that a token encodes, or '' if `token_of` never produces that token."""
     name = unquote(token)
     return name if token_of(name) == token else ""
 
 
 @dataclass(frozen=True, slots=True)
 class Subjects:
-    """The subjects of one site. Its methods take tokens or wildcards, not names.
+    """Builds the subjects of one cluster. The methods take tokens or wildcards, not names.
 
     Attributes:
-        site: the option `cluster_name`.
+        cluster_name: the option of that name.
     """
 
-    site: str
+    cluster_name: str
 
-    def say(self, sender: str, kind: str) -> str:
-        """Beats and records. One subscription has both, which keeps their order."""
-        return f"sv.{self.site}.say.{sender}.{kind}"
+    def broadcast(self, sender: str, kind: str) -> str:
+        """Return the subject for heartbeats and records. One subscription keeps both in order."""
+        return f"sv.{self.cluster_name}.say.{sender}.{kind}"
 
     def lead(self, director: str) -> str:
-        """The short beats for members."""
-        return f"sv.{self.site}.lead.{director}"
+        """Return the subject for a director's short heartbeats to members."""
+        return f"sv.{self.cluster_name}.lead.{director}"
 
     def ask(self, receiver: str, sender: str) -> str:
-        """Requests, calls and their outcomes."""
-        return f"sv.{self.site}.ask.{receiver}.{sender}"
+        """Return the subject for requests, calls and call results."""
+        return f"sv.{self.cluster_name}.ask.{receiver}.{sender}"
 
     def answer(self, receiver: str, sender: str) -> str:
-        """The answers to requests."""
-        return f"sv.{self.site}.ans.{receiver}.{sender}"
+        """Return the subject for responses to requests."""
+        return f"sv.{self.cluster_name}.ans.{receiver}.{sender}"
 
     def claim(self, name: str) -> str:
-        """Where the agents that use one name meet."""
-        return f"sv.{self.site}.name.{name}"
+        """Return the subject on which agents detect that they use the same name."""
+        return f"sv.{self.cluster_name}.name.{name}"
 
     def inbox(self, receiver: str) -> str:
-        """The beginning of the subjects on which JetStream answers."""
-        return f"sv.{self.site}.inbox.{receiver}"
+        """Return the prefix of the subjects for JetStream's responses."""
+        return f"sv.{self.cluster_name}.inbox.{receiver}"
 
     def event(self, source: str, boot: str) -> str:
-        """The process events of one life of a supervisord."""
-        return f"sv.{self.site}.ev.{source}.{boot}"
+        """Return the subject for the process events of one run of a supervisord."""
+        return f"sv.{self.cluster_name}.ev.{source}.{boot}"
 
     @property
     def all_events(self) -> str:
-        return f"sv.{self.site}.ev.>"
+        return f"sv.{self.cluster_name}.ev.>"
 
     @property
     def event_stream(self) -> str:
-        return f"sv_{self.site}_ev"
+        return f"sv_{self.cluster_name}_ev"
 
     def table(self, suffix: str) -> str:
-        """The batches of the assignment table."""
-        return f"sv.{self.site}.table.{suffix}"
+        """Return the subject for the batches of the assignment table."""
+        return f"sv.{self.cluster_name}.table.{suffix}"
 
     @property
     def table_stream(self) -> str:
-        return f"sv_{self.site}_table"
+        return f"sv_{self.cluster_name}_table"
 
     @property
     def bucket(self) -> str:
-        """That of the lease."""
-        return f"sv_{self.site}"
+        """The name of the key-value bucket that holds the master lease."""
+        return f"sv_{self.cluster_name}"
 
     @property
     def lease_stream(self) -> str:
-        """The stream behind that bucket."""
+        """The name of the stream behind the lease bucket."""
         return f"KV_{self.bucket}"
 
     def key(self, name: str) -> str:
-        """A key of that bucket."""
+        """Return the subject of a key in the lease bucket."""
         return f"$KV.{self.bucket}.{name}"
 
 
-def api(verb: str, stream: str) -> str:
+def api(action: str, stream: str) -> str:
     """Return the subject of `INFO`, `CREATE`, `PURGE` or `MSG.GET` of a stream."""
-    return f"$JS.API.STREAM.{verb}.{stream}"
+    return f"$JS.API.STREAM.{action}.{stream}"

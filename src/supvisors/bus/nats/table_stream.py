@@ -21,8 +21,8 @@ from supvisors.bus.nats.connection import NatsConnection
 from supvisors.bus.nats.jetstream import (
     CREATE_TIMEOUT_S,
     NO_STREAM,
-    OTHER_REVISION,
     REPLICAS,
+    REVISION_CONFLICT,
     Answer,
     JetStreamError,
     as_operator,
@@ -68,7 +68,7 @@ class TableStream:
         try:
             return await self._write(operation)
         except StoreError as error:
-            is_conflict = isinstance(error, JetStreamError) and error.code in OTHER_REVISION
+            is_conflict = isinstance(error, JetStreamError) and error.code in REVISION_CONFLICT
             return TableStreamWritten(operation.number, error="" if is_conflict else str(error))
 
     async def is_lost(self) -> bool:
@@ -98,11 +98,11 @@ class TableStream:
     def _check_config(self, info: Answer) -> None:
         replica_count = min(REPLICAS, self._connection.server_count)
         if info.config.storage == "file" and info.config.num_replicas >= replica_count:
-            self._connection.troubles.end("table")
+            self._connection.warnings.clear("table")
             return
         is_on_disk = info.config.storage == "file"
         hint = replicas_hint(self._name) if is_on_disk else self._deletion_hint()
-        self._connection.troubles.say(
+        self._connection.warnings.set(
             "table",
             f"the NATS stream {self._name} is not stored on the disks of {replica_count} servers, "
             f"so a server failure can lose the assignment table. Hint: {hint}",

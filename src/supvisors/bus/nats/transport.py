@@ -1,7 +1,8 @@
-"""The transport on core NATS: beats, records, requests and answers as messages on subjects.
+"""The transport on core NATS, which sends heartbeats, records, requests and responses.
 
-Invariants: the subject names the sender, and the server has checked it. An agent hears a new name
-from its first beat on. An answer may be longer than the server's `max_payload`; nothing else may.
+Each subject contains the sender's name, which the server checks against its permissions. An unknown
+host becomes a peer with its first broadcast. Responses that exceed the server's `max_payload` are
+split into parts; other messages of that size are dropped.
 
 A director subscribes to the members' subjects with wildcards, which cannot exclude a sender. As
 soon as a fenced or muted member sends a message, the director subscribes to each other member
@@ -16,7 +17,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.bus import Interest, LocalAgent
-from supvisors.bus.codec import ANSWER_BYTES_MAX, ASK_BYTES_MAX, STREAM_BYTES_MAX, Codec
+from supvisors.bus.codec import ANSWER_BYTES_MAX, REQUEST_BYTES_MAX, STREAM_BYTES_MAX, Codec
 from supvisors.bus.nats.connection import NatsConnection, NatsIdentity, NatsOptions
 from supvisors.bus.nats.member_connection import Subscriber
 from supvisors.bus.nats.overrides import NatsMessage
@@ -28,41 +29,42 @@ from supvisors.core.inputs import NatsLink
 from supvisors.core.messages import Heartbeat
 from supvisors.system.log import Log
 
-#: Names that a director hears at most.
+#: The most peers that a director accepts.
 PEERS_MAX: Final = 10_000
-#: The header of a part of a long answer: how many bytes came before it, and how many are there.
+#: The header on each part of a long response: the part's offset and the total length, in bytes.
 PART: Final = "Sv-Part"
 _PART_VALUE: Final = re.compile(rb"\r\n%b: ?([^\r]*)" % PART.encode())
 HEADER_BYTES: Final = 128
 #: The last token of an empty message that a member sends with every tenth heartbeat.
 HELLO: Final = "hello"
 HELLO_TICKS: Final = 10
-#: Long answers of which parts are held at a time.
+#: How many long responses can be reassembled at the same time.
 PARTIAL_MAX: Final = 4
-#: An agent that hears no director for this share of the inactivity limit tries another server: its
-#: own may be cut off from the others. The time doubles up to the second number, in s.
-DEAF_SHARE: Final = 0.6
-DEAF_MAX_S: Final = 120.0
+#: An agent that receives nothing from any director for this fraction of the inactivity timeout
+#: tries another server, because its own may be partitioned from the others. The timeout doubles
+#: with each attempt, up to `DIRECTOR_TIMEOUT_MAX_S`.
+DIRECTOR_TIMEOUT_SHARE: Final = 0.6
+DIRECTOR_TIMEOUT_MAX_S: Final = 120.0
 #: Waking up for a message costs several times as much as processing it in a batch. A director
 #: therefore pauses between reads of the members' messages: 5 ms for every 190 hosts, up to 25 ms.
 READ_PAUSE_S: Final = 0.005
 READ_PAUSE_PEERS: Final = 190
 READ_PAUSES_MAX: Final = 5
-#: The beginnings of what a server says itself. Any user can have that sent to any subject, by
-#: naming it for the reply; so it is not held against the host whose subject that is.
-_OF_A_SERVER: Final = (b'{"type":', b'{"stream":', b'{"error":', b'{"server":')
+#: The prefixes of the server's own responses. Any user can have one sent to any subject by using
+#: that as a reply subject, so they are not attributed to the host that owns the subject.
+_SERVER_RESPONSE_PREFIXES: Final = (b'{"type":', b'{"stream":', b'{"error":', b'{"server":')
 #: A member can imitate such a response, so it counts as this share of a message towards the limit.
 _SERVER_RESPONSE_WEIGHT: Final = 0.02
 
 
 class NatsTransport(NetworkTransport):
-    """One agent's end of the bus.
+    """One agent's `Bus` in NATS mode.
 
     Args:
-        directors: the peers whose beats every agent hears.
+        directors: the peers whose heartbeats every agent receives.
 
     Attributes:
-        connection: to the hub.
+        connection: the connection to the NATS servers.
     """
 
     def __init__(
@@ -76,21 +78,27 @@ class NatsTransport(NetworkTransport):
         codec: Codec | None = None,
     ) -> None:
         super().__init__(address, peers, agent, log, codec)
-        self._subjects = subjects = Subjects(options.site)
-        self._own = own = token_of(address)
+        subjects = Subjects(options.cluster_name)
+        own = token_of(address)
+        self._subjects = subjects
+        self._own = own
         self._tokens = {peer: token_of(peer) for peer in peers}
         self._names = {token: peer for peer, token in self._tokens.items()}
         self._partial: dict[str, bytearray] = {}
         self._directors = frozenset(directors) - {address}
         self._uses_wildcards = True
         self._ticks_since_connected = 0
-        self._least_patience_s = self._patience_s = DEAF_SHARE * options.inactivity_s
-        self._director_s = self._ticked_s = self._loop.time()
+        self._min_director_timeout_s = DIRECTOR_TIMEOUT_SHARE * options.inactivity_s
+        self._director_timeout_s = self._min_director_timeout_s
+        self._ticked_s = self._loop.time()
+        self._director_s = self._ticked_s
         is_member = agent.interest is Interest.MEMBER
-        main = Subscriber(self._director_subjects, self._take_from_director)
+        main = Subscriber(self._director_subjects, self._handle_director_message)
         members = None
         if not is_member:
-            members = Subscriber(self._member_subjects, self._take_from_member, self._read_pause_s)
+            members = Subscriber(
+                self._member_subjects, self._handle_member_message, self._read_pause_s
+            )
         identity = NatsIdentity(
             address, agent.incarnation, subjects.claim(own), subjects.inbox(own), self._place
         )
@@ -101,7 +109,7 @@ class NatsTransport(NetworkTransport):
 
     @property
     def bytes_max(self) -> int:
-        """Length of the longest beat or record that leaves."""
+        """The size limit of a heartbeat or record."""
         return min(STREAM_BYTES_MAX, self.connection.bytes_max)
 
     def _place(self) -> str:
@@ -112,17 +120,17 @@ class NatsTransport(NetworkTransport):
         super().tick(heartbeat)
         if self._agent.interest is Interest.MEMBER:
             if self._ticks_since_connected % HELLO_TICKS == 0:
-                self._publish(self._subjects.say(self._own, HELLO), b"")
+                self._publish(self._subjects.broadcast(self._own, HELLO), b"")
             self._ticks_since_connected += 1
         now = self._loop.time()
         has_choice = bool(self.connection.server) and self.connection.server_count > 1
         if heartbeat.leads or not self._directors or not has_choice:
             self._director_s = now
-        elif now > self._ticked_s + self._least_patience_s:  # this agent did not run
+        elif now > self._ticked_s + self._min_director_timeout_s:  # this agent was suspended
             self._director_s = now
-        elif now > self._director_s + self._patience_s:
-            self._patience_s = min(2 * self._patience_s, DEAF_MAX_S)
-            self.connection.turn_away(
+        elif now > self._director_s + self._director_timeout_s:
+            self._director_timeout_s = min(2 * self._director_timeout_s, DIRECTOR_TIMEOUT_MAX_S)
+            self.connection.switch_server(
                 "no director can be reached through this server (directors are the hosts that "
                 "can become master)"
             )
@@ -134,7 +142,7 @@ class NatsTransport(NetworkTransport):
         self.connection.resubscribe()
 
     def add(self, peer: str) -> None:
-        """Talk with an address that is new."""
+        """Add a new peer."""
         if peer not in self._session:
             self._session.add(peer)
             self._tokens[peer] = token_of(peer)
@@ -156,7 +164,7 @@ class NatsTransport(NetworkTransport):
     async def closed(self) -> None:
         await self.connection.closed()
 
-    # --- subscriptions ---------------------------------------------------------------------
+    # Subscriptions
 
     def _director_subjects(self) -> Iterator[str]:
         if self._agent.interest is Interest.MEMBER:
@@ -173,7 +181,7 @@ class NatsTransport(NetworkTransport):
             yield from self._subjects_of("*")
             return
         if not self._flood_limit.muted:  # else this subscription could bring the flood back
-            yield self._subjects.say("*", HELLO)
+            yield self._subjects.broadcast("*", HELLO)
         for peer, token in list(self._tokens.items()):
             if peer not in self._directors and not self._is_excluded(peer):
                 yield from self._subjects_of(token)
@@ -184,7 +192,11 @@ class NatsTransport(NetworkTransport):
     def _subjects_of(self, sender: str) -> tuple[str, ...]:
         subjects = self._subjects
         own = self._own
-        return subjects.say(sender, "*"), subjects.ask(own, sender), subjects.answer(own, sender)
+        return (
+            subjects.broadcast(sender, "*"),
+            subjects.ask(own, sender),
+            subjects.answer(own, sender),
+        )
 
     def _is_excluded(self, peer: str) -> bool:
         return self._session.is_cut(peer) or peer in self._flood_limit.muted
@@ -200,13 +212,13 @@ class NatsTransport(NetworkTransport):
     def _unmute(self, peer: str) -> None:
         self._resubscribe_members()
 
-    # --- out -------------------------------------------------------------------------------
+    # Sending
 
     def _broadcast(self, kind: Broadcast, data: bytes) -> None:
-        if kind is Broadcast.SHORT_BEAT:
+        if kind is Broadcast.SHORT_HEARTBEAT:
             self._publish(self._subjects.lead(self._own), data)
         else:
-            self._publish(self._subjects.say(self._own, kind.value), data)
+            self._publish(self._subjects.broadcast(self._own, kind.value), data)
 
     def _send(self, peer: str, data: bytes) -> None:
         if not self._session.is_cut(peer):
@@ -226,13 +238,13 @@ class NatsTransport(NetworkTransport):
         if len(data) > most:
             self._session.drop(self._session.address, "larger than the NATS server's max_payload")
             line = f"a message of {len(data)} bytes exceeds the NATS server's max_payload of {most}"
-            self.connection.troubles.say(
+            self.connection.warnings.set(
                 "payload", f"{line}. Hint: raise max_payload, and restart the servers"
             )
         elif not self.connection.publish(subject, data, headers):
             self._session.drop(self._session.address, "the NATS server is too slow")
 
-    # --- in --------------------------------------------------------------------------------
+    # Receiving
 
     def _changed(self, link: NatsLink) -> None:
         if not link.is_up:
@@ -241,66 +253,68 @@ class NatsTransport(NetworkTransport):
         self._director_s = self._loop.time()
         self._agent.handle_nats(link)
 
-    def _take_from_director(self, message: NatsMessage) -> None:
-        self._take(message, *_kind_and_sender(message.subject))
+    def _handle_director_message(self, message: NatsMessage) -> None:
+        self._handle(message, *_kind_and_sender(message.subject))
 
-    def _take_from_member(self, message: NatsMessage) -> None:
+    def _handle_member_message(self, message: NatsMessage) -> None:
         kind, token = _kind_and_sender(message.subject)
         peer = self._names.get(token) or name_of(token)
         if token == self._own or peer in self._directors:  # a wildcard matches their messages too
             return
-        weight = _SERVER_RESPONSE_WEIGHT if message.data.startswith(_OF_A_SERVER) else 1
+        weight = (
+            _SERVER_RESPONSE_WEIGHT if message.data.startswith(_SERVER_RESPONSE_PREFIXES) else 1
+        )
         if not self._is_within_limit(peer, len(message.data) + len(message.headers), weight):
             return
         if self._uses_wildcards and self._session.is_cut(peer):
             self._uses_wildcards = False
             self.connection.resubscribe()
-        self._take(message, kind, token)
+        self._handle(message, kind, token)
 
-    def _take(self, message: NatsMessage, kind: str, token: str) -> None:
+    def _handle(self, message: NatsMessage, kind: str, token: str) -> None:
         if kind == "ask":
-            self._take_request(message, token)
+            self._handle_request(message, token)
         elif kind == "ans":
-            self._take_answer(message, token)
+            self._handle_response(message, token)
         elif kind == HELLO and not message.data:
             if token not in self._names:
                 self._admit(token)
         else:
-            self._take_broadcast(message, token)
+            self._handle_broadcast(message, token)
 
-    def _take_broadcast(self, message: NatsMessage, token: str) -> None:
+    def _handle_broadcast(self, message: NatsMessage, token: str) -> None:
         if token == self._own or not self._is_wanted(message, STREAM_BYTES_MAX, token):
             return
         peer = self._names.get(token) or self._admit(token)
         if peer in self._directors:
             self._director_s = self._loop.time()
-            self._patience_s = self._least_patience_s
-        self._heard(peer, message.data)
+            self._director_timeout_s = self._min_director_timeout_s
+        self._on_broadcast(peer, message.data)
 
     def _admit(self, token: str) -> str:
-        """Return the name of a sender that is new, `UNKNOWN` where it cannot be a host."""
+        """Add a new sender as a peer and return its name, or `UNKNOWN` if it is rejected."""
         name = name_of(token)
         if len(self._session) >= PEERS_MAX or ADDRESS_NAME.fullmatch(name) is None:
             return UNKNOWN
         self.add(name)
         return name
 
-    def _take_request(self, message: NatsMessage, token: str) -> None:
-        if self._is_wanted(message, ASK_BYTES_MAX, token):
+    def _handle_request(self, message: NatsMessage, token: str) -> None:
+        if self._is_wanted(message, REQUEST_BYTES_MAX, token):
             peer = self._names.get(token, UNKNOWN)
-            self._asked(peer, message.data, partial(self._reply, peer))
+            self._on_request(peer, message.data, partial(self._reply, peer))
 
-    def _take_answer(self, message: NatsMessage, token: str) -> None:
+    def _handle_response(self, message: NatsMessage, token: str) -> None:
         if not self._is_wanted(message, ANSWER_BYTES_MAX, token):
             return
         peer = self._names.get(token, UNKNOWN)
         place = _PART_VALUE.search(message.headers) if peer else None
         data = message.data if place is None else self._join(peer, place[1], message.data)
         if data is not None:
-            self._answered(peer, data)
+            self._on_response(peer, data)
 
     def _is_wanted(self, message: NatsMessage, bytes_max: int, token: str) -> bool:
-        if message.data.startswith(_OF_A_SERVER):
+        if message.data.startswith(_SERVER_RESPONSE_PREFIXES):
             self._session.drop(UNKNOWN, "a NATS server response meant for another client")
             return False
         if len(message.data) > bytes_max:
@@ -309,7 +323,7 @@ class NatsTransport(NetworkTransport):
         return not self._is_closed and self.connection.server != ""
 
     def _join(self, peer: str, place: bytes, part: bytes) -> bytes | None:
-        """Take a part of a long answer; return the whole with the last one."""
+        """Add a part of a long response, and return the whole response once it is complete."""
         begin, _, length = place.partition(b" ")
         held = self._partial.pop(peer, None)
         whole = bytearray() if begin == b"0" or held is None else held

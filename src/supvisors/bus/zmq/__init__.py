@@ -1,1 +1,1 @@
-"""The bus of real hosts: ZeroMQ between every two agents."""
+"""The ZeroMQ engine, which connects agents directly in a mesh or a star."""

@@ -1,6 +1,7 @@
-"""Failed handshakes, explained to the operator.
+"""Logs failed handshakes, with hints for the operator.
 
-Invariants: memory and lines are bounded, whoever knocks how often; what is left out is counted.
+Memory use and the number of log lines are bounded, however many connections fail. Failures above
+the limit are counted.
 """
 
 from __future__ import annotations
@@ -14,20 +15,20 @@ import zmq
 
 from supvisors.system.log import Facts, Log
 
-#: The same trouble of the same one is told again after this long.
+#: The length of a logging window. Each failure of a peer or key is logged once in a window.
 REPEAT_S: Final = 60.0
-#: Different ones that are told within that time.
+#: The most distinct failures that are logged in one window.
 SUBJECTS_MAX: Final = 20
-#: Handshakes in a row that break off before a word is lost about it: any restart breaks one.
+#: Aborted handshakes are logged only after this many in a row, because any restart aborts one.
 BROKEN_OFF_MIN: Final = 2
 
-#: The ZAP status for the key of a removed host. The status is all that libzmq tells that host.
+#: The ZAP status for the key of a removed host. libzmq sends that host nothing but the status.
 REMOVED_STATUS: Final = 500
 
-_LEFT: Final = (errno.EPIPE, errno.ECONNRESET)
+_DISCONNECT_ERRNOS: Final = (errno.EPIPE, errno.ECONNRESET)
 
 
-#: The cure for a refused key, for each kind of port.
+#: The hints for a rejected key, for each kind of port.
 _ADD_PEER: Final = (
     "if 'supvisors keys show' prints this key on one of your hosts, run: supvisors keys add "
     "ADDRESS '{key}'; during a key rotation, follow 'supvisors keys rotate --help' instead"
@@ -36,7 +37,7 @@ _ADD: Final = {"events": "if you trust that client, run: supvisors keys client a
 
 
 class HandshakeFailure(Enum):
-    """The reason for a failed handshake, and a cure with the values that it names."""
+    """The causes of a failed handshake. Each value is a message and a template for a hint."""
 
     NO_KEY = (
         "cannot connect to a host because its public key is missing on this host",
@@ -67,7 +68,7 @@ class HandshakeFailure(Enum):
         "on that host: supvisors keys init, then supvisors keys add {local} '{own_key}', then "
         "restart its agent",
     )
-    LEFT = (
+    INCOMING_ABORTED = (
         "an incoming connection aborted the handshake; it may be an agent without keys",
         IN_THE_CLEAR[1],
     )
@@ -78,24 +79,24 @@ class HandshakeFailure(Enum):
 
 
 def failure_of(event: int, value: int, connects: bool, failures: int) -> HandshakeFailure | None:
-    """Return what an event of libzmq means, None when it is not worth a word.
+    """Return the cause of a failed handshake, or None if it is not worth logging.
 
     Args:
-        event, value: as the monitor of a socket has them.
-        connects: whether the socket connects, or is bound.
-        failures: how many handshakes failed in a row, this one included.
+        event, value: as reported by the socket's monitor.
+        connects: True for a connecting socket, False for a listening one.
+        failures: the number of consecutive failed handshakes, including this one.
     """
     if event == zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL:
         if value == zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH:
             return HandshakeFailure.IN_THE_CLEAR
         if value == zmq.PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC:
             return HandshakeFailure.BROKEN_OFF if connects else HandshakeFailure.OTHER_KEY_OF_OURS
-        return None  # whoever scans ports
+        return None  # probably a port scanner
     if not connects:
-        # which side sees first that the other is in the clear is a matter of chance; of a key
-        # that was refused the handler of ZAP has told
-        is_left = event == zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL and value in _LEFT
-        return HandshakeFailure.LEFT if is_left else None
+        # Either side may be the first to notice that the other is unencrypted. Rejected keys have
+        # already been logged by the ZAP handler.
+        is_aborted = event == zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL and value in _DISCONNECT_ERRNOS
+        return HandshakeFailure.INCOMING_ABORTED if is_aborted else None
     if event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
         return HandshakeFailure.REMOVED if value == REMOVED_STATUS else HandshakeFailure.REFUSED
     if failures < BROKEN_OFF_MIN:
@@ -104,13 +105,13 @@ def failure_of(event: int, value: int, connects: bool, failures: int) -> Handsha
 
 
 class HandshakeLog:
-    """Lines of the log about connections that do not come about.
-
-    Attributes:
-        refused: how many connections were refused for their key.
+    """A rate-limited log of failed connections.
 
     Args:
-        clock: seconds that never go back.
+        clock: a monotonic clock, in seconds.
+
+    Attributes:
+        refused: how many connections were rejected because of their key.
     """
 
     def __init__(self, log: Log, clock: Callable[[], float]) -> None:
@@ -121,28 +122,28 @@ class HandshakeLog:
         self._since = clock()
         self._left_out = 0
 
-    def tell(self, failure: HandshakeFailure, peer: str, values: Mapping[str, str]) -> None:
-        """Tell a trouble with one peer, '' when it is not known who it is."""
+    def log_failure(self, failure: HandshakeFailure, peer: str, values: Mapping[str, str]) -> None:
+        """Log a failed handshake. `peer` is '' if it is unknown, and `values` fill in the hint."""
         reason, hint = failure.value
         facts = [("address", peer)] if peer else []
         self._write(failure.name, peer, reason, [*facts, ("fix", hint.format(**values))])
 
-    def refuse(self, domain: str, key: str, ip: str, whose: str) -> None:
-        """Tell that a key was refused.
+    def refuse(self, domain: str, key: str, ip: str, owner: str) -> None:
+        """Log a rejected key.
 
         Args:
-            domain: where it knocked.
-            whose: name that the key has elsewhere, '' for a key that nobody knows.
+            domain: the ZAP domain of the port, `bus` or `events`.
+            owner: the name under which the key is known elsewhere, or '' if it is unknown.
         """
         self.refused += 1
         facts = [("key", key), ("from", ip), ("port", domain)]
-        if whose:
+        if owner:
             hint = (
                 "a host key cannot be used as a client key, or the reverse. Hint: give each host "
                 "and each client its own key"
             )
             reason = "rejected a key that is not authorised for this port"
-            self._write(domain, key, reason, [*facts, ("belongs_to", whose), ("fix", hint)])
+            self._write(domain, key, reason, [*facts, ("belongs_to", owner), ("fix", hint)])
         else:
             hint = _ADD.get(domain, _ADD_PEER).format(key=key)
             reason = "rejected an unknown key"
@@ -155,13 +156,13 @@ class HandshakeLog:
         self._write("removed", key, "rejected a host that was removed from the cluster", facts)
 
     def forget(self) -> None:
-        """Tell all of it again if it is still so: the keys have changed."""
+        """Allow all failures to be logged again, because the keys have changed."""
         self._logged.clear()
 
     def _write(self, kind: str, subject: str, reason: str, facts: Facts) -> None:
         now = self._clock()
         if now - self._since >= REPEAT_S:
-            self._begin_anew(now)
+            self._start_window(now)
         if (kind, subject) in self._logged:
             return
         if len(self._logged) >= SUBJECTS_MAX:
@@ -170,7 +171,7 @@ class HandshakeLog:
         self._logged.add((kind, subject))
         self._log.write("warn", reason, facts)
 
-    def _begin_anew(self, now: float) -> None:
+    def _start_window(self, now: float) -> None:
         self._since = now
         self._logged.clear()
         if self._left_out:

@@ -1,6 +1,6 @@
-"""The monitor of one socket's handshakes, which can rest while a connection stands.
+"""Monitors the handshakes of a ZeroMQ socket.
 
-Invariants: a monitor takes two descriptors while it listens, and none while it rests.
+A monitor uses two file descriptors, so it can be paused while the connection is established.
 """
 
 from __future__ import annotations
@@ -29,41 +29,43 @@ _numbers: Final = itertools.count()
 
 
 class HandshakeMonitor:
-    """Tells of the handshakes of a socket, from `listen` to `rest` or to the socket's end.
+    """Reports a socket's handshakes, from `listen` until `pause` or until the socket is closed.
 
     Args:
-        heard: gets each event of a handshake, and its value.
+        on_event: called with each ZeroMQ handshake event and its value.
     """
 
-    def __init__(self, socket: Socket, heard: Callable[[int, int], None]) -> None:
+    def __init__(self, socket: Socket, on_event: Callable[[int, int], None]) -> None:
         self._socket = socket
-        self._heard = heard
+        self._on_event = on_event
         self._loop = asyncio.get_running_loop()
         self._pair: Socket | None = None
-        #: descriptor and inode of the last connection that was made
+        #: the file descriptor and inode of the latest connection
         self._connection: tuple[int, int | None] = (-1, None)
 
     def listen(self) -> None:
-        """Tell of handshakes from now on.
+        """Start or resume monitoring.
 
         Raises:
-            zmq.ZMQError: no descriptor is left.
+            zmq.ZMQError: no file descriptor is available.
         """
         if self._pair is not None:
             return
-        pair = self._pair = open_monitor(self._socket, _EVENTS)
-        read_always(pair, lambda: self._read(pair))
+        pair = open_monitor(self._socket, _EVENTS)
+        self._pair = pair
+        watch_socket(pair, lambda: self._read(pair))
 
-    def rest(self) -> None:
-        """Let go of the descriptors; those of a closed socket go when ZeroMQ has told its end.
+    def pause(self) -> None:
+        """Stop monitoring, and release the file descriptors.
 
-        Else ZeroMQ would wait for ever to tell it, and free no other socket or port.
+        The monitor of a closed socket stays open until ZeroMQ reports that it has stopped.
+        Otherwise ZeroMQ would block on that event forever, and free no other socket or port.
         """
         if not self._socket.closed:
             self.close()
 
     def close(self) -> None:
-        """Let go of the descriptors now; a closed socket is freed only with its context then."""
+        """Release the file descriptors now. A closed socket is then freed only with its context."""
         pair = self._pair
         self._pair = None
         if pair is None:
@@ -75,12 +77,12 @@ class HandshakeMonitor:
 
     @property
     def listens(self) -> bool:
-        """Whether it holds descriptors."""
+        """Whether the monitor is active, and so holds file descriptors."""
         return self._pair is not None
 
     @property
-    def has_missed_an_end(self) -> bool:
-        """Whether it rests, and the connection has ended since: a refusal may have followed."""
+    def has_missed_disconnect(self) -> bool:
+        """Whether the connection ended while paused, so that a rejection may have been missed."""
         file, inode = self._connection
         return self._pair is None and (inode is None or _inode(file) != inode)
 
@@ -91,14 +93,14 @@ class HandshakeMonitor:
         elif event == zmq.EVENT_MONITOR_STOPPED:
             self.close()
         else:
-            self._heard(event, value)
+            self._on_event(event, value)
 
 
 def open_monitor(socket: Socket, events: int) -> Socket:
-    """Return a socket that receives these events of another one.
+    """Return a PAIR socket that receives the given events of `socket`.
 
     Raises:
-        zmq.ZMQError: no descriptor is left; then nothing was made.
+        zmq.ZMQError: no file descriptor is available. Nothing is left open.
     """
     endpoint = f"inproc://supvisors.monitor.{next(_numbers)}"
     pair: Socket = socket.context.socket(zmq.PAIR)
@@ -112,11 +114,11 @@ def open_monitor(socket: Socket, events: int) -> Socket:
     return pair
 
 
-def read_always(socket: Socket, read: Callable[[], None]) -> None:
-    """Call `read` on the loop for every message of a socket, now and from now on.
+def watch_socket(socket: Socket, read: Callable[[], None]) -> None:
+    """Call `read` on the event loop for each pending and future message of a socket.
 
-    ZeroMQ's descriptor tells once that something changed, and then no more until all that came
-    was read.
+    ZeroMQ's file descriptor is edge-triggered: it signals again only after all messages have been
+    read.
     """
 
     def drain() -> None:

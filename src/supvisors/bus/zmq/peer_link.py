@@ -1,7 +1,7 @@
-"""The link to one peer of the transport.
+"""The outgoing connections to one peer: SUB for its broadcasts, and DEALER for requests to it.
 
-Invariants: the two sockets hear this peer alone, so that the socket says who sent it. Both are
-there or neither, also when descriptors run out.
+Each socket connects to that peer only, so it identifies the sender of a message. Either both
+sockets exist or neither does, even when file descriptors run out.
 """
 
 from __future__ import annotations
@@ -18,36 +18,36 @@ import zmq
 from supvisors.bus.codec import ANSWER_BYTES_MAX, STREAM_BYTES_MAX
 from supvisors.bus.endpoint import Endpoint, Resolver, literal, url
 from supvisors.bus.zmq.reconnect import Reconnector
-from supvisors.bus.zmq.sockets import SocketReader, SocketSecurity, made
+from supvisors.bus.zmq.sockets import SocketReader, SocketSecurity, create_socket
 from supvisors.system.log import Log
 
-#: Ticks and records that wait on each side of a link.
+#: The queue length for heartbeats and records, on each side of a link.
 STREAM_QUEUE: Final = 1000
-#: Answers that wait: each may be long, and the core asks one after the other.
-ANSWER_QUEUE: Final = 4
-#: Requests and calls that wait on each side of a link: short ones, and many may come at once.
-ASK_QUEUE: Final = 200
-#: Time to the next look-up of a name that is not known, doubled each time.
+#: The queue length for responses. They can be large, and the core requests them one at a time.
+RESPONSE_QUEUE: Final = 4
+#: The queue length for requests and calls, which are small but come in bursts.
+REQUEST_QUEUE: Final = 200
+#: The delay before a failed name lookup is retried. It doubles with each failure.
 LOOKUP_RETRY_S: Final = 1.0
 LOOKUP_RETRY_MAX_S: Final = 10.0
-#: A peer that is not heard for so long may have moved; and libzmq gives a connection up for ever
-#: when something comes over it that it does not take, such as a message that is too long.
+#: A link that is silent for this long is resolved and connected again. The peer may have a new IP
+#: address, and libzmq never reconnects after a protocol error such as an oversized message.
 SILENCE_S: Final = 15.0
-#: After this much silence the security is asked whether the connection is still there.
-DOUBT_S: Final = 1.5
+#: After this much silence, `SocketSecurity.revive` checks whether the connection still exists.
+CONNECTION_CHECK_S: Final = 1.5
 
-Take = Callable[[str, bytes], None]
+MessageHandler = Callable[[str, bytes], None]
 
 
 @dataclass(frozen=True, slots=True)
-class LocalEnd:
-    """Our end of every link: its sockets, its address and its keys.
+class LocalLinkConfig:
+    """The local settings that all links share.
 
     Attributes:
-        context: ZeroMQ context; the caller ends it.
-        endpoint: where we listen. A peer learns our name from it where no key says it.
-        security: None on the loopback network.
-        topic: the first bytes of the broadcasts that we want.
+        context: the ZeroMQ context, which the caller must terminate.
+        endpoint: where this agent listens. Without keys, its name identifies this agent to peers.
+        security: None if no keys are used, which is allowed only on the loopback network.
+        topic: the prefix of the broadcasts to subscribe to.
     """
 
     context: zmq.Context[Any]
@@ -57,12 +57,12 @@ class LocalEnd:
 
 
 class PeerLink:
-    """Hears one peer, and asks it.
+    """Receives one peer's broadcasts, and sends requests to it.
 
     Args:
-        heard: gets the peer's name and each of its ticks and records.
-        answered: gets the peer's name and each of its answers.
-        silence_s: how long it may be silent before it is looked up and connected anew.
+        on_broadcast: called with the peer's name and each of its heartbeats and records.
+        on_response: called with the peer's name and each of its responses.
+        silence_s: after this much silence, the peer is resolved and connected again.
 
     Attributes:
         lookup_error: why the last lookup of the peer's host name failed, '' if it did not.
@@ -70,11 +70,11 @@ class PeerLink:
 
     def __init__(
         self,
-        local: LocalEnd,
+        local: LocalLinkConfig,
         peer: Endpoint,
         resolver: Resolver,
-        heard: Take,
-        answered: Take,
+        on_broadcast: MessageHandler,
+        on_response: MessageHandler,
         log: Log,
         silence_s: float = SILENCE_S,
     ) -> None:
@@ -83,42 +83,42 @@ class PeerLink:
         self._own = local.endpoint.name
         self._peer = peer
         self._resolver = resolver
-        self._heard = heard
-        self._answered = answered
+        self._on_broadcast = on_broadcast
+        self._on_response = on_response
         self._log = log
         self._security = local.security
         self._silence_s = silence_s
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._stream: SocketReader | None = None
-        self._asks: SocketReader | None = None
+        self._requests: SocketReader | None = None
         self._reconnectors: list[Reconnector] = []
         self._ip = ""
         self._failure = ""
         self.lookup_error = ""
         self._retry_s = LOOKUP_RETRY_S
         self._is_silent = True
-        self._heard_s = 0.0
+        self._received_s = 0.0
         self._is_closed = False
 
     def open(self) -> None:
-        """Look the peer up, and connect to it."""
+        """Resolve the peer's host name, and connect."""
         if not self._is_closed:
             self._look_up()
 
     def ask(self, data: bytes) -> None:
-        """Send a request, if there is somebody to send it to."""
-        if self._asks is None:
+        """Send a request, or drop it if the peer is not connected."""
+        if self._requests is None:
             return
         try:
-            self._asks.socket.send(data, zmq.NOBLOCK)
-        except zmq.Again:  # not connected: no answer, and the core repeats it
-            self._revive(self._asks)
+            self._requests.socket.send(data, zmq.NOBLOCK)
+        except zmq.Again:  # not connected; the core repeats requests that get no response
+            self._revive(self._requests)
         self.wake()
 
-    def look(self) -> None:
-        """Do what is due at each of our beats."""
-        if self._stream is not None and self._loop.time() > self._heard_s + DOUBT_S:
+    def poll(self) -> None:
+        """Check a silent connection, and check for messages. Call this at each heartbeat."""
+        if self._stream is not None and self._loop.time() > self._received_s + CONNECTION_CHECK_S:
             self._revive(self._stream)
         self.wake()
 
@@ -127,24 +127,24 @@ class PeerLink:
             self._security.revive(reader.socket)
 
     def wake(self) -> None:
-        """Look for messages soon."""
-        for reader in (self._stream, self._asks):
+        """Schedule a check for messages on both sockets."""
+        for reader in (self._stream, self._requests):
             if reader is not None:
                 reader.wake()
 
     def reconnect(self) -> None:
-        """Take other sockets, with the keys that are in force now."""
+        """Replace the sockets, so that they use the current keys."""
         if self._stream is not None:
             self._try(self._connect)
 
     def close(self) -> None:
-        """Hear nothing more."""
+        """Disconnect permanently."""
         self._is_closed = True
         if self._timer is not None:
             self._timer.cancel()
         self._disconnect()
 
-    # --- where it is -----------------------------------------------------------------------
+    # Name resolution
 
     def _look_up(self) -> None:
         self._resolver.find(self._peer.host, self._found)
@@ -161,7 +161,7 @@ class PeerLink:
             self._try(partial(self._choose, list(result)))
 
     def _try(self, connect: Callable[[], None]) -> None:
-        """Connect; without descriptors let go of what was made, and try again later."""
+        """Connect. If file descriptors run out, close both sockets and retry later."""
         if self._timer is not None:
             self._timer.cancel()
         try:
@@ -193,7 +193,7 @@ class PeerLink:
         self._retry_s = min(self._retry_s * 2, LOOKUP_RETRY_MAX_S)
 
     def _choose(self, ips: list[str]) -> None:
-        """Connect to the IP address after the one that stays silent, as far as there are."""
+        """Connect to the peer's next IP address, because the current one has been silent."""
         place = ips.index(self._ip) + 1 if self._ip in ips else 0
         ip = ips[place % len(ips)]
         if ip != self._ip and literal(self._peer.host) is None:
@@ -209,23 +209,26 @@ class PeerLink:
         self._is_silent = True
         self._timer = self._loop.call_later(self._silence_s, self._check_silence)
 
-    # --- its sockets -----------------------------------------------------------------------
+    # Sockets
 
     def _connect(self) -> None:
         self._disconnect()
-        stream = made(self._context, zmq.SUB, STREAM_QUEUE, STREAM_BYTES_MAX)
-        self._stream = SocketReader(stream, self._take_stream)
-        asks = made(self._context, zmq.DEALER, ANSWER_QUEUE, ANSWER_BYTES_MAX)
-        self._asks = SocketReader(asks, self._take_answer)
+        stream = create_socket(self._context, zmq.SUB, STREAM_QUEUE, STREAM_BYTES_MAX)
+        self._stream = SocketReader(stream, self._handle_stream)
+        requests = create_socket(self._context, zmq.DEALER, RESPONSE_QUEUE, ANSWER_BYTES_MAX)
+        self._requests = SocketReader(requests, self._handle_response)
         stream.subscribe(self._topic)
-        asks.setsockopt(zmq.SNDHWM, ASK_QUEUE)
-        asks.setsockopt(zmq.IMMEDIATE, 1)  # no request waits for an agent that is not there
+        requests.setsockopt(zmq.SNDHWM, REQUEST_QUEUE)
+        requests.setsockopt(zmq.IMMEDIATE, 1)  # do not queue requests while disconnected
         if self._security is None:
-            asks.setsockopt(zmq.ROUTING_ID, self._own.encode())
+            requests.setsockopt(zmq.ROUTING_ID, self._own.encode())
         else:
             self._security.client(stream, self._peer.name, self.reconnect)
-            self._security.client(asks, self._peer.name, self.reconnect)
-        for reader, port in ((self._stream, self._peer.port), (self._asks, self._peer.ask_port)):
+            self._security.client(requests, self._peer.name, self.reconnect)
+        for reader, port in (
+            (self._stream, self._peer.port),
+            (self._requests, self._peer.request_port),
+        ):
             if self._security is None:
                 self._reconnectors.append(Reconnector(reader, url(self._ip, port)))
             reader.socket.connect(url(self._ip, port))
@@ -233,21 +236,21 @@ class PeerLink:
     def _disconnect(self) -> None:
         while self._reconnectors:
             self._reconnectors.pop().close()
-        for reader in (self._stream, self._asks):
+        for reader in (self._stream, self._requests):
             if reader is not None:
                 reader.close()
         self._stream = None
-        self._asks = None
+        self._requests = None
 
-    def _take_stream(self, frames: list[zmq.Frame]) -> None:
+    def _handle_stream(self, frames: list[zmq.Frame]) -> None:
         self._is_silent = False
-        self._heard_s = self._loop.time()
-        self._heard(self._peer.name, _only(frames))
+        self._received_s = self._loop.time()
+        self._on_broadcast(self._peer.name, _only(frames))
 
-    def _take_answer(self, frames: list[zmq.Frame]) -> None:
-        self._answered(self._peer.name, _only(frames))
+    def _handle_response(self, frames: list[zmq.Frame]) -> None:
+        self._on_response(self._peer.name, _only(frames))
 
 
 def _only(frames: list[zmq.Frame]) -> bytes:
-    """Return the one frame of an envelope; more of them are none, as no bytes are."""
+    """Return the single frame of a message, or b"" (an invalid envelope) if it has several."""
     return frames[0].bytes if len(frames) == 1 else b""

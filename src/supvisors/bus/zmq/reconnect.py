@@ -1,10 +1,10 @@
-"""Connects a socket without keys again, with a new session of ZeroMQ for each connection.
+"""Reconnects a socket that has no keys, with a new ZeroMQ session for each connection.
 
-Invariants: all that a connection has brought is read before the next one begins.
+ZeroMQ's own reconnection reuses the session, including a pending authentication request (ZAP, RFC
+27) for the previous connection. libzmq 4.3.5 aborts the process if that request is still pending at
+the next handshake. With keys, a connecting socket makes no such request.
 
-ZeroMQ's own reconnection keeps the session, and with it an open question about the last connection
-(ZAP, RFC 27). When that question meets the next handshake, libzmq 4.3.5 aborts the process. With
-keys a connecting socket asks no such question.
+All messages of a connection are read before the next connection is opened.
 """
 
 from __future__ import annotations
@@ -18,18 +18,19 @@ import zmq
 from supvisors.bus.zmq.monitor import open_monitor
 from supvisors.bus.zmq.sockets import RECONNECT_MS, RECONNECT_MS_MAX, SocketReader
 
-#: ZeroMQ's own next try is put off for a week. Switched off, it would drop unread messages.
+#: ZeroMQ's own reconnection is postponed by a week, because disabling it would drop unread
+#: messages.
 _NEVER_MS: Final = 7 * 24 * 3600 * 1000
 
 
 class Reconnector:
-    """Keeps one socket connected. It is closed before the socket.
+    """Keeps one socket connected. Close it before the socket.
 
     Args:
-        reader: of the socket, which the caller connects to `endpoint` afterwards.
+        reader: the reader of the socket. The caller connects it to `endpoint` afterwards.
 
     Raises:
-        zmq.ZMQError: no descriptor is left.
+        zmq.ZMQError: no file descriptor is available.
     """
 
     def __init__(self, reader: SocketReader, endpoint: str) -> None:
@@ -42,16 +43,16 @@ class Reconnector:
         reader.socket.setsockopt(zmq.RECONNECT_IVL_MAX, 0)
         events = zmq.EVENT_CONNECTED | zmq.EVENT_CONNECT_RETRIED
         monitor = open_monitor(reader.socket, events)
-        self._monitor = SocketReader(monitor, self._take_event)
+        self._monitor = SocketReader(monitor, self._handle_event)
 
     def close(self) -> None:
-        """Connect no more."""
+        """Stop reconnecting."""
         if self._timer is not None:
             self._timer.cancel()
         self._reader.socket.disable_monitor()
         self._monitor.close()
 
-    def _take_event(self, frames: list[zmq.Frame]) -> None:
+    def _handle_event(self, frames: list[zmq.Frame]) -> None:
         event, _ = struct.unpack("=HI", frames[0].bytes)
         if event == zmq.EVENT_CONNECTED:
             self._delay_ms = RECONNECT_MS

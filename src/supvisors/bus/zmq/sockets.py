@@ -1,7 +1,7 @@
-"""ZeroMQ sockets as the transport uses them: driven by the loop, bounded, never waited for.
+"""Non-blocking ZeroMQ sockets with bounded queues, driven by the event loop.
 
-Invariants: one turn of the loop takes at most `BATCH` messages from one socket. So a
-flood on one of them does not starve the others.
+At most `BATCH` messages are read from a socket at a time, so that a flood on one socket does not
+starve the others.
 """
 
 from __future__ import annotations
@@ -21,9 +21,10 @@ from supvisors.bus.endpoint import url
 from supvisors.system.log import Log
 from supvisors.system.receive_guard import count_delivered
 
-#: Messages taken from one socket in one turn of the loop.
+#: The most messages that are read from one socket before other work can run.
 BATCH: Final = 100
-# Every beat of every peer passes here: enumerations and wrappers cost more than the work.
+# Every heartbeat passes through here, and pyzmq's enums and wrappers cost more than the work
+# itself.
 _EVENTS: Final = int(zmq.EVENTS)
 _READABLE: Final = int(zmq.POLLIN)
 _SOURCE: Final = int(zmq.SRCFD)
@@ -32,59 +33,61 @@ _get: Final[Callable[[Any, int], Any]] = zmq.backend.Socket.get
 _KERNEL_BUFFER_BYTES_MAX: Final = 64 * 1024 * 1024
 #: Frames of one message that are kept. ZAP requests have the most, and no valid one has this many.
 FRAMES_MAX: Final = 16
-#: How long what was sent last may take to leave.
+#: How long a closed socket may keep sending its queued messages.
 LINGER_MS: Final = 500
-#: A peer whose host does not answer this long is connected anew; the core has judged it before.
-#: The system asks for that, and no heartbeats of ZMTP: a peer that ends while its messages wait
-#: here would have ZeroMQ abort this whole process at the next one.
-STANDSTILL_MS: Final = 6000
+#: A connection without a TCP response for this long is reopened; the core notices the loss earlier.
+#: This uses TCP keepalives, because a ZMTP heartbeat makes libzmq abort the process if a peer has
+#: exited while its messages are still queued here.
+TCP_TIMEOUT_MS: Final = 6000
 KEEPALIVE_S: Final = 2
 HANDSHAKE_MS: Final = 5000
 RECONNECT_MS: Final = 100
 RECONNECT_MS_MAX: Final = 1000
 
-#: Two sockets with two each for their monitors; as many again while closed ones are reaped.
+#: Two sockets, each with two monitor sockets, and as many again while closed ones are cleaned up.
 SOCKETS_PER_PEER: Final = 12
 
-#: With it ZeroMQ asks about connections in the clear, if somebody answers.
+#: With a ZAP domain, ZeroMQ also authenticates unencrypted connections, if there is a ZAP handler.
 DOMAIN: Final = b"agents"
 
-#: What encryption adds to a message; more than it does.
+#: An upper bound on the bytes that encryption adds to a message.
 ENCRYPTION_BYTES_MAX: Final = 256
 
-#: Time between two tries to bind what cannot be bound yet.
+#: The delay between attempts to bind an address that is not available yet.
 BIND_RETRY_S: Final = 1.0
-#: The same while a socket of ours lets go of the port, in another thread of ZeroMQ's.
+#: The shorter delay while ZeroMQ's I/O thread releases the port of this agent's previous socket.
 REBIND_RETRY_S: Final = 0.01
 
 Socket = zmq.Socket[Any]
 
 
 class SocketSecurity(Protocol):
-    """Secures a link, and names the peer at its other end."""
+    """Secures sockets, and identifies the senders of their messages."""
 
     def server(self, socket: Socket) -> None:
         """Prepare a socket that will be bound."""
 
-    def client(self, socket: Socket, peer: str, anew: Callable[[], None] | None = None) -> None:
+    def client(
+        self, socket: Socket, peer: str, replace_socket: Callable[[], None] | None = None
+    ) -> None:
         """Prepare a socket that will be connected to `peer`.
 
         Args:
-            anew: takes another socket instead, which it has prepared.
+            replace_socket: makes the owner replace the socket with a newly prepared one.
         """
 
     def revive(self, socket: Socket) -> None:
-        """Call the `anew` of a socket that brings or takes nothing, if it may have given up."""
+        """Call `replace_socket` for an idle socket if libzmq may have stopped reconnecting it."""
 
     def sender(self, frame: zmq.Frame) -> str | None:
-        """Return whose key the sender of a message has, None when it is nobody's."""
+        """Return the peer whose key sent a message, or None if the key is not authorised."""
 
 
 class BusPortInUseError(Exception):
-    """Another process listens where this agent should.
+    """Another process listens on a port that this agent needs.
 
     Attributes:
-        host: what was bound, `*` for every interface.
+        host: the IP address that could not be bound, or `*` for all interfaces.
     """
 
     def __init__(self, host: str, port: int) -> None:
@@ -97,17 +100,18 @@ class BusPortInUseError(Exception):
 
 
 def allow_peers(context: zmq.Context[Any], peer_count: int) -> None:
-    """Raise ZeroMQ's limit of sockets for so many peers, before the context has a socket."""
+    """Raise ZeroMQ's socket limit for this many peers. Call it before creating any socket."""
     wanted = int(context.get(zmq.MAX_SOCKETS)) + SOCKETS_PER_PEER * peer_count
     context.set(zmq.MAX_SOCKETS, min(wanted, int(context.get(zmq.SOCKET_LIMIT))))
 
 
-def made(context: zmq.Context[Any], kind: int, queue: int, bytes_max: int) -> Socket:
-    """Return a new socket.
+def create_socket(context: zmq.Context[Any], kind: int, queue: int, bytes_max: int) -> Socket:
+    """Return a new socket with the bus's limits and timeouts.
 
     Args:
-        queue: how many messages wait in it, for each peer and direction; then ZeroMQ drops.
-        bytes_max: longest message that it takes; the sender of a longer one is disconnected.
+        kind: the ZeroMQ socket type.
+        queue: the high-water mark, in messages for each peer and direction.
+        bytes_max: the size limit of a message. A peer that exceeds it is disconnected.
     """
     socket: Socket = context.socket(kind)
     socket.setsockopt(zmq.SNDHWM, queue)
@@ -115,11 +119,11 @@ def made(context: zmq.Context[Any], kind: int, queue: int, bytes_max: int) -> So
     socket.setsockopt(zmq.MAXMSGSIZE, bytes_max + ENCRYPTION_BYTES_MAX)
     socket.setsockopt(zmq.LINGER, 0)
     socket.setsockopt(zmq.IPV6, int(sockets.has_dualstack_ipv6()))
-    socket.setsockopt(zmq.TCP_MAXRT, STANDSTILL_MS)
+    socket.setsockopt(zmq.TCP_MAXRT, TCP_TIMEOUT_MS)
     socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
     socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, KEEPALIVE_S)
     socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, KEEPALIVE_S)
-    socket.setsockopt(zmq.TCP_KEEPALIVE_CNT, STANDSTILL_MS // (1000 * KEEPALIVE_S) - 1)
+    socket.setsockopt(zmq.TCP_KEEPALIVE_CNT, TCP_TIMEOUT_MS // (1000 * KEEPALIVE_S) - 1)
     socket.setsockopt(zmq.HANDSHAKE_IVL, HANDSHAKE_MS)
     socket.setsockopt(zmq.ZAP_DOMAIN, DOMAIN)
     socket.setsockopt(zmq.RECONNECT_IVL, RECONNECT_MS)
@@ -153,16 +157,16 @@ def _plain_ip(ip: str) -> str:
 
 
 class SocketReader:
-    """Reads a socket from the loop.
+    """Reads a socket on the event loop.
 
     Args:
-        socket: read and closed by this object, sent on by whoever likes, `wake` following.
-        take: gets the frames of each message.
+        socket: the socket to read and close. Others may send on it, but must then call `wake`.
+        handler: receives the frames of each message.
     """
 
-    def __init__(self, socket: Socket, take: Callable[[list[zmq.Frame]], None]) -> None:
+    def __init__(self, socket: Socket, handler: Callable[[list[zmq.Frame]], None]) -> None:
         self.socket = socket
-        self._take = take
+        self._handle = handler
         self._loop = asyncio.get_running_loop()
         self._fd = int(socket.getsockopt(zmq.FD))
         self._is_due = False
@@ -170,10 +174,10 @@ class SocketReader:
         self.wake()
 
     def wake(self) -> None:
-        """Look for messages soon.
+        """Schedule a check for messages.
 
-        Needed after each use of the socket: its descriptor tells of what is new only once, and
-        any use takes note of it.
+        Call this after each use of the socket. Its file descriptor is edge-triggered, and any
+        operation can consume the notification.
         """
         if not self._is_due and not self.socket.closed:
             self._is_due = True
@@ -189,11 +193,11 @@ class SocketReader:
                 return
             try:
                 frames = [self._receive()]
-            except zmq.Again:  # a ROUTER has dropped what was there
+            except zmq.Again:  # a ROUTER socket has discarded the message
                 return
             while frames[-1].more:
                 frames[FRAMES_MAX - 1 :] = [self._receive()]
-            self._take(frames)
+            self._handle(frames)
         self.wake()
 
     def _receive(self) -> zmq.Frame:
@@ -206,24 +210,24 @@ class SocketReader:
         return frame
 
     def close(self) -> None:
-        """Read no more, and let go of the socket."""
+        """Stop reading, and close the socket."""
         if not self.socket.closed:
             self._loop.remove_reader(self._fd)
             self.socket.close()
 
 
 class SocketListener:
-    """A socket that peers connect to.
+    """A listening socket.
 
-    Binding is tried again as long as the interface is not there: a network may come up long
-    after its host.
+    Binding is retried while the IP address is not available, because the network may come up long
+    after the host has booted.
 
     Args:
-        make: makes the socket, ready to be bound.
-        host: IP address, `*` for all.
+        make: creates the socket, ready to be bound.
+        host: the IP address to bind, or `*` for all interfaces.
 
     Raises:
-        BusPortInUseError: another process listens there.
+        BusPortInUseError: another process uses the port.
     """
 
     def __init__(self, make: Callable[[], Socket], host: str, port: int, log: Log) -> None:
@@ -249,7 +253,7 @@ class SocketListener:
         except zmq.ZMQError as error:
             if error.errno not in (zmq.EADDRNOTAVAIL, errno.ENODEV):
                 raise
-            self._tell(error.errno, error)
+            self._log_bind_error(error.errno, error)
             self._later(BIND_RETRY_S)
             return
         if self._logged is not None:
@@ -265,11 +269,11 @@ class SocketListener:
         try:
             self._bind()
         except zmq.ZMQError as error:
-            self._tell(error.errno, error)
+            self._log_bind_error(error.errno, error)
             self._later(BIND_RETRY_S)
 
-    def _tell(self, number: int | None, error: zmq.ZMQError) -> None:
-        """Say why it is not bound, each reason once."""
+    def _log_bind_error(self, number: int | None, error: zmq.ZMQError) -> None:
+        """Log why binding failed, unless the previous attempt failed for the same reason."""
         if number != self._logged:
             self._logged = number
             facts = [("host", self._host), ("port", self._port), ("why", error.strerror)]
@@ -284,7 +288,7 @@ class SocketListener:
         self._retry = self._loop.call_later(delay_s, self._bind_again)
 
     def rebind(self) -> None:
-        """Disconnect whoever is connected, and listen anew."""
+        """Disconnect all peers, and listen again on a new socket."""
         self.close(linger_ms=0)
         self.socket = self._make()
         self._rebind_until(self._loop.time() + BIND_RETRY_S)
@@ -302,7 +306,7 @@ class SocketListener:
                 self._retry = self._loop.call_later(REBIND_RETRY_S, self._rebind_until, end_s)
 
     def close(self, linger_ms: int | None = None) -> None:
-        """Stop listening; what is on its way still leaves, for `LINGER` of the socket."""
+        """Stop listening. Queued messages are still sent during the linger period."""
         if self._retry is not None:
             self._retry.cancel()
         self.socket.close(linger=linger_ms)

@@ -1,7 +1,8 @@
-"""The transport for real hosts: ZeroMQ between an agent and each of its peers.
+"""The transport that connects an agent to each of its peers with ZeroMQ.
 
-Invariants: no socket is waited for; no fact is told and no request answered from within a
-verb; without keys nothing listens and nothing is connected but on the loopback network.
+An agent broadcasts on a PUB socket, and receives requests on a ROUTER socket. No socket operation
+blocks, and a sending method never delivers a fact or a response before it returns. Without keys,
+only the loopback network is used.
 """
 
 from __future__ import annotations
@@ -14,48 +15,49 @@ from typing import Final
 import zmq
 
 from supvisors.bus import Interest, LocalAgent
-from supvisors.bus.codec import ASK_BYTES_MAX, Codec
+from supvisors.bus.codec import REQUEST_BYTES_MAX, Codec
 from supvisors.bus.endpoint import Endpoint, Lookup, Resolver, system_lookup
 from supvisors.bus.network_transport import Broadcast, NetworkTransport
 from supvisors.bus.session import UNKNOWN
 from supvisors.bus.zmq.peer_link import (
-    ANSWER_QUEUE,
-    ASK_QUEUE,
+    REQUEST_QUEUE,
+    RESPONSE_QUEUE,
     STREAM_QUEUE,
-    LocalEnd,
+    LocalLinkConfig,
+    MessageHandler,
     PeerLink,
-    Take,
 )
 from supvisors.bus.zmq.sockets import (
     LINGER_MS,
     Socket,
     SocketListener,
     SocketReader,
+    create_socket,
     disconnect_sender,
-    made,
 )
 from supvisors.core.messages import Heartbeat
 from supvisors.system.log import Log
 
-#: A SUB chooses by the first bytes. JSON may begin with a blank, and only short beats do.
+#: SUB sockets filter by prefix. Short heartbeats are marked by a leading space, which is valid
+#: JSON.
 _SHORT: Final = b" "
 _TOPICS: Final = {Interest.ALL: b"", Interest.DIRECTOR: b"{", Interest.MEMBER: _SHORT}
-#: Answers that wait for one member: it may have some commands under way beside its events.
-MEMBER_ANSWER_QUEUE: Final = 16
-#: Longest thing that a subscriber of our PUB says; its handshake counts as well.
+#: Queued responses for one member, which may have several commands pending besides its events.
+MEMBER_RESPONSE_QUEUE: Final = 16
+#: The size limit of a message from a subscriber to the PUB socket, including its handshake.
 SUBSCRIPTION_BYTES_MAX: Final = 512
 #: Subscriptions of one connection that wait for libzmq to store them. A peer sends one.
 SUBSCRIPTION_QUEUE: Final = 2
-#: Links are opened so many at a time, and so far apart: a handshake takes more descriptors.
+#: Links are opened in batches with a pause in between, because handshakes need extra descriptors.
 LINKS_AT_ONCE: Final = 16
 LINKS_PAUSE_S: Final = 0.05
 
 
 class NotLoopbackError(Exception):
-    """Without keys the bus runs on the loopback network only.
+    """A host is outside the loopback network, but no keys are configured.
 
     Attributes:
-        hosts: those in the address list that are elsewhere, or are names.
+        hosts: the host names and IP addresses that are not loopback addresses.
     """
 
     def __init__(self, hosts: Sequence[str]) -> None:
@@ -67,19 +69,19 @@ class NotLoopbackError(Exception):
 
 
 class ZmqTransport(NetworkTransport):
-    """One agent's end of the bus.
+    """One agent's `Bus` on ZeroMQ.
 
     Args:
-        peers: where the other addresses listen. Without any, nothing is opened.
+        peers: the endpoints of the other agents. If there are none, no socket is opened.
 
     Raises:
-        NotLoopbackError: hosts elsewhere need `local.security`.
-        BusPortInUseError: another process listens where we should.
+        NotLoopbackError: a host is outside the loopback network, and `local.security` is None.
+        BusPortInUseError: another process uses one of this agent's ports.
     """
 
     def __init__(
         self,
-        local: LocalEnd,
+        local: LocalLinkConfig,
         peers: Sequence[Endpoint],
         agent: LocalAgent,
         log: Log,
@@ -109,12 +111,12 @@ class ZmqTransport(NetworkTransport):
         host = own.bind_host
         self._publisher = SocketListener(self._make_publisher, host, own.port, self._log)
         try:
-            self._requests = SocketListener(self._make_router, host, own.ask_port, self._log)
+            self._requests = SocketListener(self._make_router, host, own.request_port, self._log)
         except Exception:
             self._publisher.close()
             self._publisher = None
             raise
-        self._reader = SocketReader(self._requests.socket, self._take_frames)
+        self._reader = SocketReader(self._requests.socket, self._handle_frames)
         for number, peer in enumerate(self._peers.values()):
             self._link(peer, number // LINKS_AT_ONCE * LINKS_PAUSE_S)
 
@@ -125,7 +127,7 @@ class ZmqTransport(NetworkTransport):
             f"other hosts cannot connect to this agent (retrying automatically): it cannot listen "
             f"on {own.host}:{port} ({listener.problem}). Hint: check the address with 'ip address' "
             f"and the port with 'ss -ltnp sport = :{port}'"
-            for listener, port in ((self._publisher, own.port), (self._requests, own.ask_port))
+            for listener, port in ((self._publisher, own.port), (self._requests, own.request_port))
             if listener is not None and listener.problem
         ][:1]
 
@@ -139,7 +141,7 @@ class ZmqTransport(NetworkTransport):
             if link.lookup_error
         }
 
-    # --- verbs -----------------------------------------------------------------------------
+    # Bus operations
 
     def tick(self, heartbeat: Heartbeat) -> None:
         super().tick(heartbeat)
@@ -159,7 +161,7 @@ class ZmqTransport(NetworkTransport):
             self._link(self._peers[address])
 
     def add(self, peer: Endpoint) -> None:
-        """Talk with an address that is new, or listens elsewhere now.
+        """Connect to a new peer, or to a known peer at a new endpoint.
 
         Raises:
             NotLoopbackError, BusPortInUseError: as the constructor does.
@@ -176,7 +178,7 @@ class ZmqTransport(NetworkTransport):
         self._link(peer)
 
     def remove(self, address: str) -> None:
-        """Talk with an address no more."""
+        """Disconnect from a peer, and drop its further messages."""
         if self._peers.pop(address, None) is not None:
             self._session.cut(address)
             self._unlink(address)
@@ -198,74 +200,76 @@ class ZmqTransport(NetworkTransport):
                 listener.close()
 
     async def closed(self) -> None:
-        """Return at once: the end of the ZeroMQ context waits for the good-bye."""
+        """Return at once, because terminating the ZeroMQ context waits for the leave notice."""
 
     def rebind_publisher(self) -> None:
-        """Disconnect all our subscribers; those with a key in force connect again."""
+        """Disconnect all subscribers. Only those with a valid key can reconnect."""
         if self._publisher is not None and not self._is_closed:
             self._publisher.rebind()
 
     def renew(self) -> None:
-        """Open every socket anew, with another key of ours."""
+        """Reopen every socket, so that it uses this host's new key."""
         if self._publisher is None or self._requests is None or self._is_closed:
             return
         self._publisher.rebind()
         if self._reader is not None:
             self._reader.close()
         self._requests.rebind()
-        self._reader = SocketReader(self._requests.socket, self._take_frames)
+        self._reader = SocketReader(self._requests.socket, self._handle_frames)
         for link in self._links.values():
             link.reconnect()
 
     def _wake(self) -> None:
-        """Look at every socket at every beat.
+        """Check every socket for messages. This is called at each heartbeat.
 
-        The `SocketSecurity` uses our sockets too, and may consume the notice of a message for us.
+        `SocketSecurity` also uses the sockets, and may consume their edge-triggered notification.
         """
         for link in self._links.values():
-            link.look()
+            link.poll()
         if self._reader is not None:
             self._reader.wake()
 
     def _broadcast(self, kind: Broadcast, data: bytes) -> None:
         if self._publisher is not None and not self._is_closed:
-            frame = _SHORT + data if kind is Broadcast.SHORT_BEAT else data
-            self._publisher.socket.send(frame, zmq.NOBLOCK)  # a PUB drops, and never refuses
+            frame = _SHORT + data if kind is Broadcast.SHORT_HEARTBEAT else data
+            self._publisher.socket.send(frame, zmq.NOBLOCK)  # a PUB socket drops instead of raising
 
     def _send(self, peer: str, data: bytes) -> None:
         if peer in self._links:
             self._links[peer].ask(data)
 
-    # --- sockets ---------------------------------------------------------------------------
+    # Sockets
 
     def _make_publisher(self) -> Socket:
-        socket = made(self._local.context, zmq.PUB, STREAM_QUEUE, SUBSCRIPTION_BYTES_MAX)
+        socket = create_socket(self._local.context, zmq.PUB, STREAM_QUEUE, SUBSCRIPTION_BYTES_MAX)
         socket.setsockopt(zmq.RCVHWM, SUBSCRIPTION_QUEUE)
-        socket.setsockopt(zmq.LINGER, LINGER_MS)  # for the good-bye
+        socket.setsockopt(zmq.LINGER, LINGER_MS)  # so that the leave notice is sent
         if self._security is not None:
             self._security.server(socket)
         return socket
 
     def _make_router(self) -> Socket:
-        queue = MEMBER_ANSWER_QUEUE if self._agent.interest is Interest.DIRECTOR else ANSWER_QUEUE
-        socket = made(self._local.context, zmq.ROUTER, queue, ASK_BYTES_MAX)
-        socket.setsockopt(zmq.RCVHWM, ASK_QUEUE)
+        queue = (
+            MEMBER_RESPONSE_QUEUE if self._agent.interest is Interest.DIRECTOR else RESPONSE_QUEUE
+        )
+        socket = create_socket(self._local.context, zmq.ROUTER, queue, REQUEST_BYTES_MAX)
+        socket.setsockopt(zmq.RCVHWM, REQUEST_QUEUE)
         if self._security is not None:
             self._security.server(socket)
-        else:  # an agent that was started again has the name of its predecessor
+        else:  # a restarted agent reuses the routing ID of its predecessor
             socket.setsockopt(zmq.ROUTER_HANDOVER, 1)
         return socket
 
     def _link(self, peer: Endpoint, delay_s: float = 0.0) -> None:
         if peer.name in self._flood_limit.muted:
             return
-        heard = partial(self._take_if_allowed, self._heard)
-        answered = partial(self._take_if_allowed, self._answered)
-        link = PeerLink(self._local, peer, self._resolver, heard, answered, self._log)
+        on_broadcast = partial(self._handle_if_allowed, self._on_broadcast)
+        on_response = partial(self._handle_if_allowed, self._on_response)
+        link = PeerLink(self._local, peer, self._resolver, on_broadcast, on_response, self._log)
         self._links[peer.name] = link
         self._loop.call_later(delay_s, link.open)
 
-    # --- from peers ------------------------------------------------------------------------
+    # Receiving
 
     def _mute(self, peer: str) -> None:
         self._unlink(peer)
@@ -278,20 +282,20 @@ class ZmqTransport(NetworkTransport):
         is_member = peer in self._session and peer not in self._directors
         return not is_member or self._is_within_limit(peer, size)
 
-    def _take_if_allowed(self, take: Take, peer: str, data: bytes) -> None:
+    def _handle_if_allowed(self, handler: MessageHandler, peer: str, data: bytes) -> None:
         if self._is_allowed(peer, len(data)):
-            take(peer, data)
+            handler(peer, data)
 
-    def _take_frames(self, frames: list[zmq.Frame]) -> None:
+    def _handle_frames(self, frames: list[zmq.Frame]) -> None:
         routing_id = frames[0]
         data = frames[-1]
         peer = self._sender(routing_id, data)
         if not self._is_allowed(peer, sum(map(len, frames))):
-            disconnect_sender(data, self._local.endpoint.ask_port)
+            disconnect_sender(data, self._local.endpoint.request_port)
         elif len(frames) != 2:
             self._session.drop(UNKNOWN, "invalid message format")
         else:
-            self._asked(peer, data.bytes, partial(self._reply, routing_id.bytes))
+            self._on_request(peer, data.bytes, partial(self._reply, routing_id.bytes))
 
     def _reply(self, routing_id: bytes, answer: bytes) -> None:
         if self._requests is not None and not self._is_closed:

@@ -1,7 +1,7 @@
-"""Both ends of the first contact between an invited host and a director.
+"""The server and the client for the first contact between an invited host and a director.
 
-Invariants: the port has a CURVE key of its own, which only the lines of invitations tell. So only
-the holder of a line gets through the handshake, and knows by it who answers.
+The port has its own CURVE key, whose public half appears only in invitations. Only a host with an
+invitation can therefore complete the handshake, which also authenticates the director.
 """
 
 from __future__ import annotations
@@ -14,61 +14,67 @@ from typing import Final
 import zmq
 from zmq.utils.monitor import recv_monitor_message
 
-from supvisors.bus import Answered
+from supvisors.bus import ResponseCallback
 from supvisors.bus.endpoint import url
-from supvisors.bus.invitation import APPLICATION_BYTES_MAX, WELCOME_BYTES_MAX, Invitation
-from supvisors.bus.zmq.sockets import HANDSHAKE_MS, Socket, SocketListener, SocketReader, made
+from supvisors.bus.invitation import JOIN_REQUEST_BYTES_MAX, WELCOME_BYTES_MAX, Invitation
+from supvisors.bus.zmq.sockets import (
+    HANDSHAKE_MS,
+    Socket,
+    SocketListener,
+    SocketReader,
+    create_socket,
+)
 from supvisors.keys.pairs import new_pair
 from supvisors.system.log import Log
 
-#: Messages that wait for one caller, in each direction.
+#: The queue length for one client, in each direction.
 QUEUE: Final = 2
-#: How long an invited host waits for its answer; the master is asked meanwhile.
+#: How long an invited host waits for the response, while the director consults the master.
 ANSWER_TIMEOUT_S: Final = 45
 
 
-class ReceptionPort:
-    """The director's end. Made inside the running loop.
+class InvitationPort:
+    """The port on which a director receives join requests. Requires a running event loop.
 
     Args:
-        host: IP address, `*` for all.
-        take: gets a request, and the way to answer it.
+        host: the IP address to bind, or `*` for all interfaces.
+        handler: called with each request and a callback for the response.
 
     Attributes:
-        key: its public key.
+        key: the port's public key.
 
     Raises:
-        BusPortInUseError: another process listens there.
+        BusPortInUseError: another process uses the port.
     """
 
     def __init__(
-        self, host: str, port: int, take: Callable[[bytes, Answered], None], log: Log
+        self, host: str, port: int, handler: Callable[[bytes, ResponseCallback], None], log: Log
     ) -> None:
         self.key, self._secret = new_pair()
-        self._take = take
-        self._context = zmq.Context()  # that of the bus lets only known keys in
+        self._handle = handler
+        self._context = zmq.Context()  # the bus's context admits only known keys
         try:
             self._listener = SocketListener(self._make, host, port, log)
         except Exception:
             self._context.term()
             raise
-        self._reader = SocketReader(self._listener.socket, self._asked)
+        self._reader = SocketReader(self._listener.socket, self._on_request)
 
     def close(self) -> None:
-        """Listen no more."""
+        """Stop listening."""
         self._reader.close()
         self._listener.close()
         self._context.term()
 
     def _make(self) -> Socket:
-        socket = made(self._context, zmq.ROUTER, QUEUE, APPLICATION_BYTES_MAX)
+        socket = create_socket(self._context, zmq.ROUTER, QUEUE, JOIN_REQUEST_BYTES_MAX)
         socket.setsockopt(zmq.CURVE_SERVER, 1)
         socket.setsockopt(zmq.CURVE_SECRETKEY, self._secret.encode())
         return socket
 
-    def _asked(self, frames: list[zmq.Frame]) -> None:
+    def _on_request(self, frames: list[zmq.Frame]) -> None:
         if len(frames) == 2:
-            self._take(frames[1].bytes, partial(self._answer, frames[0].bytes))
+            self._handle(frames[1].bytes, partial(self._answer, frames[0].bytes))
 
     def _answer(self, caller: bytes, data: bytes) -> None:
         if not self._reader.socket.closed:
@@ -77,14 +83,14 @@ class ReceptionPort:
 
 
 class DirectorUnreachableError(Exception):
-    """The director of an invitation has not answered; the text is one line with the cure."""
+    """The inviting director did not respond. The message is one line with a hint."""
 
 
-def find_way(invitation: Invitation) -> tuple[str, str]:
-    """Return the IP address of the director, and the one of this host from which it is reached.
+def find_route(invitation: Invitation) -> tuple[str, str]:
+    """Return the director's IP address, and the local IP address from which it is reached.
 
     Raises:
-        DirectorUnreachableError: nobody listens there.
+        DirectorUnreachableError: the connection to the invitation port failed.
     """
     place = invitation.host, invitation.port
     try:
@@ -99,14 +105,17 @@ def find_way(invitation: Invitation) -> tuple[str, str]:
         ) from error
 
 
-def knock(invitation: Invitation, ip: str, request: bytes) -> bytes:
-    """Send a request to the director of an invitation; return the answer.
+def send_join_request(invitation: Invitation, ip: str, request: bytes) -> bytes:
+    """Send a request to the inviting director, and wait for its response.
 
     Raises:
-        DirectorUnreachableError: there is none.
+        DirectorUnreachableError: the handshake failed, or there was no response in time.
     """
     public, secret = new_pair()
-    with zmq.Context() as context, made(context, zmq.DEALER, QUEUE, WELCOME_BYTES_MAX) as socket:
+    with (
+        zmq.Context() as context,
+        create_socket(context, zmq.DEALER, QUEUE, WELCOME_BYTES_MAX) as socket,
+    ):
         socket.setsockopt(zmq.CURVE_PUBLICKEY, public.encode())
         socket.setsockopt(zmq.CURVE_SECRETKEY, secret.encode())
         socket.setsockopt(zmq.CURVE_SERVERKEY, invitation.key.encode())
@@ -114,11 +123,11 @@ def knock(invitation: Invitation, ip: str, request: bytes) -> bytes:
         with socket.get_monitor_socket(events) as monitor:
             socket.connect(url(ip, invitation.port))
             socket.send(request, zmq.NOBLOCK)
-            is_greeted = bool(monitor.poll(2 * HANDSHAKE_MS)) and (
+            is_accepted = bool(monitor.poll(2 * HANDSHAKE_MS)) and (
                 recv_monitor_message(monitor)["event"] == zmq.EVENT_HANDSHAKE_SUCCEEDED
             )
             socket.disable_monitor()
-        if not is_greeted:
+        if not is_accepted:
             raise DirectorUnreachableError(
                 f"{invitation.host} did not accept the invitation, which belongs to another "
                 f"cluster or was created before the agent on {invitation.director} restarted. "
