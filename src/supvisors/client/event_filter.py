@@ -44,7 +44,7 @@ class EventFilter:
     processes: frozenset[str] | None = None
     addresses: frozenset[str] | None = None
 
-    def takes(self, notification: Notification) -> bool:
+    def matches(self, notification: Notification) -> bool:
         """Return whether a notification meets the criteria."""
         match notification:
             case Joined():

@@ -245,8 +245,8 @@ class EventSubscriber(Subscriptions):
         self._context = zmq_context
         self._curve = curve
         self._requests: deque[tuple[int, bytes]] = deque()
-        self._bell_lock = threading.Lock()
-        self._bell: socket.socket | None = None
+        self._wake_lock = threading.Lock()
+        self._wake_writer: socket.socket | None = None
 
     def subscribe(self, prefix: str) -> None:
         self.request(zmq.SUBSCRIBE, prefix.encode())
@@ -261,10 +261,10 @@ class EventSubscriber(Subscriptions):
 
     def wake(self) -> None:
         """Wake the thread that waits in `messages`. Thread-safe."""
-        with self._bell_lock:
-            if self._bell is not None:
+        with self._wake_lock:
+            if self._wake_writer is not None:
                 try:
-                    self._bell.send(b"!")
+                    self._wake_writer.send(b"!")
                 except BlockingIOError:
                     pass  # a wake-up is already pending
 
@@ -284,19 +284,19 @@ class EventSubscriber(Subscriptions):
             ValueError: a key is invalid.
         """
         with (
-            self._open_bell() as ear,
+            self._open_wake_socket() as wake_reader,
             connected(self._context, self.endpoint, self._curve, self._KIND) as sub,
         ):
             poller = zmq.Poller()
             poller.register(sub, zmq.POLLIN)
-            poller.register(ear, zmq.POLLIN)
+            poller.register(wake_reader, zmq.POLLIN)
             while not is_over():
                 self._apply_requests(sub)
                 try:
                     frames = sub.recv_multipart(zmq.NOBLOCK)
                 except zmq.Again:
-                    if ear.fileno() in dict(poller.poll(timeout_ms())):
-                        ear.recv(4096)
+                    if wake_reader.fileno() in dict(poller.poll(timeout_ms())):
+                        wake_reader.recv(4096)
                     yield None
                 else:
                     yield frames
@@ -307,16 +307,16 @@ class EventSubscriber(Subscriptions):
             set_topic(sub, option, prefix)
 
     @contextmanager
-    def _open_bell(self) -> Iterator[socket.socket]:
+    def _open_wake_socket(self) -> Iterator[socket.socket]:
         """Provide a socket that becomes readable when `wake` is called."""
         with ExitStack() as stack:
-            ear, bell = (stack.enter_context(end) for end in socket.socketpair())
-            ear.setblocking(False)
-            bell.setblocking(False)
-            with self._bell_lock:
-                self._bell = bell
+            wake_reader, wake_writer = (stack.enter_context(end) for end in socket.socketpair())
+            wake_reader.setblocking(False)
+            wake_writer.setblocking(False)
+            with self._wake_lock:
+                self._wake_writer = wake_writer
             try:
-                yield ear
+                yield wake_reader
             finally:
-                with self._bell_lock:
-                    self._bell = None
+                with self._wake_lock:
+                    self._wake_writer = None

@@ -32,18 +32,18 @@ class FilteredSubscriber(EventSubscriber):
     def subscribe(self, prefix: str) -> None:
         with self._lock:
             self._prefixes[prefix] += 1
-            self._choose()
+            self._update_filter()
 
     def unsubscribe(self, prefix: str) -> None:
         with self._lock:
             if self._prefixes[prefix]:
                 self._prefixes[prefix] -= 1
-            self._choose()
+            self._update_filter()
 
     def wants(self, notification: Notification) -> bool:
         """Return whether a notification matches the subscriptions."""
-        return self._filter.takes(notification)
+        return self._filter.matches(notification)
 
-    def _choose(self) -> None:
+    def _update_filter(self) -> None:
         prefixes = tuple(prefix for prefix, count in self._prefixes.items() if count)
         self._filter = EventFilter(frozenset(h for h in HEADERS if h.startswith(prefixes)))

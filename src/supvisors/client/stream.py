@@ -65,13 +65,15 @@ class EventStream:
             ago_ms = int(since.total_seconds() * 1000)
         elif since is not None:
             since_ms = as_posix_ms(since)
-        self._session = SyncSession(self._set, self._refuse, headers, cursor, since_ms, ago_ms)
+        self._session = SyncSession(
+            self._set_topic, self._count_malformed, headers, cursor, since_ms, ago_ms
+        )
         self._socket: zmq.Socket[bytes] | None = None
         self._context: zmq.Context[Any] | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         self._timer: asyncio.TimerHandle | None = None
-        self._again: asyncio.Handle | None = None
-        self._news = asyncio.Event()
+        self._next_read: asyncio.Handle | None = None
+        self._wakeup = asyncio.Event()
 
     @property
     def cluster(self) -> Cluster:
@@ -122,14 +124,16 @@ class EventStream:
             raise StopAsyncIteration
         while True:
             notification = await self._next()
-            if not isinstance(notification, Joined) and self._filter.takes(notification):
+            if not isinstance(notification, Joined) and self._filter.matches(notification):
                 return notification
 
     async def history(self) -> AsyncIterator[Event | Gap | Missed]:
         """Yield the past events that `since` or `cursor` requested, and then stop."""
         while self._socket is not None:
-            notification = self._session.hand_out()
-            if isinstance(notification, Event | Gap | Missed) and self._filter.takes(notification):
+            notification = self._session.pop_notification()
+            if isinstance(notification, Event | Gap | Missed) and self._filter.matches(
+                notification
+            ):
                 yield notification
             elif notification is None and not self._session.is_replaying:
                 return
@@ -138,17 +142,17 @@ class EventStream:
 
     async def _next(self) -> Notification:
         while True:
-            notification = self._session.hand_out()
+            notification = self._session.pop_notification()
             if notification is not None:
                 return notification
             await self._wait()
 
     async def _wait(self) -> None:
         """Wait until a notification may be available."""
-        self._news.clear()
+        self._wakeup.clear()
         self._read()
         if not self._session.waiting:
-            await self._news.wait()
+            await self._wakeup.wait()
 
     def _read(self) -> None:
         """Read a batch of messages, and schedule another read if more may be waiting."""
@@ -161,21 +165,21 @@ class EventStream:
                 frames = self._socket.recv_multipart(zmq.NOBLOCK)
             except zmq.Again:
                 break
-            self._session.take(frames)
-            self._news.set()
+            self._session.handle(frames)
+            self._wakeup.set()
         else:
-            if self._again is None:
-                self._again = self._loop.call_soon(self._read_again)
-        self._session.look()
-        self._arm()
+            if self._next_read is None:
+                self._next_read = self._loop.call_soon(self._read_again)
+        self._session.wake()
+        self._schedule_timer()
         if self._session.waiting:
-            self._news.set()
+            self._wakeup.set()
 
     def _read_again(self) -> None:
-        self._again = None
+        self._next_read = None
         self._read()
 
-    def _arm(self) -> None:
+    def _schedule_timer(self) -> None:
         """Schedule a read for the session's next deadline."""
         if self._timer is not None:
             self._timer.cancel()
@@ -184,15 +188,15 @@ class EventStream:
         if due_s is not None and self._loop is not None:
             self._timer = self._loop.call_later(due_s, self._read)
 
-    def _set(self, option: int, topic: bytes) -> None:
+    def _set_topic(self, option: int, topic: bytes) -> None:
         assert self._socket is not None
         set_topic(self._socket, option, topic)
 
-    def _refuse(self, error: WireError) -> None:
+    def _count_malformed(self, error: WireError) -> None:
         self._refused += 1
 
     def _close(self) -> None:
-        for handle in (self._timer, self._again):
+        for handle in (self._timer, self._next_read):
             if handle is not None:
                 handle.cancel()
         if self._socket is not None and self._loop is not None:

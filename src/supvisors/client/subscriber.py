@@ -48,7 +48,7 @@ CALLBACKS: Final = {
 
 #: An attribute that marks the log records of messages that are also printed.
 PRINTED: Final = "supvisors_printed"
-_JOIN_PIECE_S: Final = 0.25
+_JOIN_STEP_S: Final = 0.25
 
 
 def create_logger(level: int = logging.INFO) -> logging.Logger:
@@ -115,7 +115,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     Raises:
         ValueError: `event_port`, `host` or `cursor` is invalid.
 
-    Source: specification of the event interface, section "Python Client".
+    The specification of the event interface defines this class in its section "Python Client".
     """
 
     #: The maximum time that the thread waits for a message before it checks `stop_event`, in ms.
@@ -143,7 +143,9 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         self.subscriber: EventSubscriber = kind(zmq_context, event_port, host, curve)
         self._session: SyncSession | None = None
         if synchronised:
-            self._session = SyncSession(self.subscriber.request, self._refuse, cursor=cursor)
+            self._session = SyncSession(
+                self.subscriber.request, self._count_malformed, cursor=cursor
+            )
         self.stop_event = threading.Event()
         self._ended = threading.Event()
         self._received = 0
@@ -212,7 +214,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         # Python handles a signal that arrives just before a wait only after it, so use short waits.
         end_s = math.inf if timeout is None else time.monotonic() + timeout
         while True:
-            super().join(min(end_s - time.monotonic(), _JOIN_PIECE_S))
+            super().join(min(end_s - time.monotonic(), _JOIN_STEP_S))
             if not self.is_alive() or time.monotonic() >= end_s:
                 return
 
@@ -221,9 +223,9 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         try:
             if self._session is not None:
                 self._session.start()
-            with closing(self.subscriber.messages(self._is_over, self._wait_ms)) as messages:
+            with closing(self.subscriber.messages(self._should_stop, self._wait_ms)) as messages:
                 for frames in messages:
-                    self._take(frames)
+                    self._handle(frames)
         except zmq.ContextTerminated:
             self.logger.info("the event client stops because its ZeroMQ context was terminated")
         finally:
@@ -232,23 +234,23 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
 
     def on_supvisors_status(self, data: dict[str, Any]) -> None:
         """Print and log a Supvisors Status message."""
-        self._tell(SUPVISORS_STATUS_HEADER, data)
+        self._print_and_log(SUPVISORS_STATUS_HEADER, data)
 
     def on_address_status(self, data: dict[str, Any]) -> None:
         """Print and log an Address Status message."""
-        self._tell(ADDRESS_STATUS_HEADER, data)
+        self._print_and_log(ADDRESS_STATUS_HEADER, data)
 
     def on_application_status(self, data: dict[str, Any]) -> None:
         """Print and log an Application Status message."""
-        self._tell(APPLICATION_STATUS_HEADER, data)
+        self._print_and_log(APPLICATION_STATUS_HEADER, data)
 
     def on_process_status(self, data: dict[str, Any]) -> None:
         """Print and log a Process Status message."""
-        self._tell(PROCESS_STATUS_HEADER, data)
+        self._print_and_log(PROCESS_STATUS_HEADER, data)
 
     def on_process_event(self, data: dict[str, Any]) -> None:
         """Print and log a Process Event message."""
-        self._tell(PROCESS_EVENT_HEADER, data)
+        self._print_and_log(PROCESS_EVENT_HEADER, data)
 
     def on_snapshot(self, cluster: Cluster) -> None:
         """Print and log the size of the cluster. A synchronised client calls this once, first."""
@@ -257,7 +259,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             "applications": len(cluster.applications),
             "processes": len(cluster.processes),
         }
-        self._tell("snapshot", sizes)
+        self._print_and_log("snapshot", sizes)
 
     def on_removed(self, application: str, process: str) -> None:
         """Print and log the removal of an application or a process. Synchronised mode only.
@@ -265,7 +267,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         Args:
             process: '' if the whole application was removed.
         """
-        self._tell("removed", {"application": application, "process": process})
+        self._print_and_log("removed", {"application": application, "process": process})
 
     def on_gap(self, header: str, first: int, last: int) -> None:
         """Print and log a range of messages that cannot be recovered. Synchronised mode only.
@@ -278,7 +280,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
                 it is unknown. If the events are no longer in the agent's journal, these are journal
                 record numbers.
         """
-        self._tell("gap", {"header": header, "first": first, "last": last})
+        self._print_and_log("gap", {"header": header, "first": first, "last": last})
 
     def on_missed(self, address: str, boot: str, first: int, last: int) -> None:
         """Print and log a range of lost process events. Synchronised mode only.
@@ -289,12 +291,12 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             first, last: the numbers of the first and the last lost event within that run.
         """
         missed = {"address": address, "boot": boot, "first": first, "last": last}
-        self._tell("missed", missed)
+        self._print_and_log("missed", missed)
 
-    def _is_over(self) -> bool:
+    def _should_stop(self) -> bool:
         return self.stop_event.is_set() or _main_thread_was_interrupted()
 
-    def _tell(self, header: str, data: dict[str, Any]) -> None:
+    def _print_and_log(self, header: str, data: dict[str, Any]) -> None:
         text = json_text(data)
         self.logger.info("got %s %s", header, text, extra={PRINTED: True})
         print(header, text, flush=True)  # flush, because stdout may be a pipe
@@ -305,29 +307,29 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             return self._Poll_timeout
         return min(self._Poll_timeout, math.ceil(due_s * 1000))
 
-    def _take(self, frames: list[bytes] | None) -> None:
+    def _handle(self, frames: list[bytes] | None) -> None:
         session = self._session
         if session is None:
             if frames is not None:
-                self._take_plain(frames)
+                self._handle_dialect1(frames)
             return
         if frames is None:
-            session.look()
+            session.wake()
         else:
-            session.take(frames)
-        while not self._is_over() and (notification := session.hand_out()) is not None:
-            self._pass_on(notification)
+            session.handle(frames)
+        while not self._should_stop() and (notification := session.pop_notification()) is not None:
+            self._dispatch(notification)
 
-    def _take_plain(self, frames: list[bytes]) -> None:
+    def _handle_dialect1(self, frames: list[bytes]) -> None:
         try:
             body = wire.decode(frames)
         except wire.WireError as error:
-            self._refuse(error)
+            self._count_malformed(error)
             return
         self._received += 1
         self._call(CALLBACKS[wire.header_of(body)], wire.body_as_dict(body))
 
-    def _pass_on(self, notification: Notification) -> None:
+    def _dispatch(self, notification: Notification) -> None:
         assert isinstance(self.subscriber, FilteredSubscriber)
         if not self.subscriber.wants(notification):
             return
@@ -351,7 +353,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             self._callback_errors += 1
             self.logger.exception("%s failed; continuing with the next message", callback)
 
-    def _refuse(self, error: wire.WireError) -> None:
+    def _count_malformed(self, error: wire.WireError) -> None:
         """Count a dropped message, and log only the 1st, 2nd, 4th, 8th … for each reason.
 
         This keeps the log short if a newer agent keeps sending unknown headers.

@@ -1,7 +1,4 @@
-"""A synchroniser with its counters, as the clients use it.
-
-Invariants: no message ends it. Its cursor is behind what was handed out, and not further.
-"""
+"""Queues a synchroniser's notifications, with a cursor that covers only the delivered ones."""
 
 from __future__ import annotations
 
@@ -21,118 +18,123 @@ from supvisors.wire.sync.watermarks import Cursor, DeliveredCursor
 
 
 @dataclass(frozen=True, slots=True)
-class _Mark:
-    """Everything up to this place in the journal was handed out; with what became known by it."""
+class _Checkpoint:
+    """A queue entry that advances the cursor once all earlier notifications are delivered."""
 
     position: tuple[str, int] | None
-    told: int
+    delivered: int
     sources: tuple[tuple[str, str, int], ...] = ()
 
 
 class SyncSession:
-    """What one socket hears, made a story without holes.
+    """Turns the messages of one socket into a queue of ordered notifications.
 
     Args:
         set_option: applies `zmq.SUBSCRIBE` or `zmq.UNSUBSCRIBE` with a topic to the socket.
-        refuse: is told of what was no message.
-        headers: which ones are wanted.
-        cursor: a text that `cursor` once was.
-        since_ms: wall time from which on events are wanted, in POSIX ms.
-        ago_ms: the same, as how long ago that is on the clock of the publisher.
+        on_malformed: called for each malformed message, which is then dropped.
+        headers: the message types to receive.
+        cursor: a saved value of `cursor` to resume from.
+        since_ms: replay the events since this Unix time in ms.
+        ago_ms: replay the events of the last `ago_ms` ms, by the publisher's clock.
 
     Raises:
-        ValueError: the cursor is none, or the arguments contradict each other.
+        ValueError: the cursor is invalid, or the arguments cannot be combined.
     """
 
     def __init__(
         self,
         set_option: Callable[[int, bytes], None],
-        refuse: Callable[[WireError], None],
+        on_malformed: Callable[[WireError], None],
         headers: Sequence[str] = HEADERS,
         cursor: str | None = None,
         since_ms: int | None = None,
         ago_ms: int | None = None,
     ) -> None:
         begin = None if cursor is None else Cursor.decode(cursor)
-        self._machine = Synchroniser(secrets.token_hex(8), headers, begin, since_ms, ago_ms)
+        self._synchroniser = Synchroniser(secrets.token_hex(8), headers, begin, since_ms, ago_ms)
         self._delivered = DeliveredCursor(begin)
-        self._marked = _Mark(self._machine.position, self._machine.told)
-        self._waiting: deque[Notification | _Mark] = deque()
+        self._last_checkpoint = _Checkpoint(
+            self._synchroniser.position, self._synchroniser.delivered
+        )
+        self._waiting: deque[Notification | _Checkpoint] = deque()
         self._set_option = set_option
-        self._refuse = refuse
+        self._on_malformed = on_malformed
 
     @property
     def cluster(self) -> Cluster:
-        """The mirror; it is ahead of notifications that were not handed out yet."""
-        return self._machine.cluster
+        """The current cluster state, which includes notifications that are still queued."""
+        return self._synchroniser.cluster
 
     @property
     def cursor(self) -> str | None:
-        """Where to go on after what was handed out; None without a journal."""
+        """The position after the last popped notification, or None without a journal."""
         cursor = self._delivered.cursor
         return None if cursor is None else cursor.encode()
 
     @property
     def is_replaying(self) -> bool:
-        """Whether more of the past is to come."""
-        return self._machine.is_replaying
+        """Whether past events are still being replayed."""
+        return self._synchroniser.is_replaying
 
     @property
     def due_s(self) -> float | None:
-        """In how many seconds to call `look`, None when there is no need."""
-        deadline = self._machine.deadline
+        """The number of seconds until `wake` must be called, or None if no request is pending."""
+        deadline = self._synchroniser.deadline
         return None if deadline is None else max(0.0, deadline - time.monotonic())
 
     @property
     def waiting(self) -> int:
-        """How much was not handed out yet."""
+        """The number of queued entries."""
         return len(self._waiting)
 
     def start(self) -> None:
-        """Begin, once."""
-        self._perform(self._machine.start(time.monotonic()))
+        """Send the initial subscriptions. Call this once."""
+        self._apply(self._synchroniser.start(time.monotonic()))
 
-    def look(self) -> None:
-        """Do what is due. Harmless at any time."""
-        self._perform(self._machine.wake(time.monotonic()))
+    def wake(self) -> None:
+        """Send the requests that are due. Safe to call at any time."""
+        self._apply(self._synchroniser.wake(time.monotonic()))
 
-    def take(self, frames: Sequence[bytes]) -> None:
-        """Take a message."""
+    def handle(self, frames: Sequence[bytes]) -> None:
+        """Process one message and queue the resulting notifications."""
         try:
-            outputs = self._machine.receive(time.monotonic(), frames)
+            outputs = self._synchroniser.receive(time.monotonic(), frames)
         except WireError as error:
-            self._refuse(error)
+            self._on_malformed(error)
             return
-        self._perform(outputs)
+        self._apply(outputs)
 
-    def hand_out(self) -> Notification | None:
-        """Return what the user is to hear next; None when there is nothing."""
-        self._settle()
+    def pop_notification(self) -> Notification | None:
+        """Remove and return the next notification, or return None if the queue is empty."""
+        self._apply_checkpoints()
         if not self._waiting:
             return None
         item = self._waiting.popleft()
-        assert not isinstance(item, _Mark)
+        assert not isinstance(item, _Checkpoint)
         match item:
             case Event(id=source, record=record):
-                self._delivered.take(source, record)
+                self._delivered.advance(source, record)
             case Missed(address, boot, last=last):
-                self._delivered.take((address, boot, last), None)
-        # A cursor saved after the last of many covers them all: a client that saves it once it
-        # has joined, or with a gap, neither misses what follows nor hears the gap again.
-        self._settle()
+                self._delivered.advance((address, boot, last), None)
+        # Also apply the checkpoints that follow this item. A client that saves its cursor on
+        # `Joined` or on a gap then neither misses later events nor receives the gap again.
+        self._apply_checkpoints()
         return item
 
-    def _settle(self) -> None:
-        """Pass the marks that nothing stands before."""
-        while self._waiting and isinstance(mark := self._waiting[0], _Mark):
-            for source in mark.sources:
-                self._delivered.take(source, None)
-            self._delivered.settle(mark.position, mark.told)
+    def _apply_checkpoints(self) -> None:
+        """Advance the cursor past the checkpoints at the head of the queue."""
+        while self._waiting and isinstance(checkpoint := self._waiting[0], _Checkpoint):
+            for source in checkpoint.sources:
+                self._delivered.advance(source, None)
+            self._delivered.move_to(checkpoint.position, checkpoint.delivered)
             self._waiting.popleft()
 
-    def _perform(self, outputs: Sequence[Output]) -> None:
-        if self._marked.position is None and (beginning := self._machine.beginning) is not None:
-            self._mark(_Mark(beginning, beginning[1]))
+    def _apply(self, outputs: Sequence[Output]) -> None:
+        if (
+            self._last_checkpoint.position is None
+            and (beginning := self._synchroniser.beginning) is not None
+        ):
+            self._add_checkpoint(_Checkpoint(beginning, beginning[1]))
         for output in outputs:
             match output:
                 case Subscribe(topic):
@@ -141,14 +143,19 @@ class SyncSession:
                     self._set_option(zmq.UNSUBSCRIBE, topic)
                 case _:
                     self._waiting.append(output)
-        # An event that is told says itself how far it goes.
+        # A final event advances the cursor by itself, so it needs no checkpoint.
         last = outputs[-1] if outputs else None
-        noted = tuple(self._machine.take_noted())
-        is_said = isinstance(last, Event) and self._machine.position == self._marked.position
-        if noted or not is_said:
-            self._mark(_Mark(self._machine.position, self._machine.told, noted))
+        advanced = tuple(self._synchroniser.pop_advanced_sources())
+        is_covered_by_event = (
+            isinstance(last, Event)
+            and self._synchroniser.position == self._last_checkpoint.position
+        )
+        if advanced or not is_covered_by_event:
+            self._add_checkpoint(
+                _Checkpoint(self._synchroniser.position, self._synchroniser.delivered, advanced)
+            )
 
-    def _mark(self, mark: _Mark) -> None:
-        if mark != self._marked:
-            self._marked = mark
-            self._waiting.append(mark)
+    def _add_checkpoint(self, checkpoint: _Checkpoint) -> None:
+        if checkpoint != self._last_checkpoint:
+            self._last_checkpoint = checkpoint
+            self._waiting.append(checkpoint)

@@ -1,1 +1,1 @@
-"""Recordings of what clients are told."""
+"""Records the event stream to a file, and plays such files to clients."""

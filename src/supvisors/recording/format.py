@@ -1,7 +1,6 @@
-"""A recording of what clients are told, as a file: one JSON object a line.
+"""The file format of recordings: one JSON object per line.
 
-Invariants: a recording reads back as it was written. A file that ends in the middle of a line, as
-one does whose writer was killed, is read up to there.
+An incomplete last line, which a killed writer can leave, is ignored.
 """
 
 from __future__ import annotations
@@ -19,38 +18,34 @@ from supvisors.wire import WireError
 from supvisors.wire.dialect2 import check_facts
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
 
-#: First line of a file; another version may mean anything.
+#: The first line of a file. Files with any other version are rejected.
 FORMAT: Final = {"supvisors_recording": 1}
 
-Told = Status | Event | Vanished | Gap | Missed
+RecordedItem = Status | Event | Vanished | Gap | Missed
 
 
 class InvalidRecordingError(Exception):
-    """The file is none, or damaged; the text says where."""
+    """The file is not a recording, or is damaged. The message gives the line number."""
 
 
 @dataclass(frozen=True, slots=True)
 class RecordingEntry:
-    """Something that was told, at a time in ms after the beginning of the recording."""
+    """A recorded notification, with its time in ms since the start of the recording."""
 
     at_ms: int
-    told: Told
+    item: RecordedItem
 
 
 class Recorder:
-    """Writes a recording.
-
-    Args:
-        file: opened for text, in UTF-8; closed by its owner.
-    """
+    """Writes a recording to a UTF-8 text file, which the caller opens and closes."""
 
     def __init__(self, file: IO[str]) -> None:
         self._file = file
         self._write(FORMAT)
 
-    def write(self, moment: RecordingEntry) -> None:
+    def write(self, entry: RecordingEntry) -> None:
         """Write one line."""
-        self._write({"at_ms": moment.at_ms, **_as_json(moment.told)})
+        self._write({"at_ms": entry.at_ms, **_as_json(entry.item)})
 
     def _write(self, value: dict[str, Any]) -> None:
         text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
@@ -58,10 +53,10 @@ class Recorder:
 
 
 def read(file: IO[str]) -> Iterator[RecordingEntry]:
-    """Everything in a recording, in order.
+    """Yield the entries of a recording in order.
 
     Raises:
-        InvalidRecordingError: it is none, or a line in it is none.
+        InvalidRecordingError: the file is not a recording, or a line is invalid.
     """
     number = 0
     for number, text in enumerate(file, 1):
@@ -72,7 +67,7 @@ def read(file: IO[str]) -> Iterator[RecordingEntry]:
             if number == 1:
                 _check(line)
             else:
-                yield RecordingEntry(int(line["at_ms"]), _told(line))
+                yield RecordingEntry(int(line["at_ms"]), _parse_item(line))
         except (ValueError, KeyError, TypeError, WireError, msgspec.ValidationError) as error:
             raise InvalidRecordingError(f"line {number}: {error}") from error
     if number == 0:
@@ -84,8 +79,8 @@ def _check(line: object) -> None:
         raise ValueError("not a recording, or recorded by an incompatible version")
 
 
-def _as_json(told: Told) -> dict[str, Any]:
-    match told:
+def _as_json(item: RecordedItem) -> dict[str, Any]:
+    match item:
         case Status(body, facts, t):
             return {"t": t, **_body(body, facts)}
         case Event(body, source, facts, t):
@@ -99,11 +94,11 @@ def _as_json(told: Told) -> dict[str, Any]:
 
 
 def _body(body: Any, facts: ProcessFacts | None) -> dict[str, Any]:
-    told = {"header": wire.header_of(body), "body": wire.body_as_dict(body)}
-    return told if facts is None else {**told, "facts": msgspec.to_builtins(facts)}
+    item = {"header": wire.header_of(body), "body": wire.body_as_dict(body)}
+    return item if facts is None else {**item, "facts": msgspec.to_builtins(facts)}
 
 
-def _told(line: dict[str, Any]) -> Told:
+def _parse_item(line: dict[str, Any]) -> RecordedItem:
     if "removed" in line:
         return Vanished(*line["removed"])
     if "gap" in line:

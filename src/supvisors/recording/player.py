@@ -1,7 +1,7 @@
-"""A recording, played to any client: the event interface of an agent, without one.
+"""Plays a recording on an event port, so that clients can be tested without an agent.
 
-Invariants: clients of both dialects see what they would see of an agent. Nothing of it is left,
-unless it is killed.
+Clients of both dialects receive the same messages as from an agent. The player's journal is in a
+temporary directory that is deleted afterwards.
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ from supvisors.wire import HEADERS
 from supvisors.wire.requests import TOPICS
 from supvisors.wire.sync.outputs import Event, Status, Vanished
 
-#: How long a first client is waited for before it begins.
-PATIENCE_S: Final = 3.0
-_LOOK_S: Final = 0.02
-#: From the subscription of a first client to the beginning: its others are under way.
+#: Playback starts after this time even if no client has subscribed.
+CLIENT_WAIT_S: Final = 3.0
+_POLL_S: Final = 0.02
+#: The delay after a client's first subscription, to let its other subscriptions arrive.
 SETTLE_S: Final = 0.3
-#: The journal of the player, in a directory that goes with it.
+#: The limits of the player's temporary journal.
 LIMITS: Final = JournalLimits(bytes_max=256_000_000, age_max_days=36_500)
 
 
 @dataclass(frozen=True, slots=True)
 class FaultRates:
-    """What becomes of messages, as probabilities; `seed` makes it the same each time."""
+    """The probabilities of simulated network faults. A `seed` makes them reproducible."""
 
     drop: float = 0.0
     duplicate: float = 0.0
@@ -52,44 +52,44 @@ class FaultRates:
     def __post_init__(self) -> None:
         object.__setattr__(self, "_random", random.Random(self.seed))
 
-    def strikes(self, probability: float) -> bool:
+    def occurs(self, probability: float) -> bool:
         return self._random.random() < probability
 
 
 class FaultyPort(Port):
-    """A port that loses, doubles and swaps what it sends, snapshots and pages included."""
+    """A port that drops, duplicates and reorders messages, including snapshots and pages."""
 
     def __init__(self, port: int, faults: FaultRates) -> None:
         super().__init__(HOST, port)
         self._faults = faults
-        self._held: list[bytes] | None = None
+        self._delayed: list[bytes] | None = None
 
     def send(self, frames: Sequence[bytes], *, copy: bool = True) -> None:
-        if self._faults.strikes(self._faults.drop):
+        if self._faults.occurs(self._faults.drop):
             return
-        if self._held is None and self._faults.strikes(self._faults.reorder):
-            self._held = list(frames)  # until after the next one
+        if self._delayed is None and self._faults.occurs(self._faults.reorder):
+            self._delayed = list(frames)  # sent after the next message
             return
         super().send(frames)
-        if self._faults.strikes(self._faults.duplicate):
+        if self._faults.occurs(self._faults.duplicate):
             super().send(frames)
-        if self._held is not None:
-            held = self._held
-            self._held = None
-            super().send(held)
+        if self._delayed is not None:
+            delayed = self._delayed
+            self._delayed = None
+            super().send(delayed)
 
 
 async def play(
-    moments: Iterable[RecordingEntry], port: int, speed: float, faults: FaultRates, stay_s: float
+    entries: Iterable[RecordingEntry], port: int, speed: float, faults: FaultRates, stay_s: float
 ) -> int:
-    """Play a recording on `127.0.0.1:port`, once a client is there; return how much it was.
+    """Play a recording on `127.0.0.1:port`, and return the number of published messages.
 
     Args:
-        speed: how many seconds of the recording pass in one.
-        stay_s: how long clients are served after the end.
+        speed: the playback speed, where 1 is real time.
+        stay_s: how long to keep serving clients after the last message.
 
     Raises:
-        PortTaken: another process listens there.
+        EventPortInUseError: another process listens on the port.
         OSError: the port cannot be bound for another reason.
     """
     with tempfile.TemporaryDirectory(prefix="supvisors-replay-") as directory:
@@ -98,23 +98,23 @@ async def play(
         log = Log()
         events = EventService([socket], Journal(directory, LIMITS, log, deliver), None, log)
         try:
-            return await _play(moments, socket, events, speed, stay_s)
+            return await _play(entries, socket, events, speed, stay_s)
         finally:
             events.close()
 
 
 async def _play(
-    moments: Iterable[RecordingEntry], port: Port, events: EventService, speed: float, stay_s: float
+    entries: Iterable[RecordingEntry], port: Port, events: EventService, speed: float, stay_s: float
 ) -> int:
     loop = asyncio.get_running_loop()
     count = 0
     began_s: float | None = None
-    for at_ms, output in _outputs(moments):
+    for at_ms, output in _outputs(entries):
         if at_ms > 0:
             if began_s is None:
                 await _wait_for_client(port)
                 began_s = loop.time()
-            # also when it is late: clients' requests have their turn
+            # Sleep even when behind schedule, so that requests from clients are served.
             await asyncio.sleep(max(0.0, began_s + at_ms / 1000 / speed - loop.time()))
         events.publish(output)
         count += 1
@@ -124,43 +124,43 @@ async def _play(
 
 async def _wait_for_client(port: Port) -> None:
     topics = [*(header.encode() for header in HEADERS), *TOPICS.values()]
-    for _ in range(round(PATIENCE_S / _LOOK_S)):
+    for _ in range(round(CLIENT_WAIT_S / _POLL_S)):
         if any(port.wants(topic) for topic in topics):
             break
-        await asyncio.sleep(_LOOK_S)
+        await asyncio.sleep(_POLL_S)
     await asyncio.sleep(SETTLE_S)
 
 
-def _outputs(moments: Iterable[RecordingEntry]) -> Iterator[tuple[int, Publish]]:
-    """What to publish when. A removal is joined to the last status before it."""
+def _outputs(entries: Iterable[RecordingEntry]) -> Iterator[tuple[int, Publish]]:
+    """Yield each message with its time in ms. A removal is merged with its final status."""
     before: RecordingEntry | None = None
-    for moment in moments:
-        gone = moment.told
+    for entry in entries:
+        gone = entry.item
         if not isinstance(gone, Vanished):
             if before is not None:
                 yield from _output(before)
-            before = moment
+            before = entry
             continue
         last = None if before is None else _last_status(before, gone)
         if last is None and before is not None:
             yield from _output(before)
         before = None
-        yield moment.at_ms, Publish(last or _made_up(gone), gone=True)
+        yield entry.at_ms, Publish(last or _placeholder_status(gone), gone=True)
     if before is not None:
         yield from _output(before)
 
 
-def _output(moment: RecordingEntry) -> Iterator[tuple[int, Publish]]:
-    match moment.told:
+def _output(entry: RecordingEntry) -> Iterator[tuple[int, Publish]]:
+    match entry.item:
         case Status(body, facts):
-            yield moment.at_ms, Publish(body, facts=facts)
+            yield entry.at_ms, Publish(body, facts=facts)
         case Event(body, source, facts):
-            yield moment.at_ms, Publish(body, source, facts)
+            yield entry.at_ms, Publish(body, source, facts)
 
 
-def _last_status(moment: RecordingEntry, gone: Vanished) -> Body | None:
-    """The status that a moment tells, if it is of what is gone."""
-    match moment.told:
+def _last_status(entry: RecordingEntry, gone: Vanished) -> Body | None:
+    """Return the status in `entry` if it belongs to the removed object."""
+    match entry.item:
         case Status(body=ProcessStatus(application, process) as body):
             return body if (application, process) == (gone.application, gone.process) else None
         case Status(body=ApplicationStatus(application) as body):
@@ -168,7 +168,7 @@ def _last_status(moment: RecordingEntry, gone: Vanished) -> Body | None:
     return None
 
 
-def _made_up(gone: Vanished) -> Body:
+def _placeholder_status(gone: Vanished) -> Body:
     if gone.process:
         return ProcessStatus(gone.application, gone.process, ProcessState.UNKNOWN)
     return ApplicationStatus(gone.application, ApplicationState.STOPPED)

@@ -1,7 +1,6 @@
-"""The public protocol of the event interface: values of the model to frames, and back.
+"""Encodes and decodes the messages of the event interface, as specified in wire/README.md.
 
-Invariants: pure and total. A body gives its frames; frames give a body or `WireError`, never
-    anything else.
+The functions have no side effects. Decoding any frames either returns a body or raises `WireError`.
 """
 
 from supvisors.wire.dialect1 import body_as_dict, decode, encode, header_of

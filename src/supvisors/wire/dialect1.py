@@ -1,6 +1,6 @@
-"""Dialect 1 of the event interface: a header frame and a JSON frame.
+"""Dialect 1 of the event interface, in which a message is a header frame and a JSON frame.
 
-Invariants: `decode(encode(body)) == body`.
+For every body, `decode(encode(body)) == body`.
 """
 
 from __future__ import annotations
@@ -18,81 +18,81 @@ from supvisors.wire.schema import HEADERS, TABLE, SchemaRow
 
 _BY_BODY: Final[Mapping[type, SchemaRow]] = {row.body: row for row in TABLE}
 _BY_HEADER: Final = {row.header.encode(): row for row in TABLE}
-_WRITER: Final = msgspec.json.Encoder()
+_ENCODER: Final = msgspec.json.Encoder()
 _PARSER: Final = msgspec.json.Decoder()
 
 
 def header_of(body: Body) -> str:
-    """Header under which a body is published."""
+    """Return the header under which a body is published."""
     return _BY_BODY[type(body)].header
 
 
 def body_as_dict(body: Body) -> dict[str, object]:
-    """The JSON object of a body: keys and order of the specification, plain values.
+    """Return a body as a dictionary, with the keys in the order of the specification.
 
-    Codes are `int`, `addresses` is a list: `json.loads` of the second frame gives the same.
+    The result equals `json.loads` of the second frame: codes are `int`, and `addresses` is a list.
     """
     fields: dict[str, object] = msgspec.to_builtins(_BY_BODY[type(body)].form.of(body))
     return fields
 
 
 def encode(body: Body) -> tuple[bytes, bytes]:
-    """Header frame and JSON frame of a body.
+    """Return the header frame and the JSON frame of a body.
 
-    The JSON is UTF-8, without blanks and without needless escapes. Times, pid and loading are
-    taken to be in their ranges, which is the model's promise.
+    The JSON is compact UTF-8. The ranges of times, pid and loading are not checked, because the
+    model guarantees them.
 
     Raises:
-        AssertionError: the body contradicts itself, which is a fault of ours.
+        AssertionError: the fields of the body are inconsistent, which is an internal error.
     """
     row = _BY_BODY[type(body)]
     form = row.form.of(body)
     contradiction = form.contradiction()
     assert not contradiction, contradiction
     try:
-        return row.header.encode(), _WRITER.encode(form)
+        return row.header.encode(), _ENCODER.encode(form)
     except UnicodeEncodeError:
-        return row.header.encode(), _WRITER.encode(utf8_able(msgspec.to_builtins(form)))
+        return row.header.encode(), _ENCODER.encode(escape_surrogates(msgspec.to_builtins(form)))
 
 
 def decode(frames: Sequence[bytes]) -> Body:
-    """The body that a message carries.
+    """Return the body of a message.
 
     Args:
-        frames: all frames of one message, as they arrived.
+        frames: all frames of one message, as received.
 
     Raises:
-        WireError: for everything that is not exactly one message of dialect 1.
+        WireError: the frames are not exactly one valid message of dialect 1.
     """
-    row, raw = _addressed(frames)
-    fields = _parsed(row, raw)
+    row, raw = _split_frames(frames)
+    fields = _parse_object(row, raw)
     try:
         form = msgspec.convert(fields, row.form)
     except msgspec.ValidationError:
-        raise _misfit(row, fields) from None
+        raise _schema_error(row, fields) from None
     contradiction = form.contradiction()
     if contradiction:
         raise WireError(Reason.CONTRADICTION, row.header, contradiction)
     return form.body()
 
 
-def utf8_able(value: Any) -> Any:
-    """The same value without lone surrogates, which UTF-8 cannot carry.
+def escape_surrogates(value: Any) -> Any:
+    """Return `value` with lone surrogates, which UTF-8 cannot encode, as backslash escapes.
 
-    They come from bytes of an operator's environment that are not UTF-8. Written as their
-    escapes they stay readable, and two names that differ still do.
+    Surrogates come from environment variables that are not valid UTF-8. Escaping keeps such names
+    readable and distinct.
     """
     match value:
         case str():
             return value.encode("utf-8", "backslashreplace").decode()
         case list() | tuple():
-            return [utf8_able(item) for item in value]
+            return [escape_surrogates(item) for item in value]
         case dict():
-            return {key: utf8_able(item) for key, item in value.items()}
+            return {key: escape_surrogates(item) for key, item in value.items()}
     return value
 
 
-def _addressed(frames: Sequence[bytes]) -> tuple[SchemaRow, bytes]:
+def _split_frames(frames: Sequence[bytes]) -> tuple[SchemaRow, bytes]:
     header = frames[0].decode("utf-8", "replace") if frames else ""
     if len(frames) != 2:
         raise WireError(Reason.FRAME_COUNT, header, f"{len(frames)} frames instead of 2")
@@ -102,7 +102,7 @@ def _addressed(frames: Sequence[bytes]) -> tuple[SchemaRow, bytes]:
     return row, frames[1]
 
 
-def _parsed(row: SchemaRow, raw: bytes) -> dict[str, object]:
+def _parse_object(row: SchemaRow, raw: bytes) -> dict[str, object]:
     try:
         fields = _PARSER.decode(raw)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -110,8 +110,8 @@ def _parsed(row: SchemaRow, raw: bytes) -> dict[str, object]:
         raise WireError(reason, row.header, str(error)) from None
     if not isinstance(fields, dict):
         raise WireError(Reason.NOT_AN_OBJECT, row.header, f"a JSON {type(fields).__name__}")
-    # A flat object has one colon for each key. Only where there are more can a key stand twice,
-    # so that only then the slower look is worth its price.
+    # A flat object has one colon per key. A duplicate key is only possible if there are more colons
+    # than keys, so the slow check is skipped otherwise.
     if raw.count(b":") > len(fields):
         _check_for_duplicates(row, raw)
     return fields
@@ -126,18 +126,18 @@ def _is_utf8(raw: bytes) -> bool:
 
 
 def _check_for_duplicates(row: SchemaRow, raw: bytes) -> None:
-    def look(pairs: list[tuple[str, object]]) -> None:
+    def check_pairs(pairs: list[tuple[str, object]]) -> None:
         if len(dict(pairs)) < len(pairs):
             raise WireError(Reason.DUPLICATE_KEY, row.header, "a key appears twice")
 
     try:
-        json.loads(raw.decode(), object_pairs_hook=look)
+        json.loads(raw.decode(), object_pairs_hook=check_pairs)
     except (ValueError, RecursionError) as error:  # stricter about depth and long numbers
         raise WireError(Reason.BAD_JSON, row.header, str(error)) from None
 
 
-def _misfit(row: SchemaRow, fields: Mapping[str, object]) -> WireError:
-    """Why an object does not fill the form of its header: the first fault found."""
+def _schema_error(row: SchemaRow, fields: Mapping[str, object]) -> WireError:
+    """Return the error for the first field that does not match the schema of the header."""
     missing = [key for key in row.keys if key not in fields]
     if missing:
         return WireError(Reason.MISSING_KEY, row.header, repr(missing))
@@ -149,12 +149,12 @@ def _misfit(row: SchemaRow, fields: Mapping[str, object]) -> WireError:
         try:
             msgspec.convert(value, field.type)
         except msgspec.ValidationError as error:
-            reason = _reason_of_misfit(value, field.type)
+            reason = _schema_error_reason(value, field.type)
             return WireError(reason, row.header, f"{field.name}: {error}")
     raise AssertionError("a message was rejected although each of its values is valid")
 
 
-def _reason_of_misfit(value: object, kind: Any) -> Reason:
+def _schema_error_reason(value: object, kind: Any) -> Reason:
     is_integer = isinstance(value, int) and not isinstance(value, bool)
     if is_integer and isinstance(kind, type) and issubclass(kind, IntEnum):
         return Reason.UNKNOWN_CODE

@@ -1,6 +1,6 @@
-"""Dialect 2 of the event interface: values of the synchronised messages, and their frames.
+"""The message types and encoders of dialect 2, which adds sequence numbers, snapshots and replay.
 
-Invariants: what is encoded here, `dialect2_decode.py` decodes.
+The decoder is in `dialect2_decode.py`.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ import msgspec
 
 from supvisors.model import Body, ProcessEvent, ProcessFacts
 from supvisors.wire import dialect1
-from supvisors.wire.requests import BEAT, NUMBER_MAX, PAGE_RECORDS_MAX, REMOVED, TOPICS
+from supvisors.wire.requests import HEARTBEAT_TOPIC, NUMBER_MAX, PAGE_RECORDS_MAX, REMOVED, TOPICS
 
-#: Version of everything around the bodies. A client refuses another one.
+#: The version of the metadata around the bodies. Clients reject any other version.
 VERSION: Final = 2
 #: Exit codes and signals are signed integers of 32 bits.
 CODE_MAX: Final = 2**31 - 1
@@ -23,21 +23,21 @@ Number = Annotated[int, msgspec.Meta(ge=0, le=NUMBER_MAX)]
 Identity = Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9_-]{1,32}$")]
 Version = Annotated[int, msgspec.Meta(ge=VERSION, le=VERSION)]
 
-#: Which process event it is, whoever tells it: address, boot identity of its supervisord,
-#: number there, which counts the process events of that life of it: 1, 2, 3 … without holes.
+#: The unique ID of a process event, which is the same on every publisher: the address, the boot ID
+#: of its supervisord, and a number that counts the events of that boot from 1, without gaps.
 SourceId = tuple[str, str, Number]
-#: For each address the life of its supervisord, and the number of the last event of it that
-#: was published or can be had nowhere.
+#: For each address, the boot ID of its supervisord and the number of its last event that was either
+#: published or lost for good.
 Sources = dict[str, tuple[str, Number]]
-#: Stands for a key that is not written.
+#: The value of a field that is omitted from the JSON.
 LEFT_OUT: Final = msgspec.UNSET
 
 
 def check_facts(facts: ProcessFacts | None) -> None:
-    """Refuse facts with a number outside of the bounds of the schema.
+    """Check that the numbers in `facts` are within the ranges of the schema.
 
     Raises:
-        ValueError: names the facts.
+        ValueError: a number is out of range.
     """
     if facts is not None and not (
         -CODE_MAX - 1 <= (facts.exit_code or 0) <= CODE_MAX
@@ -49,16 +49,16 @@ def check_facts(facts: ProcessFacts | None) -> None:
 
 
 class Meta(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Second frame of a live message. A field that is None is not written.
+    """The second frame of a live message. Fields that are None are omitted.
 
     Attributes:
-        stream: identity of the publisher, another one at each start of the agent.
-        seq: number of the message among those of its header in this stream, from 1.
-        t: date of publication, in POSIX ms.
-        id: of an `event`; None for every other header.
-        facts: of an `event` and of a `process`; None for every other header.
-        record: of an `event`, number of its record in the publisher's journal; None where none
-            is kept, or where it is not known any more.
+        stream: the publisher's ID, which changes whenever the agent starts.
+        seq: the sequence number for this header and stream, starting at 1.
+        t: the time of publication, as Unix time in ms.
+        id: the event ID. Only `event` messages have one.
+        facts: details of the process. Only `event` and `process` messages have them.
+        record: the number of an event's record in the publisher's journal. It is None if there is
+            no journal or the number is no longer known.
     """
 
     v: Version
@@ -71,12 +71,12 @@ class Meta(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Position(msgspec.Struct, frozen=True):
-    """How far a journal goes.
+    """The end of a journal.
 
     Attributes:
-        id: identity of the journal; another journal counts anew.
-        seq: number of the last record that is safe on disk. It was published before the
-            message that tells it.
+        id: the journal's ID. Each journal has its own record numbers.
+        seq: the number of the last record that is durable on disk. That record was published before
+            the message that contains this position.
     """
 
     id: Identity
@@ -84,13 +84,12 @@ class Position(msgspec.Struct, frozen=True):
 
 
 class Positions(msgspec.Struct, frozen=True):
-    """Where a publisher stands at one instant: second frame of beats and of snapshots.
+    """A publisher's current sequence numbers, sent as the second frame of heartbeats and snapshots.
 
     Attributes:
-        seqs: number of the last message of every header and of `removed`, 0 before the first.
-        journal: None where no journal is kept.
-        sources: how far the events of each address go; in a beat of those alone that went on
-            lately.
+        seqs: the last sequence number of each header and of `removed`; 0 before the first message.
+        journal: None if the publisher has no journal.
+        sources: the last event of each address. A heartbeat lists only recently active addresses.
     """
 
     v: Version
@@ -102,16 +101,16 @@ class Positions(msgspec.Struct, frozen=True):
 
 
 class PageMeta(msgspec.Struct, frozen=True):
-    """Second frame of a page of a replay.
+    """The second frame of a replay page. Exactly one of `next`, `live_from` and `gone` is set.
 
     Attributes:
-        journal: which journal the records are of, and how far it goes; None where none is kept.
-        next: number to ask for as `after` next; None on the last page.
-        live_from: on the last page: what is published as `event` with this number and later
-            ones is not in the pages. None on every other.
-        gone: what was asked for is not held, and nothing is in this page; the first record that
-            is still held has this number. None on every other page.
-        sources: on the last page, as in a stand: with what is published before `live_from`.
+        journal: the ID and the end of the journal, or None if the publisher has none.
+        next: the value of `after` to request the next page with.
+        live_from: on the last page, the sequence number of the first live event that the pages do
+            not contain.
+        gone: set on an empty page if the requested records are no longer available. It is the
+            number of the oldest available record.
+        sources: on the last page, as in `Positions`, covering the events before `live_from`.
     """
 
     v: Version
@@ -125,14 +124,14 @@ class PageMeta(msgspec.Struct, frozen=True):
 
 
 class Gone(msgspec.Struct, frozen=True):
-    """Third frame of `removed`: `process` is '' when it is the whole application."""
+    """The third frame of a `removed` message. `process` is '' for a whole application."""
 
     application: str
     process: str = ""
 
 
 class Live(msgspec.Struct, frozen=True):
-    """A message of a header: its body is the one of dialect 1."""
+    """A live status or event. Its body is the same as in dialect 1."""
 
     header: str
     meta: Meta
@@ -140,23 +139,23 @@ class Live(msgspec.Struct, frozen=True):
 
 
 class RemovedMessage(msgspec.Struct, frozen=True):
-    """An application or a process exists no longer."""
+    """An application or a process was removed."""
 
     meta: Meta
     gone: Gone
 
 
 class HeartbeatMessage(msgspec.Struct, frozen=True):
-    """A publisher is there, and has published so much."""
+    """A periodic message that shows that the publisher is alive and lets clients detect losses."""
 
     positions: Positions
 
 
 class SnapshotMessage(msgspec.Struct, frozen=True):
-    """All statuses of the headers that were asked for, and where the publisher stood.
+    """All statuses of the requested headers, with the publisher's positions at that moment.
 
     Attributes:
-        statuses: bodies with the facts of a process, None for others.
+        statuses: pairs of a body and its facts. Only process statuses have facts.
     """
 
     topic: bytes
@@ -165,11 +164,11 @@ class SnapshotMessage(msgspec.Struct, frozen=True):
 
 
 class RecordMessage(msgspec.Struct, frozen=True):
-    """A process event out of the journal.
+    """A process event replayed from the journal.
 
     Attributes:
-        seq: its number in the journal.
-        t: date at which it was published first, in POSIX ms.
+        seq: the record number in the journal.
+        t: the time of the original publication, as Unix time in ms.
     """
 
     seq: int
@@ -189,69 +188,68 @@ class Page(msgspec.Struct, frozen=True):
 
 Message = Live | RemovedMessage | HeartbeatMessage | SnapshotMessage | Page
 
-_WRITER: Final = msgspec.json.Encoder()
+_ENCODER: Final = msgspec.json.Encoder()
 
 
-def _written(value: Any) -> bytes:
+def _to_json(value: Any) -> bytes:
     try:
-        return _WRITER.encode(value)
+        return _ENCODER.encode(value)
     except UnicodeEncodeError:
-        return _WRITER.encode(dialect1.utf8_able(msgspec.to_builtins(value)))
+        return _ENCODER.encode(dialect1.escape_surrogates(msgspec.to_builtins(value)))
 
 
 def encode_live(header: str, meta: Meta, data: bytes) -> list[bytes]:
-    """Frames of a live message; `data` is the second frame of dialect 1."""
-    return [TOPICS[header], _written(meta), data]
+    """Return the frames of a live message. `data` is the JSON frame of dialect 1."""
+    return [TOPICS[header], _to_json(meta), data]
 
 
 def encode_removed(meta: Meta, gone: Gone) -> list[bytes]:
-    """Frames that tell that something exists no longer."""
-    return [REMOVED, _written(meta), _written(gone)]
+    """Return the frames of a `removed` message."""
+    return [REMOVED, _to_json(meta), _to_json(gone)]
 
 
 def encode_heartbeat(positions: Positions) -> list[bytes]:
-    """Frames of a beat."""
-    return [BEAT, _written(positions)]
+    """Return the frames of a heartbeat."""
+    return [HEARTBEAT_TOPIC, _to_json(positions)]
 
 
 def process_item(data: bytes, facts: ProcessFacts | None) -> bytes:
-    """The form in which a snapshot holds a process; `data` as in `encode_live`."""
-    return b'{"body":%b,"facts":%b}' % (data, _written(facts))
+    """Return a process entry for a snapshot. `data` is the JSON frame of dialect 1."""
+    return b'{"body":%b,"facts":%b}' % (data, _to_json(facts))
 
 
 def encode_statuses(items: Mapping[str, Iterable[bytes]]) -> bytes:
-    """Third frame of a snapshot.
+    """Return the third frame of a snapshot.
 
-    It may be kept and sent to several clients with their own topics, as long as nothing of it
-    has changed.
+    The frame is the same for all clients, so it can be cached until a status changes.
 
     Args:
-        items: for each header that was asked for, but `event`: its bodies as second frames of
-            dialect 1; of `process` as `process_item` writes them.
+        items: the JSON frames of dialect 1 for each requested header except `event`. For `process`,
+            pass the results of `process_item`.
     """
     lists = (b'"%b":[%b]' % (name.encode(), b",".join(bodies)) for name, bodies in items.items())
     return b"{%b}" % b",".join(lists)
 
 
 def encode_snapshot(topic: bytes, positions: Positions, statuses: bytes) -> list[bytes]:
-    """Frames of a snapshot: `topic` as it was subscribed, `statuses` of `encode_statuses`."""
-    return [topic, _written(positions), statuses]
+    """Return the frames of a snapshot, given the request's topic and `encode_statuses()`."""
+    return [topic, _to_json(positions), statuses]
 
 
 def encode_record(
     seq: int, t_ms: int, source: tuple[str, str, int], facts: ProcessFacts | None, data: bytes
 ) -> bytes:
-    """One record of a page; `data` as in `encode_live`."""
+    """Return one record of a page. `data` is the JSON frame of dialect 1."""
     return b'{"seq":%d,"t":%d,"id":%b,"facts":%b,"body":%b}' % (
         seq,
         t_ms,
-        _written(source),
-        _written(facts),
+        _to_json(source),
+        _to_json(facts),
         data,
     )
 
 
 def encode_page(topic: bytes, meta: PageMeta, records: Sequence[bytes]) -> list[bytes]:
-    """Frames of a page: `topic` as it was subscribed, `records` of `encode_record`."""
+    """Return the frames of a page, given the request's topic and results of `encode_record`."""
     assert len(records) <= PAGE_RECORDS_MAX
-    return [topic, _written(meta), b"[%b]" % b",".join(records)]
+    return [topic, _to_json(meta), b"[%b]" % b",".join(records)]

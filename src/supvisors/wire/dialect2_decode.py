@@ -1,7 +1,7 @@
-"""Frames of dialect 2 to values, for clients.
+"""Decodes the messages of dialect 2.
 
-Invariants: a value or `WireError` for any frames. Unknown keys are ignored outside the bodies of
-    dialect 1, so that more can be added.
+Any frames either decode or raise `WireError`. Unknown keys outside the dialect 1 bodies are
+ignored, so that later versions can add keys.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from supvisors.wire.dialect2 import (
 )
 from supvisors.wire.errors import Reason, WireError
 from supvisors.wire.requests import (
-    BEAT,
+    HEARTBEAT_TOPIC,
     PAGE_RECORDS_MAX,
     REMOVED,
     SEQUENCED,
@@ -78,7 +78,7 @@ _Statuses: Final = msgspec.defstruct(
 )
 _HEADER_OF: Final = {topic: header for header, topic in TOPICS.items()}
 _META: Final = msgspec.json.Decoder(Meta)
-#: Without the bound of a page.
+#: Unlike `_RECORDS`, this does not limit the number of records.
 _STORED_RECORDS: Final = msgspec.json.Decoder(list[_RecordItem])
 _POSITIONS: Final = msgspec.json.Decoder(Positions)
 _PAGE_META: Final = msgspec.json.Decoder(PageMeta)
@@ -90,10 +90,10 @@ _RECORDS: Final = msgspec.json.Decoder(
 
 
 def decode(frames: Sequence[bytes]) -> Message:
-    """The message of dialect 2 that these frames are.
+    """Return the message that `frames` encode.
 
     Raises:
-        WireError: for everything that is not exactly one message of dialect 2.
+        WireError: the frames are not exactly one valid message of dialect 2.
     """
     topic = frames[0] if frames else b""
     if topic in _HEADER_OF:
@@ -101,7 +101,7 @@ def decode(frames: Sequence[bytes]) -> Message:
     if topic == REMOVED:
         _check_count(frames, 3)
         return RemovedMessage(_meta(frames), _read(_GONE, frames, 2, Reason.BAD_CONTENT))
-    if topic == BEAT:
+    if topic == HEARTBEAT_TOPIC:
         _check_count(frames, 2)
         return HeartbeatMessage(_positions(frames))
     match parse(topic):
@@ -189,16 +189,16 @@ def _statuses(frames: Sequence[bytes]) -> tuple[tuple[Body, ProcessFacts | None]
 
 
 def decode_records(data: bytes) -> tuple[RecordMessage, ...]:
-    """Return records of `encode_record`, given with commas between, as a client reads them.
+    """Decode comma-separated results of `encode_record`, with the same checks as a client.
 
     Raises:
-        WireError: a client would refuse them.
+        WireError: a record is invalid.
     """
     return _records((b"journal", b"", b"[%b]" % data), _STORED_RECORDS)
 
 
 def count_records(data: bytes) -> int:
-    """Return how many records `decode_records` would give, at less cost; it raises the same."""
+    """Validate and count records. This is faster than `decode_records` and raises the same."""
     items = _read(_STORED_RECORDS, (b"journal", b"[%b]" % data), 1, Reason.BAD_CONTENT)
     for item in items:
         if contradiction := item.body.contradiction():

@@ -1,13 +1,10 @@
-"""What can be wrong with a message that arrived.
-
-Invariants: a reason is never renamed; wire/README.md explains each.
-"""
+"""Errors in received messages. The values of `Reason` are published and must not change."""
 
 from enum import StrEnum
 
 
 class Reason(StrEnum):
-    """Why a message is refused (wire/README.md, section "Reasons")."""
+    """The reason why a message is rejected (wire/README.md, section "Reasons")."""
 
     FRAME_COUNT = "frame_count"
     UNKNOWN_HEADER = "unknown_header"
@@ -26,15 +23,14 @@ class Reason(StrEnum):
 
 
 class WireError(Exception):
-    """A message that no publisher of this protocol sends: the peer's fault.
+    """A received message violates the protocol.
 
-    Drop the message, count it, go on with the next one.
+    The receiver should drop and count the message, and continue with the next one.
 
     Attributes:
-        reason: what kind of fault it is.
-        header: first frame as text, '' when there is none; bytes that are not UTF-8 show as
-            U+FFFD.
-        detail: what exactly is wrong, for people.
+        reason: the kind of violation.
+        header: the first frame as text, or '' if there is none. Invalid UTF-8 becomes U+FFFD.
+        detail: a human-readable description.
     """
 
     def __init__(self, reason: Reason, header: str, detail: str) -> None:

@@ -1,7 +1,7 @@
-"""The topics of dialect 2, and what a subscription to one of them asks for.
+"""The topics of dialect 2, and the requests that clients send by subscribing to them.
 
-Invariants: `parse` gives a request or None for any bytes; `parse(request.topic) == request`.
-    A topic is never longer than `TOPIC_BYTES_MAX`.
+`parse` accepts any bytes, and `parse(request.topic) == request`. No topic is longer than
+`TOPIC_BYTES_MAX`.
 """
 
 from __future__ import annotations
@@ -12,23 +12,23 @@ from typing import Final
 
 from supvisors.wire.schema import HEADERS
 
-#: First byte of every topic of dialect 2; no header begins with it.
+#: The first byte of every topic of dialect 2. No header of dialect 1 starts with it.
 MARK: Final = b"\x01"
-#: Topic of each header, and of what has no header in dialect 1.
+#: The topic of each header, followed by the topics that exist only in dialect 2.
 TOPICS: Final = {header: MARK + header.encode() for header in HEADERS}
 REMOVED: Final = MARK + b"removed"
-BEAT: Final = MARK + b"beat"
-#: Everything that is sequenced: each of these has numbers of its own within a stream.
+HEARTBEAT_TOPIC: Final = MARK + b"beat"
+#: Each name in `SEQUENCED` has its own sequence numbers within a stream.
 REMOVED_NAME: Final = "removed"
 SEQUENCED: Final = (*HEADERS, REMOVED_NAME)
 
-#: A longer subscription is no request of this protocol.
+#: A longer subscription is not a valid request.
 TOPIC_BYTES_MAX: Final = 200
-#: Slots that a client has for its requests, and reuses.
+#: The number of request slots that a client cycles through.
 SLOTS: Final = 8
-#: Records in one page of a replay, at the most.
+#: The maximum number of records in one page of a replay.
 PAGE_RECORDS_MAX: Final = 1_000
-#: Stands for whatever journal there is, in a request by time.
+#: The journal ID in a request by time, which matches any journal.
 ANY_JOURNAL: Final = "*"
 
 _CLIENT: Final = r"[A-Za-z0-9_-]{1,32}"
@@ -43,10 +43,10 @@ _REPLAY: Final = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class LiveRequest:
-    """Whatever is published under one topic from now on.
+    """A subscription to all future messages of one topic.
 
     Attributes:
-        name: a header, `removed` or `heartbeat`.
+        name: a header, `removed` or `beat`.
     """
 
     name: str
@@ -58,13 +58,13 @@ class LiveRequest:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotRequest:
-    """All statuses now, and in the same step the live topics of these headers and `removed`.
+    """A request for the current statuses, which also subscribes to their changes and removals.
 
     Attributes:
-        client: the name of the client, in [A-Za-z0-9_-], 32 characters at most.
-        slot: in [0;7]; a client answers to itself which one is in use.
-        headers: which statuses; in the order of the table of headers, each once, `event` only
-            to have its live topic registered.
+        client: the client's name, with at most 32 characters from [A-Za-z0-9_-].
+        slot: a number from 0 to 7, which lets the client match a response to its request.
+        headers: the requested headers, without duplicates and in the order of `HEADERS`. `event`
+            has no status and only subscribes to the live topic.
     """
 
     client: str
@@ -78,13 +78,13 @@ class SnapshotRequest:
 
 @dataclass(frozen=True, slots=True)
 class ReplayRequest:
-    """A page of the journal, and in the same step the live topic of `event`.
+    """A request for one page of the journal, which also subscribes to live process events.
 
     Attributes:
         client, slot: as in `SnapshotRequest`.
-        journal: which journal the number belongs to; `ANY_JOURNAL` in a request by time.
-        after: number of the last record that the client has; None in a request by time.
-        since_ms: wall time from which on records are wanted, in POSIX ms.
+        journal: the ID of the journal that `after` refers to; `ANY_JOURNAL` in a request by time.
+        after: the number of the last record that the client has; None in a request by time.
+        since_ms: the Unix time in ms of the earliest requested record.
     """
 
     client: str
@@ -106,9 +106,9 @@ _LIVE: Final = {
 
 
 def parse(topic: bytes) -> Request | None:
-    """Return what a subscription asks for; None when it is no request of dialect 2.
+    """Return the request that a topic encodes, or None if it is not a request of dialect 2.
 
-    Of such a subscription nothing is to be registered at all.
+    The publisher must not register a subscription for which this returns None.
     """
     if len(topic) > TOPIC_BYTES_MAX:
         return None

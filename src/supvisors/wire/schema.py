@@ -1,6 +1,6 @@
-"""The forms of the JSON bodies: which keys each header has, their types and their ranges.
+"""The schema of the JSON bodies: the keys of each header, with their types and ranges.
 
-Invariants: every key is always present, and no other (semantics, section 2).
+A body always has all keys of its header, and no others (semantics, section 2).
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from supvisors.utils import (
     SUPVISORS_STATUS_HEADER,
 )
 
-#: Times end where JSON readers cease to agree: above 2**53-1 some of them round.
+#: Some JSON parsers round integers above 2**53-1, so times are limited to that.
 Time = Annotated[int, msgspec.Meta(ge=0, le=2**53 - 1)]
 Percent = Annotated[int, msgspec.Meta(ge=0, le=100)]
 #: `pid_t` is a signed 32-bit integer wherever Supervisor runs.
@@ -40,23 +40,23 @@ Pid = Annotated[int, msgspec.Meta(ge=0, le=2**31 - 1)]
 
 
 class Form(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A JSON body: its fields are the keys, in the order in which they are written."""
+    """The JSON representation of a body. The fields are its keys, in the order of encoding."""
 
     @classmethod
     def of(cls, body: Any) -> Self:
-        """The form of a body of the model."""
+        """Convert a body of the model to its JSON representation."""
         raise NotImplementedError
 
     def body(self) -> Body:
-        """The body of the model, provided that there is no contradiction."""
+        """Convert to a body of the model. `contradiction` must be checked first."""
         raise NotImplementedError
 
     def contradiction(self) -> str:
-        """What two keys say against each other, or ''."""
+        """Describe an inconsistency between two fields, or return '' if there is none."""
         raise NotImplementedError
 
 
-def _misnamed(code: IntEnum, name: str) -> str:
+def _check_state_name(code: IntEnum, name: str) -> str:
     return (
         ""
         if name == code.name
@@ -64,14 +64,14 @@ def _misnamed(code: IntEnum, name: str) -> str:
     )
 
 
-def _misjudged(key: str, state: ProcessState, expected: bool) -> str:
-    """Only an exit can be unexpected (semantics, section 2, "Types")."""
+def _check_expected(key: str, state: ProcessState, expected: bool) -> str:
+    """Report `expected=False` in any state but EXITED (semantics, section 2, "Types")."""
     fine = expected or state is ProcessState.EXITED
     return "" if fine else f"{key} is false in state {state.name}"
 
 
 class SupvisorsForm(Form, frozen=True):
-    """Keys of `supvisors`."""
+    """The JSON body of a `supvisors` message."""
 
     statecode: SupvisorsState
     statename: str
@@ -84,11 +84,11 @@ class SupvisorsForm(Form, frozen=True):
         return SupvisorsStatus(self.statecode)
 
     def contradiction(self) -> str:
-        return _misnamed(self.statecode, self.statename)
+        return _check_state_name(self.statecode, self.statename)
 
 
 class AddressForm(Form, frozen=True):
-    """Keys of `address`."""
+    """The JSON body of an `address` message."""
 
     address_name: str
     statecode: AddressState
@@ -114,11 +114,11 @@ class AddressForm(Form, frozen=True):
         )
 
     def contradiction(self) -> str:
-        return _misnamed(self.statecode, self.statename)
+        return _check_state_name(self.statecode, self.statename)
 
 
 class ApplicationForm(Form, frozen=True):
-    """Keys of `application`."""
+    """The JSON body of an `application` message."""
 
     application_name: str
     statecode: ApplicationState
@@ -142,11 +142,11 @@ class ApplicationForm(Form, frozen=True):
         )
 
     def contradiction(self) -> str:
-        return _misnamed(self.statecode, self.statename)
+        return _check_state_name(self.statecode, self.statename)
 
 
 class ProcessForm(Form, frozen=True):
-    """Keys of `process`."""
+    """The JSON body of a `process` message."""
 
     application_name: str
     process_name: str
@@ -179,13 +179,13 @@ class ProcessForm(Form, frozen=True):
         )
 
     def contradiction(self) -> str:
-        return _misnamed(self.statecode, self.statename) or _misjudged(
+        return _check_state_name(self.statecode, self.statename) or _check_expected(
             "expected_exit", self.statecode, self.expected_exit
         )
 
 
 class EventForm(Form, frozen=True):
-    """Keys of `event`."""
+    """The JSON body of an `event` message."""
 
     group: str
     name: str
@@ -215,12 +215,12 @@ class EventForm(Form, frozen=True):
     def contradiction(self) -> str:
         if self.pid and self.state not in PID_STATES:
             return f"pid is {self.pid} in state {self.state.name}"
-        return _misjudged("expected", self.state, self.expected)
+        return _check_expected("expected", self.state, self.expected)
 
 
 @dataclass(frozen=True, slots=True)
 class SchemaRow:
-    """One header with what it carries."""
+    """A header, with its model class and its JSON representation."""
 
     header: str
     body: type[Body]
@@ -232,7 +232,7 @@ class SchemaRow:
         return self.form.__struct_fields__
 
 
-#: All that dialect 1 can say.
+#: All message types of dialect 1.
 TABLE: Final = (
     SchemaRow(SUPVISORS_STATUS_HEADER, SupvisorsStatus, SupvisorsForm),
     SchemaRow(ADDRESS_STATUS_HEADER, AddressStatus, AddressForm),

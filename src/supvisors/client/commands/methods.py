@@ -1,4 +1,7 @@
-"""One typed method for each command. `make fmt` writes this file from their table."""
+"""One typed method for each command. `make fmt` writes this file from their table.
+
+Do not edit it by hand; change the command table or the generator instead.
+"""
 
 from __future__ import annotations
 

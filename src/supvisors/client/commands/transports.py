@@ -19,8 +19,8 @@ from supvisors.api.control_socket import UNAVAILABLE
 from supvisors.api.table import CommandSpec
 
 #: Longer than the times for which the server waits for its agent, for a query and for an action.
-QUESTION_TIMEOUT_S: Final = 30.0
-ORDER_TIMEOUT_S: Final = 630.0
+QUERY_TIMEOUT_S: Final = 30.0
+ACTION_TIMEOUT_S: Final = 630.0
 #: XML-RPC has no null, and sends '' for these facts.
 _NULLABLE: Final = ("exit_code", "signal", "run_time_ms")
 
@@ -61,13 +61,13 @@ def over_http(url: str, token: str | None, tls: ssl.SSLContext | None) -> Send:
                 connection.request(spec.method, parts.path.rstrip("/") + path, body, headers)
                 with connection.getresponse() as response:
                     status = response.status
-                    answer = json.load(response)
+                    response_body = json.load(response)
         except (OSError, HTTPException, ValueError) as error:
             text = (
                 f"no valid response from {url} ({error}). Hint: check the URL and the HTTP server"
             )
             raise CommandFailed(fault, text) from error
-        return _result(spec, status, answer)
+        return _result(spec, status, response_body)
 
     return send
 
@@ -76,11 +76,11 @@ def over_xmlrpc(conf: str | None) -> Send:
     """Return a function that sends commands to the supervisord of a configuration file."""
     from supervisor.xmlrpc import getFaultDescription
 
-    from supvisors.cli.errors import CommandError
-    from supvisors.cli.remote import server
+    from supvisors.client import supervisord
+    from supvisors.client.errors import CommandError
 
     try:
-        where = server.find_server(conf)
+        server = supervisord.find_server(conf)
     except CommandError as error:
         raise CommandFailed(UNAVAILABLE, str(error)) from error
 
@@ -88,7 +88,9 @@ def over_xmlrpc(conf: str | None) -> Send:
         pairs = zip(spec.parameters, params, strict=True)
         sent = [str(value) if each.name == "offset" else value for each, value in pairs]
         try:
-            result = server.ask(where, spec.name, *sent, timeout_s=_timeout_s(spec), warn=_warn)
+            result = supervisord.call(
+                server, spec.name, *sent, timeout_s=_timeout_s(spec), warn=_warn
+            )
         except CommandError as error:
             cause = error.__cause__
             is_unsent = isinstance(
@@ -109,7 +111,7 @@ def _warn(text: str) -> None:
 
 
 def _timeout_s(spec: CommandSpec) -> float:
-    return ORDER_TIMEOUT_S if spec.acts else QUESTION_TIMEOUT_S
+    return ACTION_TIMEOUT_S if spec.is_mutating else QUERY_TIMEOUT_S
 
 
 def _request(spec: CommandSpec, params: Sequence[Any]) -> tuple[str, bytes | None]:
@@ -124,12 +126,14 @@ def _request(spec: CommandSpec, params: Sequence[Any]) -> tuple[str, bytes | Non
     path = spec.path.format(**{p.name: quote(v, "") for p, v in pairs if spec.is_in_path(p)})
     others = {each.name: value for each, value in pairs if not spec.is_in_path(each)}
     return (
-        (path, json.dumps(others).encode()) if spec.acts else (f"{path}?{urlencode(others)}", None)
+        (path, json.dumps(others).encode())
+        if spec.is_mutating
+        else (f"{path}?{urlencode(others)}", None)
     )
 
 
-def _result(spec: CommandSpec, status: int, answer: Any) -> Any:
-    match answer:
+def _result(spec: CommandSpec, status: int, response_body: Any) -> Any:
+    match response_body:
         case {"fault": str(fault), "detail": str(detail)}:
             raise CommandFailed(fault, detail)
         case {"saved": False, "detail": str(detail)}:
@@ -139,4 +143,8 @@ def _result(spec: CommandSpec, status: int, answer: Any) -> Any:
             f"the response (HTTP status {status}) did not come from Supvisors. Hint: check the URL"
         )
         raise CommandFailed("NO_ANSWER", text)
-    return answer.get("result", answer.get("detail")) if spec.acts else answer
+    return (
+        response_body.get("result", response_body.get("detail"))
+        if spec.is_mutating
+        else response_body
+    )

@@ -1,1 +1,1 @@
-"""The synchroniser of clients: everything that happens, in order and without holes."""
+"""The client side of dialect 2, which orders messages and recovers or reports lost ones."""

@@ -1,7 +1,4 @@
-"""What a client knows of the cluster: the last status of everything.
-
-Invariants: one status for each name; nothing that was removed.
-"""
+"""A client's copy of the cluster state: the latest status of each host, application and process."""
 
 from __future__ import annotations
 
@@ -21,12 +18,12 @@ from supvisors.model import (
 )
 from supvisors.wire.dialect2 import Gone
 
-#: Application and process, address, or nothing: what a status is about.
+#: Identifies the subject of a status: its type, its application or address, and its process.
 Key = tuple[type, str, str]
 
 
 def key_of(body: Body) -> Key:
-    """What a status is about; two statuses of one thing have the same key."""
+    """Return a key that is equal for all statuses of the same object."""
     match body:
         case AddressStatus():
             return AddressStatus, body.address_name, ""
@@ -38,14 +35,14 @@ def key_of(body: Body) -> Key:
 
 
 class Cluster:
-    """The last status of everything, as the publisher knows it.
+    """The latest statuses that the publisher has sent.
 
     Attributes:
-        supvisors: state of the whole system; None before the first snapshot, or when its
-            header was not asked for.
-        addresses, applications: status of each, by name.
-        processes: status of each, by namespec (`group:name`).
-        facts: what else is known of a process, by namespec; where nothing is, no entry.
+        supvisors: the state of the cluster. It is None before the first snapshot, and if that
+            header was not requested.
+        addresses, applications: statuses by name.
+        processes: statuses by namespec (`group:name`).
+        facts: details such as the exit code, by namespec. A process without details has no entry.
     """
 
     def __init__(self) -> None:
@@ -72,7 +69,7 @@ class Cluster:
         return MappingProxyType(self._facts)
 
     def statuses(self) -> Iterator[tuple[Body, ProcessFacts | None]]:
-        """Every status, with the facts of a process: as a snapshot has them."""
+        """Yield each status with its facts, which are None except for processes."""
         if self.supvisors is not None:
             yield self.supvisors, None
         for table in (self._addresses, self._applications):
@@ -81,7 +78,7 @@ class Cluster:
             yield status, self._facts.get(name)
 
     def apply(self, body: Body, facts: ProcessFacts | None = None) -> bool:
-        """Take a status; return whether it says anything new."""
+        """Store a status and return whether it changed anything."""
         match body:
             case SupvisorsStatus():
                 is_new = body != self.supvisors
@@ -102,7 +99,7 @@ class Cluster:
                 return False
 
     def remove(self, gone: Gone) -> bool:
-        """Take out what exists no longer; return whether it was there."""
+        """Remove an application or a process, and return whether it was present."""
         if not gone.process:
             return self._applications.pop(gone.application, None) is not None
         name = namespec(gone.application, gone.process)
@@ -110,13 +107,13 @@ class Cluster:
         return self._processes.pop(name, None) is not None
 
     def forget_addresses_but(self, keys: Iterable[Key]) -> None:
-        """Take out the addresses that are not among the keys: another list of addresses."""
+        """Remove the addresses that are not in `keys`."""
         names = {name for kind, name, _ in keys if kind is AddressStatus}
         for name in self._addresses.keys() - names:
             del self._addresses[name]
 
     def missing_in(self, keys: Iterable[Key]) -> list[Gone]:
-        """Processes, then applications, that are known here and not among the keys; by name."""
+        """Return the processes, then the applications, that are not in `keys`, sorted by name."""
         known = set(keys)
         processes = [
             Gone(status.application_name, status.process_name)

@@ -1,8 +1,8 @@
-"""The process events of a client: live ones, joined to those of the journal.
+"""Merges live process events with events that are replayed from the publisher's journal.
 
-Invariants: an event is told once, by its source. Live events wait while a replay goes on, so
-    that all are told in the order of their publication. The numbers of a life of a supervisord
-    have no holes: those that were not told are `Missed`.
+Each event is delivered once, identified by its source ID. Live events are buffered during a replay,
+so that all events are delivered in the order of publication. A jump in the event numbers of a host
+is reported as `Missed`.
 """
 
 from __future__ import annotations
@@ -19,20 +19,20 @@ from supvisors.wire.sync.outputs import Event, Gap, Missed, Output
 from supvisors.wire.sync.retry import RetryingRequest
 from supvisors.wire.sync.watermarks import Cursor, HighWatermarks, JournalPosition
 
-#: Live events that wait for a replay; later ones are asked for again.
+#: The maximum number of live events buffered during a replay. Later ones are replayed too.
 WAITING_MAX: Final = 100_000
 
 
 class EventLog:
-    """Which process events were told, and which are still to be had.
+    """Tracks which process events were delivered, and requests the missing ones.
 
     Args:
-        request: the request for a replay.
-        cursor, since_ms, ago_ms: where to begin; without them, with what is published next.
+        request: the retry state of replay requests.
+        cursor, since_ms, ago_ms: where to start. By default, only new events are delivered.
 
     Attributes:
-        is_replaying: a replay is under way.
-        beginning: the first position that was known, before anything was told from there on.
+        is_replaying: whether a replay is in progress.
+        beginning: the journal position before the first delivered event, once it is known.
     """
 
     def __init__(
@@ -48,46 +48,46 @@ class EventLog:
         self.beginning = self.position
         self._since_ms = since_ms
         self._ago_ms = ago_ms
-        #: Number in the stream of the last event told, None before the first stand.
-        self._held: int | None = None
+        #: The sequence number of the last live event handled; None before the first snapshot.
+        self._last_seq: int | None = None
         self.is_replaying = False
         self._waiting: dict[int, Live] = {}
-        self._noted: list[tuple[str, str, int]] = []
+        self._advanced_sources: list[tuple[str, str, int]] = []
 
     @property
     def position(self) -> tuple[str, int] | None:
-        """Journal, and number up to which everything was told and is safe; None outside."""
+        """The journal ID and the last record that is both delivered and durable, or None."""
         return self._journal_position.position
 
     @property
-    def told(self) -> int:
-        """Number in that journal up to which everything was told, live events included."""
-        return self._journal_position.told
+    def delivered(self) -> int:
+        """The number of the last delivered record, including live events."""
+        return self._journal_position.delivered
 
     @property
     def cursor(self) -> Cursor | None:
         return self._journal_position.cursor(self._watermarks)
 
     @property
-    def wanted(self) -> tuple[str, int | None, int | None]:
-        """Journal, number and time of the page that is wanted now."""
+    def next_page(self) -> tuple[str, int | None, int | None]:
+        """The journal ID, record number and start time to request the next page with."""
         if self.position is None:
             return ANY_JOURNAL, None, self._since_ms or 0
         return *self.position, None
 
-    def take_noted(self) -> list[tuple[str, str, int]]:
-        """Return and forget the sources that became known without any event of theirs."""
-        noted = self._noted
-        self._noted = []
-        return noted
+    def pop_advanced_sources(self) -> list[tuple[str, str, int]]:
+        """Return and clear the source IDs whose marks advanced without a delivered event."""
+        sources = self._advanced_sources
+        self._advanced_sources = []
+        return sources
 
-    def enter(self, now: float) -> list[Output]:
-        """Another stream: its numbers begin anew, and the end of the last one may be lost."""
-        if self._held is None:
+    def change_stream(self, now: float) -> list[Output]:
+        """Handle a publisher restart, which resets the numbers and may lose the last events."""
+        if self._last_seq is None:
             return []
         self._waiting.clear()
-        lost_from = self._held + 1
-        self._held = 0
+        lost_from = self._last_seq + 1
+        self._last_seq = 0
         if self.is_replaying:
             return []
         if self.position is None:
@@ -95,117 +95,121 @@ class EventLog:
         self._replay(now)
         return []
 
-    def take(self, now: float, message: Live) -> list[Output]:
-        """Take a live event."""
+    def handle_event(self, now: float, message: Live) -> list[Output]:
+        """Deliver a live event, or buffer it if earlier events are still missing."""
         seq = message.meta.seq
-        if self._held is None or seq <= self._held:
+        if self._last_seq is None or seq <= self._last_seq:
             return []
-        if seq == self._held + 1 and not self.is_replaying and not self._waiting:
-            self._held = seq
-            return self._tell(_event_of(message))
+        if seq == self._last_seq + 1 and not self.is_replaying and not self._waiting:
+            self._last_seq = seq
+            return self._deliver(_event_of(message))
         if len(self._waiting) < WAITING_MAX:
             self._waiting[seq] = message
         return [] if self.is_replaying else self._drain(now)
 
     def compare(self, now: float, positions: Positions) -> list[Output]:
-        """Notice that the last events were lost, or that all up to here are there."""
+        """Compare with the publisher's positions to detect lost events or advance the cursor."""
         seq = positions.seqs[PROCESS_EVENT_HEADER]
-        if self._held is None:
+        if self._last_seq is None:
             return self._begin(now, positions, seq)
         if self.is_replaying:
             return []
         outputs: list[Output] = []
-        if seq > self._held:
-            outputs = self._miss(now, seq)
-        elif seq == self._held:
+        if seq > self._last_seq:
+            outputs = self._handle_gap(now, seq)
+        elif seq == self._last_seq:
             self._move_to(positions)
-        return outputs + self._reach(positions.sources) if seq == self._held else outputs
+        return (
+            outputs + self._check_sources(positions.sources) if seq == self._last_seq else outputs
+        )
 
-    def turn(self, now: float, page: Page) -> list[Output]:
-        """Take a page of the replay that is under way."""
+    def handle_page(self, now: float, page: Page) -> list[Output]:
+        """Deliver a page of the current replay, and request the next page if there is one."""
         meta = page.meta
         if meta.gone is not None:
-            return self._lose(now, meta, meta.gone)
+            return self._handle_expired_records(now, meta, meta.gone)
         assert meta.journal is not None
         outputs: list[Output] = []
         for record in page.records:
-            outputs += self._read(meta.journal.id, record)
+            outputs += self._handle_record(meta.journal.id, record)
         if meta.next is not None:
-            self._settle(meta.journal.id, meta.next)
-            self._request.go_on(now)
+            self._advance_to(meta.journal.id, meta.next)
+            self._request.schedule_next(now)
             return outputs
         assert meta.live_from is not None
-        assert self._held is not None
+        assert self._last_seq is not None
         if self.position is None:
-            self._settle(meta.journal.id, meta.journal.seq)
-        self._held = max(self._held, meta.live_from - 1)
-        return outputs + self._reach(meta.sources) + self._end_replay(now)
+            self._advance_to(meta.journal.id, meta.journal.seq)
+        self._last_seq = max(self._last_seq, meta.live_from - 1)
+        return outputs + self._check_sources(meta.sources) + self._end_replay(now)
 
     def _begin(self, now: float, positions: Positions, seq: int) -> list[Output]:
-        self._held = seq
-        if self._ago_ms is not None:  # by the clock that dated the records, not by ours
+        self._last_seq = seq
+        if self._ago_ms is not None:  # use the publisher's clock, as the records do
             self._since_ms = max(0, positions.t - self._ago_ms)
         if self.position is not None or self._since_ms is not None:
             if positions.journal is not None:
                 self._replay(now)
                 return []
-            return self._give_up() + self._reach(positions.sources)
+            return self._leave_journal() + self._check_sources(positions.sources)
         self._move_to(positions)
-        return self._reach(positions.sources)
+        return self._check_sources(positions.sources)
 
     def _move_to(self, positions: Positions) -> None:
-        """Everything up to a stand was told."""
+        """Record that all events up to the publisher's positions were delivered."""
         if positions.journal is None:
             self._journal_position.move(None)
         else:
-            self._settle(positions.journal.id, positions.journal.seq)
+            self._advance_to(positions.journal.id, positions.journal.seq)
 
-    def _settle(self, journal: str, seq: int) -> None:
-        """Everything up to this number of the journal was told."""
+    def _advance_to(self, journal: str, seq: int) -> None:
+        """Record that all events up to this journal record were delivered."""
         if self.position is None or self.position[0] != journal or self.position[1] < seq:
             self._journal_position.move((journal, seq))
 
     def _replay(self, now: float) -> None:
         self.is_replaying = True
-        self._request.want(now)
+        self._request.schedule(now)
 
-    def _read(self, journal: str, record: RecordMessage) -> list[Output]:
+    def _handle_record(self, journal: str, record: RecordMessage) -> list[Output]:
         outputs: list[Output] = []
-        if self.position is None:  # the first record since a time
+        if self.position is None:  # the first record of a replay by time
             self.beginning = (journal, max(0, record.seq - 1))
             self._journal_position.move(self.beginning)
         assert self.position is not None
         if record.seq <= self.position[1]:
             return []
-        if record.seq > self._journal_position.told + 1:
+        if record.seq > self._journal_position.delivered + 1:
             outputs.append(
-                Gap(PROCESS_EVENT_HEADER, self._journal_position.told + 1, record.seq - 1)
+                Gap(PROCESS_EVENT_HEADER, self._journal_position.delivered + 1, record.seq - 1)
             )
         self._journal_position.move((journal, record.seq))
         event = Event(record.body, record.id, record.facts, record.t, record.seq)
-        return outputs + self._tell(event)
+        return outputs + self._deliver(event)
 
-    def _lose(self, now: float, meta: PageMeta, first_held: int) -> list[Output]:
-        """The requested records are gone: say so, go on with what is left."""
+    def _handle_expired_records(
+        self, now: float, meta: PageMeta, first_available: int
+    ) -> list[Output]:
+        """Report records that the journal no longer has, and continue with the oldest one left."""
         if meta.journal is None:
-            return [*self._give_up(), *self._end_replay(now)]
+            return [*self._leave_journal(), *self._end_replay(now)]
         outputs: list[Output] = []
         if self.position is not None:
-            told = self._journal_position.told
+            delivered = self._journal_position.delivered
             if self.position[0] != meta.journal.id:
-                outputs.append(Gap(PROCESS_EVENT_HEADER, told + 1, 0))
-            elif first_held > told + 1:
-                outputs.append(Gap(PROCESS_EVENT_HEADER, told + 1, first_held - 1))
-        self._journal_position.move((meta.journal.id, max(0, first_held - 1)))
-        self._request.go_on(now)
+                outputs.append(Gap(PROCESS_EVENT_HEADER, delivered + 1, 0))
+            elif first_available > delivered + 1:
+                outputs.append(Gap(PROCESS_EVENT_HEADER, delivered + 1, first_available - 1))
+        self._journal_position.move((meta.journal.id, max(0, first_available - 1)))
+        self._request.schedule_next(now)
         return outputs
 
-    def _give_up(self) -> list[Output]:
-        """There is no journal any more."""
-        told = self._journal_position.told
+    def _leave_journal(self) -> list[Output]:
+        """Forget the position and report a gap, because the publisher has no journal."""
+        delivered = self._journal_position.delivered
         self._journal_position.move(None)
         self._since_ms = None
-        return [Gap(PROCESS_EVENT_HEADER, told + 1, 0)]
+        return [Gap(PROCESS_EVENT_HEADER, delivered + 1, 0)]
 
     def _end_replay(self, now: float) -> list[Output]:
         self.is_replaying = False
@@ -213,47 +217,47 @@ class EventLog:
         return self._drain(now)
 
     def _drain(self, now: float) -> list[Output]:
-        """Tell what waited, as far as it has no hole."""
-        assert self._held is not None
+        """Deliver the buffered events in order, until a gap requires another replay."""
+        assert self._last_seq is not None
         outputs: list[Output] = []
         for seq in sorted(self._waiting):
-            if seq > self._held + 1:
-                outputs += self._miss(now, seq - 1)
+            if seq > self._last_seq + 1:
+                outputs += self._handle_gap(now, seq - 1)
                 if self.is_replaying:
                     break
             message = self._waiting.pop(seq)
-            if seq > self._held:
-                self._held = seq
-                outputs += self._tell(_event_of(message))
+            if seq > self._last_seq:
+                self._last_seq = seq
+                outputs += self._deliver(_event_of(message))
         return outputs
 
-    def _tell(self, event: Event) -> list[Output]:
-        self._journal_position.tell(event.record)
+    def _deliver(self, event: Event) -> list[Output]:
+        self._journal_position.mark_delivered(event.record)
         missed = self._missed_before(event.id)
-        return [*missed, event] if self._watermarks.take(event.id) else []
+        return [*missed, event] if self._watermarks.advance(event.id) else []
 
-    def _reach(self, sources: Sources | msgspec.UnsetType) -> list[Output]:
-        """All that was published up to here was told: what its sources had beyond is missed."""
+    def _check_sources(self, sources: Sources | msgspec.UnsetType) -> list[Output]:
+        """Report events in `sources` that were never published. Call this only when caught up."""
         outputs: list[Output] = []
         for address, (boot, last) in sorted((sources or {}).items()):
             missed = self._missed_before((address, boot, last + 1))
             outputs += missed
-            if self._watermarks.take((address, boot, last)) and not missed:
-                self._noted.append((address, boot, last))
+            if self._watermarks.advance((address, boot, last)) and not missed:
+                self._advanced_sources.append((address, boot, last))
         return outputs
 
     def _missed_before(self, source: tuple[str, str, int]) -> list[Output]:
         numbers = self._watermarks.missing(source)
         return [] if numbers is None else [Missed(source[0], source[1], *numbers)]
 
-    def _miss(self, now: float, last: int) -> list[Output]:
-        """Events up to `last` did not come: have them replayed, or say that they are lost."""
-        assert self._held is not None
+    def _handle_gap(self, now: float, last: int) -> list[Output]:
+        """Replay the missing events up to `last`, or report them as lost if there is no journal."""
+        assert self._last_seq is not None
         if self.position is not None:
             self._replay(now)
             return []
-        first = self._held + 1
-        self._held = last
+        first = self._last_seq + 1
+        self._last_seq = last
         return [Gap(PROCESS_EVENT_HEADER, first, last)]
 
 

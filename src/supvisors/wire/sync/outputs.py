@@ -1,4 +1,4 @@
-"""What the synchroniser asks for and tells."""
+"""The outputs of the synchroniser: subscription changes, and notifications for the user."""
 
 from __future__ import annotations
 
@@ -19,22 +19,23 @@ class Subscribe:
 
 @dataclass(frozen=True, slots=True)
 class Unsubscribe:
-    """Take that subscription back."""
+    """Unsubscribe the socket from this topic."""
 
     topic: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class Joined:
-    """The mirror is complete for the first time."""
+    """The first snapshot has arrived, so the cluster state is complete."""
 
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """A status changed; the mirror has it.
+    """A status has changed. The cluster state already includes it.
 
     Attributes:
-        t: date of publication, in POSIX ms; of a repair, that of the snapshot.
+        t: the time of publication, as Unix time in ms. For a change that was recovered from a
+            snapshot, it is the time of the snapshot.
     """
 
     body: Body
@@ -48,12 +49,13 @@ class Status:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One process changed state on one address.
+    """A process changed state on one host.
 
     Attributes:
-        id: address, boot identity of its supervisord, number there: 1, 2, 3 … without holes.
-        t: date of its publication, in POSIX ms.
-        record: number of its record in the journal of the publisher; None where it is not known.
+        id: the address, the boot ID of its supervisord, and a number that counts the events of that
+            boot from 1, without gaps.
+        t: the time of publication, as Unix time in ms.
+        record: the record number in the publisher's journal, or None if it is unknown.
     """
 
     body: ProcessEvent
@@ -69,7 +71,7 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class Vanished:
-    """Something exists no longer; `process` is '' when it is the whole application."""
+    """An application or a process was removed. `process` is '' for a whole application."""
 
     application: str
     process: str
@@ -81,15 +83,14 @@ class Vanished:
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """Messages that were published, did not come and cannot be had again.
+    """Published messages were lost and cannot be recovered.
 
-    The mirror is repaired, or about to be.
+    The client brings its cluster state up to date regardless.
 
     Attributes:
         header: one of the headers, or `removed`.
-        first, last: their numbers, both included; `last` is 0 when it is not known how many.
-            Numbers are those of the stream; where the journal was asked in vain for events,
-            those of the journal.
+        first, last: the inclusive range of lost sequence numbers. `last` is 0 if it is unknown. For
+            events that the journal no longer has, these are journal record numbers.
     """
 
     header: str
@@ -99,15 +100,15 @@ class Gap:
 
 @dataclass(frozen=True, slots=True)
 class Missed:
-    """Process events of one address that happened, and that nobody will tell any more.
+    """Process events of one host were lost and cannot be recovered.
 
-    They are known by their numbers at their source, whatever became of them on their way. A
-    `Gap` of events speaks of the publisher's messages instead, and counts no lost event twice.
+    The events are identified by their numbers on that host, wherever they were lost. In contrast, a
+    `Gap` refers to the publisher's messages, so the two must not be added up.
 
     Attributes:
-        address: where they happened.
-        boot: identity of the life of its supervisord.
-        first, last: their numbers in that life, both included.
+        address: the host on which the events occurred.
+        boot: the boot ID of that host's supervisord.
+        first, last: the inclusive range of lost event numbers within that boot.
     """
 
     address: str
@@ -120,6 +121,6 @@ class Missed:
         return PROCESS_EVENT_HEADER
 
 
-#: What a user is told.
+#: The outputs that a client passes to its user.
 Notification = Joined | Status | Event | Vanished | Gap | Missed
 Output = Subscribe | Unsubscribe | Notification

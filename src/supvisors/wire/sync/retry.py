@@ -1,7 +1,7 @@
-"""Requests that are answered, or asked again.
+"""Schedules snapshot and replay requests, and retries them with exponential back-off.
 
-Invariants: at most one topic of a question is subscribed at any time; two first tries of one
-    question are at least `RETRY_FIRST_S` apart.
+Each request has at most one subscribed topic at a time. A new request is sent at least
+`RETRY_FIRST_S` after the previous one, unless it is for the next page of a replay.
 """
 
 from __future__ import annotations
@@ -11,76 +11,73 @@ from typing import Final
 
 from supvisors.wire.requests import SLOTS
 
-#: How long an answer is waited for at first, and at the most, in s: twice as long each time.
+#: The initial and the maximum response timeout. The timeout doubles after each attempt.
 RETRY_FIRST_S: Final = 1.0
 RETRY_LAST_S: Final = 16.0
 
 
 class Slots:
-    """The slots of a client, in turn."""
+    """Allocates a client's request slots in round-robin order."""
 
     def __init__(self) -> None:
         self._last = -1
 
-    def take(self) -> int:
+    def next_slot(self) -> int:
         self._last = (self._last + 1) % SLOTS
         return self._last
 
 
 class RetryingRequest:
-    """One request that is wanted, under way, or answered.
-
-    Args:
-        slots: of the client.
+    """The retry state of one kind of request. Times are monotonic, in seconds.
 
     Attributes:
-        topic: what is subscribed, b"" before the first request.
-        due: when to ask, or to ask again; None when nothing is wanted.
+        topic: the subscribed topic, or b"" if there is none.
+        due: when to send or resend the request; None if no response is needed.
     """
 
     def __init__(self, slots: Slots) -> None:
         self._slots = slots
         self._wait_s = RETRY_FIRST_S
-        self._asked: float | None = None
+        self._sent_s: float | None = None
         self.topic = b""
         self.due: float | None = None
 
-    def want(self, now: float) -> None:
-        """Ask as soon as may be, if nothing is under way."""
+    def schedule(self, now: float) -> None:
+        """Schedule the request as early as allowed, unless it is already pending."""
         if self.due is None:
             self._wait_s = RETRY_FIRST_S
-            self.due = now if self._asked is None else max(now, self._asked + RETRY_FIRST_S)
+            self.due = now if self._sent_s is None else max(now, self._sent_s + RETRY_FIRST_S)
 
     def expect(self, now: float) -> None:
-        """Wait for an answer that comes by itself; ask when it does not."""
+        """Wait for a response to an earlier subscription, and send a request if none arrives."""
         if self.due is None:
             self._wait_s = RETRY_FIRST_S
             self.due = now + RETRY_FIRST_S
 
-    def ask(self, now: float, topic_of: Callable[[int], bytes]) -> tuple[bytes, bytes]:
-        """Return what to unsubscribe (b"" for nothing) and what to subscribe.
+    def send(self, now: float, topic_of: Callable[[int], bytes]) -> tuple[bytes, bytes]:
+        """Start an attempt, and return the topics to unsubscribe (b"" for none) and subscribe.
 
         Args:
-            topic_of: the topic of the request in a slot.
+            topic_of: returns the request's topic for a slot number.
         """
-        before = self.topic
-        self.topic = topic_of(self._slots.take())
-        self._asked = now
+        previous = self.topic
+        self.topic = topic_of(self._slots.next_slot())
+        self._sent_s = now
         self.due = now + self._wait_s
         self._wait_s = min(2 * self._wait_s, RETRY_LAST_S)
-        return before, self.topic
+        return previous, self.topic
 
     def release(self) -> bytes:
-        """Return what to unsubscribe, now that the answer is here."""
-        before = self.topic
+        """Return the topic to unsubscribe after its response has arrived."""
+        previous = self.topic
         self.topic = b""
-        return before
+        return previous
 
     def answered(self) -> None:
-        """Want nothing more."""
+        """Stop retrying."""
         self.due = None
 
-    def go_on(self, now: float) -> None:
-        """The answer came, and there is more to ask at once."""
+    def schedule_next(self, now: float) -> None:
+        """Schedule a follow-up request at once, such as for the next page."""
         self._wait_s = RETRY_FIRST_S
         self.due = now

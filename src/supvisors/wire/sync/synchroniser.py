@@ -1,7 +1,8 @@
-"""The synchroniser: what a client makes of the messages of dialect 2, in any language.
+"""The state machine that turns messages of dialect 2 into ordered notifications. It does no I/O.
 
-Invariants: first `Joined`, then every change in order, each once; the mirror is what the
-    outputs add up to; a message that was published and did not come is told as a `Gap`.
+The first notification is `Joined`. Each change then follows once, in order, and applying the
+changes to the first snapshot gives the state in `cluster`. Lost messages are reported as a `Gap`.
+The clients in other languages implement the same state machine.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from supvisors.wire.dialect2 import (
 )
 from supvisors.wire.dialect2_decode import decode
 from supvisors.wire.requests import (
-    BEAT,
+    HEARTBEAT_TOPIC,
     REMOVED,
     REMOVED_NAME,
     TOPICS,
@@ -44,29 +45,29 @@ from supvisors.wire.sync.outputs import (
 from supvisors.wire.sync.retry import RetryingRequest, Slots
 from supvisors.wire.sync.watermarks import Cursor
 
-#: Streams that are over and whose late messages are known as such.
+#: The number of earlier stream IDs that are remembered, to ignore their late messages.
 PAST_STREAMS: Final = 8
 
 
 class Synchroniser:
-    """One client's view of one publisher.
+    """Keeps one client in sync with one publisher.
 
-    Subscribe and unsubscribe as the outputs say, on one XSUB socket, in their order. Give it
-    every message, and call `wake` at `deadline`.
+    Pass every received message to `receive`, and call `wake` at `deadline`. Apply the returned
+    `Subscribe` and `Unsubscribe` outputs in order to one XSUB socket.
 
     Args:
-        client: a name that no other client has: 1 to 32 characters of A-Z a-z 0-9 _ -.
-        headers: which ones are wanted.
-        cursor: of an earlier life of this client: events after it are told first.
-        since_ms: the same from a time on, in POSIX ms; not with a cursor.
-        ago_ms: the same, as how long before the first snapshot that time was.
+        client: a unique name with 1 to 32 characters from A-Z a-z 0-9 _ -.
+        headers: the message types to receive.
+        cursor: first replay the events after this position, which an earlier run saved.
+        since_ms: first replay the events since this Unix time in ms.
+        ago_ms: first replay the events of this many ms before the first snapshot.
 
     Attributes:
-        cluster: the mirror.
+        cluster: the current cluster state.
 
     Raises:
-        ValueError: a header is unknown or none is given, or more than one beginning is, or one
-            without the header `event`.
+        ValueError: `headers` is empty or invalid, more than one starting point is given, or a
+            starting point is given without the header `event`.
     """
 
     def __init__(
@@ -77,7 +78,7 @@ class Synchroniser:
         since_ms: int | None = None,
         ago_ms: int | None = None,
     ) -> None:
-        _check(headers, cursor, since_ms, ago_ms)
+        _check_arguments(headers, cursor, since_ms, ago_ms)
         self._client = client
         self._headers = tuple(header for header in HEADERS if header in headers)
         slots = Slots()
@@ -86,98 +87,98 @@ class Synchroniser:
         self._stream = ""
         self._past: deque[str] = deque(maxlen=PAST_STREAMS)
         self.cluster = Cluster()
-        self._statuses = _Statuses(self._headers, self.cluster, self._snapshot)
+        self._statuses = _StatusTracker(self._headers, self.cluster, self._snapshot)
         self._has_events = PROCESS_EVENT_HEADER in self._headers
         self._events = EventLog(self._replay, cursor, since_ms, ago_ms)
 
     @property
     def deadline(self) -> float | None:
-        """When `wake` is to be called, None when nothing is waited for."""
-        dues = [due for due in (self._snapshot.due, self._replay.due) if due is not None]
-        return min(dues, default=None)
+        """The monotonic time at which to call `wake`, or None if no request is pending."""
+        deadlines = [due for due in (self._snapshot.due, self._replay.due) if due is not None]
+        return min(deadlines, default=None)
 
     @property
     def cursor(self) -> Cursor | None:
-        """Where to go on later; None before the first snapshot or without a journal."""
+        """The position to resume from; None before the first snapshot or without a journal."""
         return self._events.cursor
 
     @property
     def position(self) -> tuple[str, int] | None:
-        """Journal and number of the cursor."""
+        """The journal ID and the record number of the cursor."""
         return self._events.position
 
     @property
-    def told(self) -> int:
-        """Number in that journal up to which everything was told, live events included."""
-        return self._events.told
+    def delivered(self) -> int:
+        """The number of the last delivered journal record, including live events."""
+        return self._events.delivered
 
     @property
     def is_replaying(self) -> bool:
-        """Whether events of the past are still to come."""
+        """Whether past events are still being replayed."""
         return self._events.is_replaying
 
     @property
     def stream(self) -> str:
-        """Identity of the publisher that was heard last, '' before the first."""
+        """The ID of the current publisher, or '' before the first message."""
         return self._stream
 
     @property
     def is_current(self) -> bool:
-        """Whether the mirror has the snapshot of the publisher that was heard last."""
+        """Whether `cluster` includes a snapshot from the current publisher."""
         return self._statuses.has_snapshot
 
     @property
     def beginning(self) -> tuple[str, int] | None:
-        """The first position that was known, before anything was told from there on."""
+        """The journal position before the first delivered event, once it is known."""
         return self._events.beginning
 
-    def take_noted(self) -> list[tuple[str, str, int]]:
-        """Return the sources that are known since the last call, though no event of them was told.
+    def pop_advanced_sources(self) -> list[tuple[str, str, int]]:
+        """Return and clear the source IDs whose marks advanced without a delivered event.
 
-        A client that hands out the outputs one by one needs them in its cursor, too.
+        A client that keeps a `DeliveredCursor` must add them to it.
         """
-        return self._events.take_noted()
+        return self._events.pop_advanced_sources()
 
     def start(self, now: float) -> list[Output]:
-        """Begin: subscribe to all that is wanted. Call it once, before anything else."""
-        topics = [TOPICS[header] for header in self._headers] + [REMOVED, BEAT]
-        self._snapshot.want(now)
+        """Return the initial subscriptions. Call this once, before any other method."""
+        topics = [TOPICS[header] for header in self._headers] + [REMOVED, HEARTBEAT_TOPIC]
+        self._snapshot.schedule(now)
         return [*(Subscribe(topic) for topic in topics), *self.wake(now)]
 
     def receive(self, now: float, frames: Sequence[bytes]) -> list[Output]:
-        """Take a message.
+        """Process one message and return the resulting outputs.
 
         Args:
-            now: a monotonic time, in s.
-            frames: all of one message.
+            now: a monotonic time in seconds.
+            frames: all frames of the message.
 
         Raises:
-            WireError: it is none of this dialect; nothing has changed.
+            WireError: the message is malformed. The state is unchanged.
         """
         message = decode(frames)
         stream = _stream_of(message)
         if stream in self._past or not self._is_expected(message):
             return self.wake(now)
-        outputs = self._enter(now, stream) if stream != self._stream else []
-        outputs += self._take(now, message)
+        outputs = self._change_stream(now, stream) if stream != self._stream else []
+        outputs += self._dispatch(now, message)
         return outputs + self.wake(now)
 
     def wake(self, now: float) -> list[Output]:
-        """Ask what is due. Harmless at any time."""
+        """Return the subscription changes for requests that are due. Safe to call at any time."""
         outputs: list[Output] = []
         if self._snapshot.due is not None and self._snapshot.due <= now:
-            outputs += _swap(*self._snapshot.ask(now, self._snapshot_topic))
+            outputs += _replace_subscription(*self._snapshot.send(now, self._snapshot_topic))
         if self._replay.due is not None and self._replay.due <= now:
-            outputs += _swap(*self._replay.ask(now, self._replay_topic))
+            outputs += _replace_subscription(*self._replay.send(now, self._replay_topic))
         return outputs
 
     def _is_expected(self, message: Message) -> bool:
-        """Return whether a message is anything but an answer that nobody waits for."""
+        """Return False for a response that does not match the current request."""
         match message:
             case SnapshotMessage(topic):
                 return topic == self._snapshot.topic
             case Page(topic):
-                # A page that was kept would be sent again at every connection.
+                # A page whose topic stayed subscribed would be sent again at every reconnection.
                 return topic == self._replay.topic and self._replay.due is not None
         return True
 
@@ -185,65 +186,68 @@ class Synchroniser:
         return SnapshotRequest(self._client, slot, self._headers).topic
 
     def _replay_topic(self, slot: int) -> bytes:
-        journal, after, since_ms = self._events.wanted
+        journal, after, since_ms = self._events.next_page
         return ReplayRequest(self._client, slot, journal, after, since_ms).topic
 
-    def _enter(self, now: float, stream: str) -> list[Output]:
-        """Another publisher answers: nothing is known of its numbers."""
+    def _change_stream(self, now: float, stream: str) -> list[Output]:
+        """Switch to a restarted publisher, whose sequence numbers start again."""
         if self._stream:
             self._past.append(self._stream)
         self._stream = stream
-        # The request for a snapshot was sent again with the connection.
+        # ZeroMQ has resent the snapshot subscription on reconnecting.
         self._snapshot.expect(now)
-        self._statuses.enter()
-        return self._events.enter(now) if self._has_events else []
+        self._statuses.change_stream()
+        return self._events.change_stream(now) if self._has_events else []
 
-    def _take(self, now: float, message: Message) -> list[Output]:
+    def _dispatch(self, now: float, message: Message) -> list[Output]:
         match message:
             case Live(header=header) if header == PROCESS_EVENT_HEADER:
-                return self._events.take(now, message) if self._has_events else []
+                return self._events.handle_event(now, message) if self._has_events else []
             case Live() | RemovedMessage():
-                return self._statuses.take(now, message)
+                return self._statuses.handle_status(now, message)
             case HeartbeatMessage(positions):
                 return self._statuses.compare(now, positions) + self._compare(now, positions)
             case SnapshotMessage(_, positions):
-                return self._statuses.adopt(message) + self._compare(now, positions)
+                return self._statuses.apply_snapshot(message) + self._compare(now, positions)
             case Page():
-                return [Unsubscribe(self._replay.release()), *self._events.turn(now, message)]
+                return [
+                    Unsubscribe(self._replay.release()),
+                    *self._events.handle_page(now, message),
+                ]
 
     def _compare(self, now: float, positions: Positions) -> list[Output]:
         joined = self._statuses.has_joined
         return self._events.compare(now, positions) if self._has_events and joined else []
 
 
-class _Statuses:
-    """Statuses and removals: numbers, gaps, and the mirror."""
+class _StatusTracker:
+    """Applies statuses and removals to the cluster state, and detects gaps in their numbers."""
 
     def __init__(self, headers: Sequence[str], cluster: Cluster, request: RetryingRequest) -> None:
         self._names = (*(h for h in headers if h != PROCESS_EVENT_HEADER), REMOVED_NAME)
         self._cluster = cluster
         self._request = request
-        self._held: dict[str, int] | None = None
+        self._last_seqs: dict[str, int] | None = None
         self.has_joined = False
 
     @property
     def has_snapshot(self) -> bool:
-        return self._held is not None
+        return self._last_seqs is not None
 
-    def enter(self) -> None:
-        """Take nothing before the snapshot of the new stream."""
-        self._held = None
+    def change_stream(self) -> None:
+        """Ignore all statuses until the snapshot of the new stream arrives."""
+        self._last_seqs = None
 
-    def take(self, now: float, message: Live | RemovedMessage) -> list[Output]:
-        """Take the next status or removal, or notice that it is not the next."""
+    def handle_status(self, now: float, message: Live | RemovedMessage) -> list[Output]:
+        """Apply a status or a removal. If earlier ones were lost, also request a snapshot."""
         name = message.header if isinstance(message, Live) else REMOVED_NAME
         seq = message.meta.seq
-        if self._held is None or name not in self._held or seq <= self._held[name]:
+        if self._last_seqs is None or name not in self._last_seqs or seq <= self._last_seqs[name]:
             return []
         outputs = self._advance(name, seq - 1)
         if outputs:
-            self._request.want(now)
-        self._held[name] = seq
+            self._request.schedule(now)
+        self._last_seqs[name] = seq
         if isinstance(message, RemovedMessage):
             if self._cluster.remove(message.gone):
                 outputs.append(Vanished(message.gone.application, message.gone.process))
@@ -253,19 +257,21 @@ class _Statuses:
         return outputs
 
     def compare(self, now: float, positions: Positions) -> list[Output]:
-        """Notice that the last messages were lost."""
+        """Report published messages that never arrived, and request a snapshot."""
         outputs = self._catch_up(positions)
         if outputs:
-            self._request.want(now)
+            self._request.schedule(now)
         return outputs
 
-    def adopt(self, snapshot: SnapshotMessage) -> list[Output]:
-        """Make the mirror what a snapshot says, unless it is older than the mirror."""
+    def apply_snapshot(self, snapshot: SnapshotMessage) -> list[Output]:
+        """Replace the cluster state with a snapshot, unless the snapshot is older."""
         seqs = snapshot.positions.seqs
-        if self._held is not None and any(seqs[name] < seq for name, seq in self._held.items()):
+        if self._last_seqs is not None and any(
+            seqs[name] < seq for name, seq in self._last_seqs.items()
+        ):
             return []
         outputs = self._catch_up(snapshot.positions)
-        self._held = {name: seqs[name] for name in self._names}
+        self._last_seqs = {name: seqs[name] for name in self._names}
         self._request.answered()
         changes = self._difference(snapshot)
         if not self.has_joined:
@@ -274,16 +280,16 @@ class _Statuses:
         return outputs + changes
 
     def _catch_up(self, positions: Positions) -> list[Output]:
-        if self._held is None:
+        if self._last_seqs is None:
             return []
         return [gap for name in self._names for gap in self._advance(name, positions.seqs[name])]
 
     def _advance(self, name: str, seq: int) -> list[Output]:
-        assert self._held is not None
-        if seq <= self._held[name]:
+        assert self._last_seqs is not None
+        if seq <= self._last_seqs[name]:
             return []
-        first = self._held[name] + 1
-        self._held[name] = seq
+        first = self._last_seqs[name] + 1
+        self._last_seqs[name] = seq
         return [Gap(name, first, seq)]
 
     def _difference(self, snapshot: SnapshotMessage) -> list[Output]:
@@ -300,7 +306,7 @@ class _Statuses:
         return outputs
 
 
-def _check(headers: Sequence[str], *beginnings: Cursor | int | None) -> None:
+def _check_arguments(headers: Sequence[str], *beginnings: Cursor | int | None) -> None:
     unknown = sorted(set(headers) - set(HEADERS))
     if unknown or not headers:
         raise ValueError(f"headers must be one or more of {', '.join(HEADERS)}, not {unknown}")
@@ -326,5 +332,5 @@ def _stream_of(message: Message) -> str:
     return message.meta.stream
 
 
-def _swap(before: bytes, after: bytes) -> list[Output]:
+def _replace_subscription(before: bytes, after: bytes) -> list[Output]:
     return [*([Unsubscribe(before)] if before else []), Subscribe(after)]

@@ -1,7 +1,7 @@
-"""Which process events somebody has: a number for each address, and cursors.
+"""Tracks which process events were received, with high-water marks and resumable cursors.
 
-Invariants: of one life of a supervisord, an id is new only if its number is above all that
-    were taken before. `Cursor.decode(cursor.encode()) == cursor`.
+An incarnation is one run of a supervisord, identified by its boot ID. Within an incarnation, an
+event is new only if its number is higher than all earlier ones.
 """
 
 from __future__ import annotations
@@ -13,66 +13,68 @@ import msgspec
 
 from supvisors.wire.dialect2 import Identity, Number
 
-#: Lives of one supervisord that are told apart. An event of an earlier one comes late only
-#: while agents restart, and then the life before the last is the oldest that can.
-LIVES_MAX: Final = 4
+#: The number of incarnations that are remembered for each host. Events of an earlier incarnation
+#: arrive late only while agents restart, and are then at most two incarnations old.
+INCARNATIONS_MAX: Final = 4
 
-#: For each address its lives, the latest first: boot identity and highest number.
+#: For each address, pairs of a boot ID and its highest event number, newest first.
 Incarnations = Mapping[str, Iterable[tuple[str, int]]]
 
 
 class HighWatermarks:
-    """The highest number taken of each address.
+    """The highest event number seen for each address and incarnation.
 
-    Identities of boots have no order, so several are kept for each address. The event that a
-    restarted agent tells again may be of the life before this one.
+    Boot IDs have no order, and a restarted agent may resend an event of the previous incarnation.
+    Several incarnations are therefore stored for each address.
     """
 
-    def __init__(self, lives: Incarnations | None = None) -> None:
-        self._lives = {name: dict(pairs) for name, pairs in (lives or {}).items()}
+    def __init__(self, incarnations: Incarnations | None = None) -> None:
+        self._incarnations = {name: dict(pairs) for name, pairs in (incarnations or {}).items()}
 
     def missing(self, source: tuple[str, str, int]) -> tuple[int, int] | None:
-        """Return the first and the last number that lack before an event of its life.
+        """Return the inclusive range of event numbers that were skipped before `source`, or None.
 
-        Numbers of a life begin with 1 and have no holes. Nothing is missing of an unknown address:
-        it was there before the client came.
+        Each incarnation numbers its events from 1. An unknown address has no missing events,
+        because its earlier events predate this client.
         """
         address, boot, seq = source
-        first = self._lives.get(address, {boot: seq}).get(boot, 0) + 1
+        first = self._incarnations.get(address, {boot: seq}).get(boot, 0) + 1
         return (first, seq - 1) if first < seq else None
 
-    def take(self, source: tuple[str, str, int]) -> bool:
-        """Take an event, and all before it; return whether it is new."""
+    def advance(self, source: tuple[str, str, int]) -> bool:
+        """Mark an event and all earlier ones as seen, and return whether the event is new."""
         address, boot, seq = source
-        lives = self._lives.setdefault(address, {})
-        if boot in lives:
-            if seq <= lives[boot]:
+        incarnations = self._incarnations.setdefault(address, {})
+        if boot in incarnations:
+            if seq <= incarnations[boot]:
                 return False
-            lives[boot] = seq
+            incarnations[boot] = seq
             return True
-        while len(lives) >= LIVES_MAX:
-            del lives[next(reversed(lives))]
-        self._lives[address] = {boot: seq, **lives}
+        while len(incarnations) >= INCARNATIONS_MAX:
+            del incarnations[next(reversed(incarnations))]
+        self._incarnations[address] = {boot: seq, **incarnations}
         return True
 
-    def lives(self) -> dict[str, list[tuple[str, int]]]:
-        """All that is known, to be given to another `HighWatermarks`."""
-        return {name: list(lives.items()) for name, lives in self._lives.items()}
+    def incarnations(self) -> dict[str, list[tuple[str, int]]]:
+        """Return all marks, in the form that the constructor accepts."""
+        return {
+            name: list(incarnations.items()) for name, incarnations in self._incarnations.items()
+        }
 
     def latest(self, address: str) -> tuple[str, int]:
-        """Return the life of a known address that came last, with its highest number."""
-        return next(iter(self._lives[address].items()))
+        """Return the newest boot ID of a known address, with its highest event number."""
+        return next(iter(self._incarnations[address].items()))
 
 
 class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Which process events a client has. Its content is opaque to users.
+    """A saved position in the stream of process events. Its content is opaque to users.
 
     Attributes:
-        journal: identity of the journal that `seq` belongs to.
-        seq: the client has all records of the journal up to this one.
-        high: which it has, by their source (`HighWatermarks.lives`).
-        told: the client has all records up to this one too. But it goes on from `seq`, since
-            these may not be safe on disk yet; None where there are none.
+        journal: the ID of the journal that `seq` refers to.
+        seq: the client has all records up to this number, and resumes after it.
+        high: the events that the client has, from `HighWatermarks.incarnations`.
+        told: the last delivered record if that is after `seq`, otherwise None. The client does not
+            resume from here, because the records after `seq` may not be durable yet.
     """
 
     journal: Identity
@@ -81,15 +83,15 @@ class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
     told: Number | None = None
 
     def encode(self) -> str:
-        """The cursor as a text, for a file or a column of the client."""
+        """Return the cursor as a string that the client can store."""
         return msgspec.json.encode(self).decode()
 
     @classmethod
     def decode(cls, text: str | bytes) -> Cursor:
-        """The cursor of a text that `encode` gave.
+        """Parse a string that `encode` returned.
 
         Raises:
-            ValueError: it is no such text; start without a cursor.
+            ValueError: the string is not a valid cursor.
         """
         try:
             return msgspec.json.decode(text, type=cls)
@@ -101,49 +103,49 @@ class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class JournalPosition:
-    """How far a client is in a journal, if it is in one.
+    """A client's position in the publisher's journal.
 
     Args:
-        cursor: where the client begins, None for nowhere.
+        cursor: the initial position, if any.
 
     Attributes:
-        position: identity of the journal, and number of the record after which to go on.
-        told: number up to which the client has everything, what is not safe on disk yet included.
+        position: the journal ID and the record number to resume after, or None without a journal.
+        delivered: the last record that the client has, including records that are not yet durable.
     """
 
     def __init__(self, cursor: Cursor | None) -> None:
         self.position = None if cursor is None else (cursor.journal, cursor.seq)
-        self.told = 0 if cursor is None else max(cursor.seq, cursor.told or 0)
+        self.delivered = 0 if cursor is None else max(cursor.seq, cursor.told or 0)
 
     def move(self, position: tuple[str, int] | None) -> None:
-        """Move the position; `told` stays ahead of it, if that is on in the same journal."""
+        """Set the position. `delivered` is reset unless the move is forward in the same journal."""
         before = self.position
         self.position = position
         reached = 0 if position is None else position[1]
-        is_on = before and position and before[0] == position[0] and before[1] <= reached
-        self.told = max(self.told, reached) if is_on else reached
+        is_forward = before and position and before[0] == position[0] and before[1] <= reached
+        self.delivered = max(self.delivered, reached) if is_forward else reached
 
-    def tell(self, record: int | None) -> None:
-        """Take note that the client has a record, and all before it."""
+    def mark_delivered(self, record: int | None) -> None:
+        """Record that the client has this record and all earlier ones."""
         if self.position is not None and record is not None:
-            self.told = max(self.told, record)
+            self.delivered = max(self.delivered, record)
 
     def cursor(self, high: HighWatermarks) -> Cursor | None:
-        """Return the cursor of a client that has come so far; None outside of any journal."""
+        """Return a cursor for this position, or None if there is no journal."""
         if self.position is None:
             return None
-        told = self.told if self.told > self.position[1] else None
-        return Cursor(*self.position, high.lives(), told)
+        delivered = self.delivered if self.delivered > self.position[1] else None
+        return Cursor(*self.position, high.incarnations(), delivered)
 
 
 class DeliveredCursor:
-    """The cursor of a client that is handed the events of one message one after the other.
+    """A cursor that advances as each event is delivered to the user.
 
-    The synchroniser's own cursor is ahead of it, since it covers all of them already. A client
-    that saved that one and was killed would miss the rest.
+    One message can contain many events, and the synchroniser's own cursor covers all of them at
+    once. A client that saved that cursor and then crashed would miss the undelivered events.
 
     Args:
-        cursor: where the client begins, None for the present.
+        cursor: the initial position, or None to start at the present.
     """
 
     def __init__(self, cursor: Cursor | None) -> None:
@@ -154,12 +156,12 @@ class DeliveredCursor:
     def cursor(self) -> Cursor | None:
         return self._journal_position.cursor(self._watermarks)
 
-    def take(self, source: tuple[str, str, int], record: int | None) -> None:
-        """The client is handed this event, and has all before it."""
-        self._watermarks.take(source)
-        self._journal_position.tell(record)
+    def advance(self, source: tuple[str, str, int], record: int | None) -> None:
+        """Record that this event and all earlier ones were delivered."""
+        self._watermarks.advance(source)
+        self._journal_position.mark_delivered(record)
 
-    def settle(self, position: tuple[str, int] | None, told: int) -> None:
-        """The client was handed everything up to this place of the synchroniser."""
+    def move_to(self, position: tuple[str, int] | None, delivered: int) -> None:
+        """Record that everything up to this position of the synchroniser was delivered."""
         self._journal_position.move(position)
-        self._journal_position.tell(told)
+        self._journal_position.mark_delivered(delivered)

@@ -1,0 +1,99 @@
+"""Finds a supervisord.conf, and parses enough of it to connect to its supervisord."""
+
+from __future__ import annotations
+
+import configparser
+import glob
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from supervisor.options import Options, ServerOptions, UnhosedConfigParser, expand
+
+from supvisors.client.errors import CommandError
+
+
+def search_paths() -> list[str]:
+    """Return the paths where supervisorctl looks for a supervisord.conf, in order."""
+    paths: list[str] = Options(require_configfile=False).searchpaths
+    return paths
+
+
+def find_default() -> str | None:
+    """Return the file that supervisorctl would use by default, or None if there is none."""
+    return _first(search_paths())
+
+
+def find(conf: str | None, places: Sequence[str] | None = None) -> str:
+    """Return the path of the configuration file to use.
+
+    Args:
+        conf: the path that the user gave, if any.
+        places: the paths to search otherwise. The default is those of supervisorctl.
+
+    Raises:
+        CommandError: the file does not exist.
+    """
+    if conf is not None and not Path(conf).is_file():
+        raise CommandError(
+            f"{conf} is not a file",
+            "select a supervisord.conf with -c CONF",
+        )
+    places = search_paths() if places is None else places
+    found = conf or _first(places)
+    if found is None:
+        problem = f"no supervisord.conf was found; searched {', '.join(places)}"
+        raise CommandError(problem, "give its path with -c CONF")
+    return found
+
+
+def _first(places: Sequence[str]) -> str | None:
+    return next((place for place in places if Path(place).is_file()), None)
+
+
+def parse(file: str) -> Any:
+    """Return Supervisor's parser for a file and its includes, or None if Supervisor rejects it."""
+    try:
+        reader = _SectionReader()
+        reader.configfile = file
+        reader.process_config_file(False)
+    except _StopParsingError as parsed:
+        return parsed.args[0]
+    except Exception:  # noqa: BLE001 - the caller falls back to a more tolerant parser
+        return None
+    raise AssertionError("Supervisor read a configuration without calling get_plugins()")
+
+
+def parse_without_validation(file: str) -> Any:
+    """Return a parser for a file and its includes, or None if their syntax is invalid.
+
+    Unlike `parse`, this ignores the options in `[supervisord]`. They can be valid for supervisord
+    but not for a client, which may have another user and other environment variables.
+    """
+    here = os.path.dirname(os.path.abspath(file))
+    parser = UnhosedConfigParser()
+    parser.expansions = {f"ENV_{name}": value for name, value in os.environ.items()}
+    names = {**parser.expansions, "here": here, "host_node_name": os.uname().nodename}
+    try:
+        if not parser.read(file):
+            return None
+        parser.expand_here(here)
+        for pattern in expand(parser.get("include", "files", fallback=""), names, "files").split():
+            for included in sorted(glob.glob(os.path.join(here, pattern))):
+                parser.read(included)
+                parser.expand_here(os.path.dirname(os.path.abspath(included)))
+    except (configparser.Error, ValueError):
+        return None
+    return parser
+
+
+class _StopParsingError(Exception):
+    """Stops Supervisor's reader once the files are read. The argument is the parser."""
+
+
+class _SectionReader(ServerOptions):  # type: ignore[misc]
+    """Supervisor's configuration reader, stopped before it loads plugins and programs."""
+
+    def get_plugins(self, parser: Any, _factory_key: str, _section_prefix: str) -> Any:
+        raise _StopParsingError(parser)

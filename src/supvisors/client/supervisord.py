@@ -1,0 +1,287 @@
+"""Calls the agent of one host through the XML-RPC interface of its supervisord.
+
+The server is taken from `[supervisorctl]`, or from the HTTP server sections if that is missing.
+Every failure, including a timeout, raises a `CommandError` with a hint. All functions are
+thread-safe.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import socket
+from collections.abc import Callable
+from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPException, HTTPResponse
+from typing import Any, Final
+from xml.parsers.expat import ExpatError
+from xmlrpc.client import Fault, ProtocolError, ServerProxy
+
+from supervisor.datatypes import inet_address
+from supervisor.options import normalize_path
+from supervisor.xmlrpc import (
+    Faults,
+    SupervisorTransport,
+    UnixStreamHTTPConnection,
+    getFaultDescription,
+)
+
+from supvisors.client import conf_file
+from supvisors.client.errors import CommandError
+from supvisors.shared.expansion import expand
+from supvisors.shared.plain_text import in_xml
+
+#: Longer than the plugin waits for its agent, so that the user sees the plugin's error.
+ANSWER_TIMEOUT_S: Final = 15.0
+#: The same margin, for calls that wait for processes to start or stop.
+WAIT_TIMEOUT_S: Final = 620.0
+#: The default URL of supervisorctl.
+DEFAULT_URL: Final = "http://localhost:9001"
+UNAUTHORIZED: Final = 401
+#: The start of the `Server` header that supervisord sends.
+SOFTWARE: Final = "Medusa"
+_FAULT_NAME: Final = re.compile(r"[A-Z_]+: ")
+
+
+@dataclass(frozen=True)
+class Server:
+    """The URL and credentials of a supervisord.
+
+    Attributes:
+        url: `unix:///path` or `http://host:port`.
+        file: the configuration file that the URL came from.
+        caller: the user name to record in the history, or ''. It is only sent over a Unix socket.
+    """
+
+    url: str
+    username: str | None
+    password: str | None
+    file: str
+    caller: str = ""
+
+
+class _UnixConnection(UnixStreamHTTPConnection):  # type: ignore[misc]
+    """Supervisor's Unix socket connection, with a timeout and the caller's name."""
+
+    caller = ""
+
+    def putrequest(self, *args: Any, **kwargs: Any) -> None:
+        super().putrequest(*args, **kwargs)
+        if self.caller:
+            self.putheader("From", self.caller)
+
+    def connect(self) -> None:
+        self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        self.sock.settimeout(self.timeout)
+        self.sock.connect(self.socketfile)
+
+
+class _Transport(SupervisorTransport):  # type: ignore[misc]
+    """Supervisor's transport, with a timeout for every step of a call."""
+
+    def __init__(self, server: Server, timeout_s: float) -> None:
+        super().__init__(server.username, server.password, server.url)
+        self._response: HTTPResponse | None = None
+        original: Callable[[], HTTPConnection] = vars(self)["_get_connection"]
+
+        def get_connection() -> HTTPConnection:
+            connection = original()
+            if isinstance(connection, UnixStreamHTTPConnection):
+                file = connection.socketfile
+                connection = _UnixConnection("localhost")
+                connection.socketfile = file
+                connection.caller = server.caller
+            connection.timeout = timeout_s
+            connection.response_class = self._begin_response  # type: ignore[assignment]
+            return connection
+
+        self._get_connection: Callable[[], HTTPConnection] = get_connection
+
+    def _begin_response(self, *args: Any, **kwargs: Any) -> HTTPResponse:
+        self._response = HTTPResponse(*args, **kwargs)
+        return self._response
+
+    def reached_supervisord(self) -> bool:
+        """Return whether the response, valid or not, came from a supervisord."""
+        if self._response is None or self._response.headers is None:  # no headers were received
+            return False
+        return self._response.headers.get("Server", "").startswith(SOFTWARE)
+
+    def close(self) -> None:
+        super().close()
+        if self._response is not None:
+            self._response.close()
+
+
+def find_server(conf: str | None) -> Server:
+    """Return the URL and credentials of the supervisord of a configuration file.
+
+    Args:
+        conf: the path of the file, or None to search where supervisorctl does.
+
+    Raises:
+        CommandError: the file is missing or invalid, or does not specify a server.
+    """
+    file = conf_file.find(conf)
+    parser = conf_file.parse(file) or conf_file.parse_without_validation(file)
+    if parser is None:
+        raise CommandError(f"{file} cannot be parsed", f"run 'supvisors check -c {file}'")
+    return server_of(file, parser)
+
+
+def call(
+    server: Server,
+    method: str,
+    *params: object,
+    timeout_s: float = ANSWER_TIMEOUT_S,
+    warn: Callable[[str], None],
+) -> Any:
+    """Call an XML-RPC method and return its result.
+
+    Args:
+        method: the method name. Without a dot, it is in the `supvisors` namespace.
+        warn: receives the message if the command was applied but not saved.
+
+    Raises:
+        CommandError: the call timed out or failed, or a parameter has characters that XML-RPC
+            cannot transmit.
+    """
+    method = method if "." in method else f"supvisors.{method}"
+    for param in params:
+        if isinstance(param, str) and in_xml(param) != param:
+            problem = f"{in_xml(param)!r} contains a control character or invalid Unicode"
+            raise CommandError(problem, "remove the character, because XML-RPC cannot transmit it")
+    transport = _Transport(server, timeout_s)
+    try:
+        proxy = ServerProxy("http://127.0.0.1", transport=transport)
+        try:
+            return _restore_integers(getattr(proxy, method)(*params))
+        finally:
+            transport.close()
+    except Fault as fault:
+        if fault.faultCode == Faults.SUCCESS:
+            warn(str(_fault_error(fault, method, server)))
+            return True
+        raise _fault_error(fault, method, server) from fault
+    except ProtocolError as error:
+        raise _http_error(error, server, transport) from error
+    except TimeoutError as error:
+        problem = f"supervisord at {server.url} did not respond within {timeout_s:g} s"
+        hint = "check whether it hangs or is suspended (state T in 'ps')"
+        raise CommandError(problem, hint) from error
+    except OSError as error:
+        raise unreachable(error, server) from error
+    except (ValueError, HTTPException, ExpatError) as error:
+        raise _invalid_response_error(error, server, transport) from error
+
+
+def server_of(file: str, parser: Any) -> Server:
+    """Return the URL and credentials of the supervisord in a parsed configuration.
+
+    Args:
+        parser: Supervisor's parser, which has read `file`.
+
+    Raises:
+        CommandError: the configuration has no server section, or that section is invalid.
+    """
+    sections = parser.sections()
+    kinds = ("supervisorctl", "unix_http_server", "inet_http_server")
+    found = [section for kind in kinds for section in sections if section.partition(":")[0] == kind]
+    if not found:
+        raise CommandError(
+            f"{file} has no [supervisorctl], [unix_http_server] or [inet_http_server] section",
+            "add [unix_http_server] with a line such as: file = %(here)s/supervisor.sock",
+        )
+    section = found[0]
+    names = {**parser.expansions, "here": os.path.dirname(os.path.abspath(file))}
+
+    def get(option: str) -> str | None:
+        text: str | None = parser.get(section, option, fallback=None)
+        return None if text is None else expand(text, names, option)
+
+    try:
+        return Server(_url(section, get), get("username"), get("password"), file)
+    except ValueError as error:
+        raise CommandError(f"{file}: [{section}]: {error}", "correct this section") from error
+
+
+def _url(section: str, get: Callable[[str], str | None]) -> str:
+    if section == "supervisorctl":
+        url = get("serverurl") or DEFAULT_URL
+        if not url.startswith(("unix://", "http://")):
+            raise ValueError(f"serverurl = {url!r} is neither unix:///path nor http://host:port")
+        is_unix = url.startswith("unix://")
+        return f"unix://{normalize_path(url.removeprefix('unix://'))}" if is_unix else url
+    if section.startswith("unix"):
+        file = get("file")
+        if file is None:
+            raise ValueError("the option 'file' is missing")
+        return f"unix://{normalize_path(file.strip())}"
+    port = get("port")
+    if port is None:
+        raise ValueError("the option 'port' is missing")
+    host, number = inet_address(port)
+    return f"http://{host or '127.0.0.1'}:{number}"
+
+
+def _restore_integers(value: Any) -> Any:
+    """Convert whole floats to integers. XML-RPC sends integers beyond 32 bits as floats."""
+    if isinstance(value, dict):
+        return {key: _restore_integers(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_restore_integers(item) for item in value]
+    return int(value) if isinstance(value, float) and value.is_integer() else value
+
+
+def _fault_error(fault: Fault, method: str, server: Server) -> CommandError:
+    text = _FAULT_NAME.sub("", str(fault.faultString), count=1)
+    if fault.faultCode == Faults.UNKNOWN_METHOD:
+        return CommandError(
+            f"supervisord at {server.url} does not provide {method}, because the Supvisors "
+            "plugin is not loaded or is an older version",
+            f"run 'supvisors check -c {server.file}', then restart supervisord",
+        )
+    # raised by Supervisor
+    if fault.faultCode == Faults.SHUTDOWN_STATE and text == "SHUTDOWN_STATE":
+        return CommandError(
+            f"supervisord at {server.url} is stopping or reloading", "try again later"
+        )
+    return CommandError(text, fault=getFaultDescription(fault.faultCode))
+
+
+def _http_error(error: ProtocolError, server: Server, transport: _Transport) -> CommandError:
+    if error.errcode == UNAUTHORIZED:
+        return CommandError(
+            f"supervisord at {server.url} rejected the username and password from {server.file}",
+            "copy them from [unix_http_server] or [inet_http_server] to [supervisorctl]",
+        )
+    problem = f"{server.url} responded with HTTP status {error.errcode} {error.errmsg}"
+    if transport.reached_supervisord():
+        return CommandError(f"supervisord at {problem}", "check its log")
+    hint = f"correct serverurl in {server.file}, or check the log of supervisord"
+    return CommandError(f"the server at {problem}", hint)
+
+
+def _invalid_response_error(
+    error: Exception, server: Server, transport: _Transport
+) -> CommandError:
+    if transport.reached_supervisord():
+        return CommandError(
+            f"supervisord at {server.url} sent an invalid response ({error})",
+            "restart supervisord if you have upgraded Supvisors; otherwise please report a bug",
+        )
+    problem = f"the server at {server.url} is not a supervisord ({error})"
+    return CommandError(problem, f"correct serverurl in {server.file}")
+
+
+def unreachable(error: OSError, server: Server) -> CommandError:
+    """Return the error to report for a failed connection."""
+    why = error.strerror or str(error)
+    if isinstance(error, PermissionError):
+        hint = "run as the user of supervisord, or set chmod and chown in [unix_http_server]"
+        return CommandError(f"cannot open {server.url} ({why})", hint)
+    if isinstance(error, socket.gaierror):
+        problem = f"the host name in {server.url} does not resolve ({why})"
+        return CommandError(problem, f"add it to DNS or /etc/hosts, or correct {server.file}")
+    problem = f"cannot connect to supervisord at {server.url} ({why})"
+    return CommandError(problem, f"start it with 'supervisord -c {server.file}'")
