@@ -1,4 +1,4 @@
-"""`python -m supvisors.cli` is the command `supvisors`."""
+"""Lets `python -m supvisors.cli` run the `supvisors` command."""
 
 from supvisors.cli import main
 

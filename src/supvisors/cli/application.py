@@ -13,22 +13,26 @@ import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 import supvisors as package
-from supvisors.cli.command_table import ALIASES, COMMANDS, GROUPS, command_of
-from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
+from supvisors.cli.command_table import ALIASES, COMMANDS, GROUPS, import_command
+from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote.names import rejoin_colons
 from supvisors.cli.show.output import prepare
+from supvisors.client.errors import CommandError
 
 __all__ = ["app", "load_command", "run"]
 
-#: What the system says where a disk takes no more.
-FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+#: The error numbers of a write that fails because a disk, quota or file size limit is reached.
+_DISK_FULL_ERRNOS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 #: Set by the shell that asks for completions.
 _COMPLETE_VARIABLE = "_SUPVISORS_COMPLETE"
 _CONF_HELP: Final = "Path of supervisord.conf."
 
 
 class _Group(TyperGroup):
-    """Loads a command when it is run; a stub stands for it in the help and in completions."""
+    """The top-level command group, which imports a command only when it is run.
+
+    The help and shell completion use stubs that have only a name and a help line.
+    """
 
     def __init__(self, **arguments: Any) -> None:
         stubs = {name: TyperCommand(name, help=row.help) for name, row in COMMANDS.items()}
@@ -37,7 +41,7 @@ class _Group(TyperGroup):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> tuple[Any, Any, list[str]]:
         name, _, rest = super().resolve_command(ctx, [ALIASES.get(args[0], args[0]), *args[1:]])
-        if name is None:  # completion of a word that is no command yet
+        if name is None:  # the shell is completing a partial command name
             return name, None, rest
         command = load_command(name)
         _set_default_conf(command, ctx.params.get("_conf"))
@@ -52,7 +56,7 @@ class _Group(TyperGroup):
 
 def load_command(name: str) -> Any:
     """Import a command, and return Typer's parser for it, including any subcommands."""
-    command = command_of(name)
+    command = import_command(name)
     if not isinstance(command, typer.Typer):
         function = command
         command = typer.Typer(add_completion=False, rich_markup_mode=None)
@@ -92,7 +96,7 @@ def _set_default_conf(command: Any, conf: str | None) -> None:
 
 def _show_version(wanted: bool) -> None:
     if wanted:
-        command_of("version")()
+        import_command("version")()
         raise typer.Exit
 
 
@@ -134,7 +138,7 @@ def supvisors(
 
 
 def run() -> None:
-    """Run the command that the arguments name, and end with its exit status."""
+    """Run the command given on the command line, and exit with its status."""
     if not hasattr(package, "__version__"):  # classic Supvisors has replaced or removed the file
         from supvisors.shared.installation import explain_overwritten_files
 
@@ -144,39 +148,41 @@ def run() -> None:
     status: int | None = SUCCESS
     try:
         prepare()
-        with until_reader_leaves():
+        with suppress_broken_pipe():
             status = app(prog_name="supvisors", standalone_mode=False)
     except typer.TyperException as error:
-        status = _fail(_with_advice(error), error.exit_code)
+        status = _fail(_usage_error_message(error), error.exit_code)
     except CommandError as error:
         status = _fail(str(error))
     except typer.Abort:
         status = _fail("interrupted")
-    except Exception as error:  # noqa: BLE001 - the last door: the user gets one line
-        is_full = isinstance(error, OSError) and error.errno in FULL
-        status = _fail(_no_room(error) if is_full else _own_fault(error))
-    gc.freeze()  # else the end of the interpreter looks through every module for garbage
+    except Exception as error:  # noqa: BLE001 - show one line instead of a traceback
+        is_disk_full = isinstance(error, OSError) and error.errno in _DISK_FULL_ERRNOS
+        status = _fail(
+            _disk_full_message(error) if is_disk_full else _internal_error_message(error)
+        )
+    gc.freeze()  # skips the slow garbage collection of all modules at interpreter exit
     sys.exit(status or SUCCESS)
 
 
 def _fail(text: str, status: int = FAILURE) -> int:
-    complain(text)
+    print_error(text)
     return status
 
 
-def _with_advice(error: typer.TyperException) -> str:
+def _usage_error_message(error: typer.TyperException) -> str:
     context = getattr(error, "ctx", None)
     command = context.command_path if context else "supvisors"
     message = error.format_message().strip()
     return f"{message}{'' if message.endswith(('.', '?')) else '.'} See '{command} --help'"
 
 
-def _no_room(error: Exception) -> str:
+def _disk_full_message(error: Exception) -> str:
     file = getattr(error, "filename", None) or "a file"
     return f"cannot write {file} ({getattr(error, 'strerror', error)}). Hint: free some disk space"
 
 
-def _own_fault(error: Exception) -> str:
+def _internal_error_message(error: Exception) -> str:
     frame = traceback.extract_tb(error.__traceback__)[-1]
     return (
         f"internal error, {type(error).__name__} at {frame.filename}:{frame.lineno}: {error}. "

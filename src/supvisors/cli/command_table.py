@@ -1,7 +1,7 @@
-"""The verbs of the command line: what each is called, and where it lives.
+"""The table of all commands, with the module and the help line of each.
 
-Invariants: a command's file is imported only when it is run, so that `--help` and completion are
-quick.
+A command's module is imported only when the command is run, which keeps `--help` and shell
+completion fast.
 """
 
 from __future__ import annotations
@@ -16,11 +16,12 @@ from supvisors.cli.remote.several import several
 
 
 class CommandRow(NamedTuple):
-    """One command.
+    """The table entry of one command.
 
     Attributes:
-        module: below `supvisors.cli`; the command has its own name there, with `_` for `-`.
-        help: its line in the help.
+        module: the module that defines the command, relative to `supvisors.cli`. The function or
+            `Typer` object has the name of the command, with `_` in place of `-`.
+        help: the one-line description in the output of `--help`.
     """
 
     module: str
@@ -41,7 +42,7 @@ GROUPS: Final = {
             "commands.status", "Show the state of all hosts and programs, and any warnings."
         ),
         "top": CommandRow("commands.top", "Monitor and control the cluster in a full-screen view."),
-        "page": CommandRow("commands.door", "Open the web UI in a browser and sign in."),
+        "page": CommandRow("commands.http_server", "Open the web UI in a browser and sign in."),
         "events": CommandRow("commands.events", "Print state changes as they happen."),
         "stats": CommandRow("commands.stats", "Show the CPU, memory, disk and network usage."),
     },
@@ -99,7 +100,9 @@ GROUPS: Final = {
         ),
     },
     "Integrate with other tools": {
-        "hooks": CommandRow("commands.door", "List or test the notification hooks of this host."),
+        "hooks": CommandRow(
+            "commands.http_server", "List or test the notification hooks of this host."
+        ),
         "record": CommandRow("commands.record", "Record the published events in a file."),
         "replay": CommandRow("commands.replay", "Publish recorded events again, to test a client."),
     },
@@ -107,17 +110,17 @@ GROUPS: Final = {
 COMMANDS: Final = {name: row for rows in GROUPS.values() for name, row in rows.items()}
 #: Other names that are accepted for a command. They have no line of their own in the help.
 ALIASES: Final = {"site": "cluster", "logs": "tail"}
-#: These are written for one name, and take several.
-_SEVERAL: Final = frozenset(
+#: Commands whose function takes one name, and is wrapped to accept several names.
+_MULTI_NAME_COMMANDS: Final = frozenset(
     "start stop restart why facts enable disable drain undrain fence unfence absent".split()
 )
 
-#: A function returns its exit status, None for success; a `Typer` holds commands of its own.
+#: A function that returns its exit status (None for success), or a `Typer` with subcommands.
 Command = Callable[..., int | None] | typer.Typer
 
 
-def command_of(name: str) -> Command:
-    """Import a command."""
+def import_command(name: str) -> Command:
+    """Import a command's module, and return the command."""
     module = import_module(f"supvisors.cli.{COMMANDS[name].module}")
     command = getattr(module, name.replace("-", "_"))
-    return several(command) if name in _SEVERAL else command
+    return several(command) if name in _MULTI_NAME_COMMANDS else command

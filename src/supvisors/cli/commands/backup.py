@@ -8,12 +8,13 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import CommandError, complain
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import print_error
 from supvisors.cli.remote import all_hosts, server
-from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
+from supvisors.client.errors import CommandError
 from supvisors.shared.plain_text import in_xml, printable
 from supvisors.system.atomic_file import write_file
 
@@ -45,7 +46,7 @@ def backup(file: FileArgument, as_json: JsonOption = False, conf: ConfOption = N
             f"cannot write {file} ({error.strerror})", "check the directory and the free space"
         ) from error
     done = f"saved the state of the cluster in {file}; it has no secret keys, tokens or credentials"
-    confirm("get_backup", {"file": path}, printable(done), as_json)
+    print_result("get_backup", {"file": path}, printable(done), as_json)
 
 
 def restore(
@@ -72,23 +73,23 @@ def restore(
     completed job. You can safely run it again.
     """
     text = _read(file)
-    where = server.find_server(conf)
+    supervisord = server.find_server(conf)
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not yes:
-        preview = server.ask(where, "restore_backup", text, True, force)
-        confirm("restore_backup", preview, _describe(preview), as_json)
+        preview = server.ask(supervisord, "restore_backup", text, True, force)
+        print_result("restore_backup", preview, _describe(preview), as_json)
         if dry_run or not preview["changes"]:
             return
         ask_user("The cluster will be changed as shown.")
     deadline_s = time.monotonic() + timeout_s
-    result = server.ask(where, "restore_backup", text, False, force)
+    result = server.ask(supervisord, "restore_backup", text, False, force)
     if result["waiting_for"]:
-        complain(f"waiting for {all_hosts.names(result['waiting_for'])} to report")
+        print_error(f"waiting for {all_hosts.names(result['waiting_for'])} to report")
     while result["waiting_for"] and time.monotonic() < deadline_s:
         time.sleep(POLL_S)
         earlier = result["changes"]
-        result = server.ask(where, "restore_backup", text, False, force)
+        result = server.ask(supervisord, "restore_backup", text, False, force)
         result["changes"] = list(dict.fromkeys([*earlier, *result["changes"]]))
     if result["waiting_for"]:
         raise CommandError(
@@ -98,7 +99,7 @@ def restore(
             "run this command again",
         )
     done = "the backup was restored"
-    confirm("restore_backup", result, f"{_describe(result)}\n{done}" if yes else done, as_json)
+    print_result("restore_backup", result, f"{_describe(result)}\n{done}" if yes else done, as_json)
 
 
 def _read(file: str) -> str:
@@ -115,8 +116,8 @@ def _read(file: str) -> str:
 
 
 def _describe(body: Any) -> str:
-    taken = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(body["taken_ms"] / 1000))
-    lines = [f"backup of {taken}:"]
+    created_at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(body["taken_ms"] / 1000))
+    lines = [f"backup of {created_at}:"]
     lines += [f"  {change}" for change in body["changes"]] or ["  nothing to change"]
     lines += (f"not restored: {each}" for each in body["skipped"])
     if body["waiting_for"]:

@@ -1,4 +1,4 @@
-"""`supvisors check`: what is wrong with a supervisord.conf."""
+"""`supvisors check`: reports the errors in a supervisord.conf."""
 
 from __future__ import annotations
 
@@ -11,17 +11,18 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.cli.conf import conf_file, supervisor_conf
-from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.config_checks import ConfFindings, Finding, Severity, examine
 from supvisors.cli.conf.interpreter import Outcome
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.errors import FAILURE, SUCCESS
 from supvisors.cli.show.console import EventConsole
+from supvisors.client import conf_file
 from supvisors.config import EVENT_HOST, OPTIONS
 from supvisors.config.http import HTTP_OPTIONS
 
-STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.INFO: "cyan"}
+STYLES = {Severity.ERROR: "bold red", Severity.WARNING: "yellow", Severity.INFO: "cyan"}
 
 
 def check(
@@ -57,7 +58,7 @@ def check(
         print(json.dumps(_as_dict(reading, examination), indent=2))
     else:
         _print_lines(reading, examination)
-    return SUCCESS if examination.is_good else FAILURE
+    return SUCCESS if examination.is_valid else FAILURE
 
 
 def _option_lines() -> str:
@@ -71,15 +72,15 @@ def _option_lines() -> str:
 check.__doc__ = f"{inspect.cleandoc(check.__doc__ or '')}\n\n{_option_lines()}"
 
 
-def _as_dict(reading: ConfReading, examination: ConfFindings) -> dict[str, object]:
-    """Return the whole result as JSON has it; `summary` is null unless all is well."""
+def _as_dict(reading: ParsedConf, examination: ConfFindings) -> dict[str, object]:
+    """Return the output for `--json`. `summary` is None if the configuration has errors."""
     settings = examination.settings
     return {
         "file": reading.file,
         "included": list(reading.files[1:]),
-        "ok": examination.is_good,
+        "ok": examination.is_valid,
         "interpreter": str(examination.interpreter),
-        "findings": as_dicts(examination.findings),
+        "findings": findings_as_json(examination.findings),
         "no_failover": [
             {"processes": list(gap.processes), "reason": str(gap.reason)}
             for gap in examination.failover_gaps
@@ -90,16 +91,16 @@ def _as_dict(reading: ConfReading, examination: ConfFindings) -> dict[str, objec
             "event_port": settings.event_port,
             "programs": {group: list(names) for group, names in reading.processes.items()},
         }
-        if settings is not None and examination.is_good
+        if settings is not None and examination.is_valid
         else None,
     }
 
 
-def _print_lines(reading: ConfReading, examination: ConfFindings) -> None:
+def _print_lines(reading: ParsedConf, examination: ConfFindings) -> None:
     console = print_findings(examination.findings)
     settings = examination.settings
-    if settings is None or not examination.is_good:
-        console.print(Text(f"{reading.file}: {count(examination.findings)}", "bold"))
+    if settings is None or not examination.is_valid:
+        console.print(Text(f"{reading.file}: {summarize_findings(examination.findings)}", "bold"))
         return
     groups = ", ".join(reading.processes) or "none"
     programs = sum(map(len, reading.processes.values()))
@@ -119,36 +120,36 @@ def _print_lines(reading: ConfReading, examination: ConfFindings) -> None:
 
 
 def print_findings(findings: Sequence[Finding]) -> Console:
-    """Print a line for each; return where more can be said."""
+    """Print one line for each finding, and return the console for further output."""
     console = EventConsole()
     for finding in findings:
         console.print(
             Text.assemble(
-                (f"{finding.severity.label}: ", STYLES[finding.severity]), str(finding.mistake)
+                (f"{finding.severity.label}: ", STYLES[finding.severity]), str(finding.problem)
             )
         )
     return console
 
 
-def as_dicts(findings: Sequence[Finding]) -> list[dict[str, object]]:
-    """Return findings as JSON has them."""
+def findings_as_json(findings: Sequence[Finding]) -> list[dict[str, object]]:
+    """Return the findings in the format of `--json`."""
     return [
         {
             "severity": str(finding.severity),
-            "file": finding.mistake.file,
-            "line": finding.mistake.line,
-            "option": finding.mistake.option,
-            "value": finding.mistake.value,
-            "problem": finding.mistake.problem,
-            "cure": finding.mistake.hint,
-            "section": finding.mistake.section,
+            "file": finding.problem.file,
+            "line": finding.problem.line,
+            "option": finding.problem.option,
+            "value": finding.problem.value,
+            "problem": finding.problem.problem,
+            "cure": finding.problem.hint,
+            "section": finding.problem.section,
         }
         for finding in findings
     ]
 
 
-def count(findings: Sequence[Finding]) -> str:
-    """Return how many there are of each severity, in words."""
+def summarize_findings(findings: Sequence[Finding]) -> str:
+    """Return the number of findings of each severity, such as `2 errors, 1 warning`."""
     severities = [finding.severity for finding in findings]
     counts = [(severities.count(severity), severity) for severity in Severity]
     return ", ".join(_plural(count, severity.label) for count, severity in counts if count)

@@ -1,7 +1,7 @@
-"""`supvisors keys client`: which clients on other hosts may hear the events.
+"""`supvisors keys client`: manages which clients on other hosts may receive events.
 
-Invariants: no secret key is printed. Standard output of `make` and `show` is the public key
-and nothing else.
+No secret key is ever printed. `make` and `show` print only the public key on standard output, so
+that scripts can capture it.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import as_command_error, key_target_of, tell
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.key_target import as_command_error, key_target_of, print_notice
 from supvisors.keys import KeyKind, make_pair_file, public_of_file
 
 client = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
@@ -80,11 +80,11 @@ def add(
 
     Put the key in single quotes, because it contains characters that are special to the shell.
     """
-    site = key_target_of(conf)
-    with site.open(makes=True) as store:
+    target = key_target_of(conf)
+    with target.open(create=True) as store:
         store.add(name, key, KeyKind.CLIENT, replace=replace)
-    if site.settings.event_host is None:
-        tell(
+    if target.settings.event_host is None:
+        print_notice(
             "the key is stored, but clients on other hosts cannot connect until you set event_host"
         )
 
@@ -92,8 +92,8 @@ def add(
 @client.command("remove")
 def remove(name: NameArgument, conf: ConfOption = None) -> None:
     """Remove the key of a client, and disconnect the client."""
-    site = key_target_of(conf)
-    with site.open() as store:
+    target = key_target_of(conf)
+    with target.open() as store:
         store.remove(name, KeyKind.CLIENT)
 
 
@@ -103,13 +103,13 @@ def list_keys(
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
     """List the authorized clients and their public keys."""
-    site = key_target_of(conf)
-    with site.open() as store:
-        held = store.others(KeyKind.CLIENT)
+    target = key_target_of(conf)
+    with target.open() as store:
+        stored = store.others(KeyKind.CLIENT)
     if as_json:
-        rows = [{"name": name, "key": key} for name, key in held.items()]
+        rows = [{"name": name, "key": key} for name, key in stored.items()]
         print(json.dumps({"clients": rows}, indent=2))
         return
-    width = max(map(len, held), default=0)
-    for name, key in held.items():
+    width = max(map(len, stored), default=0)
+    for name, key in stored.items():
         print(f"{name:{width}}  {key}")

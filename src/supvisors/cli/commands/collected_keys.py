@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 
 _PREFIX: Final = "from="
 #: Begins the line of a user that is not a host. The operator adds such lines, so they have no
@@ -101,9 +101,9 @@ def read_key_file(
     if not rows:
         raise CommandError(f"{label} contains no keys of hosts", hint)
     if any(text.startswith(_PREFIX) for text in rows.values()):
-        lines = [_bound_line(where, text, hint) for where, text in rows.items()]
+        lines = [_parse_prefixed_line(where, text, hint) for where, text in rows.items()]
         return KeyFile(lines, True, role_lines)
-    lines = [_line(where, text, hint) for where, text in rows.items()]
+    lines = [_parse_plain_line(where, text, hint) for where, text in rows.items()]
     _reject_joined_lines(lines, known_names, hint)
     return KeyFile(lines, False, role_lines)
 
@@ -113,7 +113,7 @@ def _split_word(text: str) -> tuple[str, str]:
     return first, "".join(rest)
 
 
-def _line(where: str, text: str, hint: str) -> KeyLine:
+def _parse_plain_line(where: str, text: str, hint: str) -> KeyLine:
     if text.startswith("#"):
         problem = (
             "comments are not allowed, because a host could use one to hide another host's key"
@@ -122,7 +122,7 @@ def _line(where: str, text: str, hint: str) -> KeyLine:
     return KeyLine(where, *_split_word(text))
 
 
-def _bound_line(where: str, text: str, hint: str) -> KeyLine:
+def _parse_prefixed_line(where: str, text: str, hint: str) -> KeyLine:
     if not text.startswith(_PREFIX):
         raise CommandError(
             f"{where}: the prefix from=HOST is missing, but other lines have it", hint

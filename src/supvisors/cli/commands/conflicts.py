@@ -1,4 +1,4 @@
-"""`supvisors conflicts` and `conciliate`: processes that run more often than they should."""
+"""`supvisors conflicts` and `conciliate`: list and resolve duplicate copies of a process."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm, order
-from supvisors.cli.remote.names import JsonOption, KeepOption, as_namespec, plan_concerns
+from supvisors.cli.remote.invoke import print_result, send_command
+from supvisors.cli.remote.names import JsonOption, KeepOption, as_namespec, plan_involves
 from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.tables import open_console, print_table, state_text
 from supvisors.model import ConciliationStrategy, namespec
@@ -37,7 +37,7 @@ def conflicts(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     Programs without rules are never in conflict.
     """
     found = server.call(conf, "get_conflicts")
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
         elif not found:
@@ -105,14 +105,16 @@ def conciliate(
         )
     done = server.call(conf, "conciliate", strategy)
     text = "conflicts are being resolved: 'supvisors conflicts' lists those that remain"
-    confirm("conciliate", done, text, as_json)
+    print_result("conciliate", done, text, as_json)
 
 
 def _keep_copy(name: str, host: str, as_json: bool, conf: str | None) -> None:
     if not name:
         raise typer.BadParameter("--keep needs a program: supvisors conciliate --keep HOST NAME")
-    with connected(conf, programs=[name], hosts=[host]) as where:
+    with connected(conf, programs=[name], hosts=[host]) as supervisord:
         params = [as_namespec(name), host]
-        concerns = partial(plan_concerns, name)
-        order(where, "keep_copy", params, concerns=concerns, wait=True, as_json=as_json)
-    confirm("keep_copy", True, f"{name} is now running on {host} only", as_json)
+        plan_filter = partial(plan_involves, name)
+        send_command(
+            supervisord, "keep_copy", params, plan_filter=plan_filter, wait=True, as_json=as_json
+        )
+    print_result("keep_copy", True, f"{name} is now running on {host} only", as_json)

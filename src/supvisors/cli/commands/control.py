@@ -9,10 +9,10 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import CommandError, complain
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import print_error
 from supvisors.cli.remote import all_hosts, server
-from supvisors.cli.remote.invoke import PLANS, STATUS, confirm, order, requested
+from supvisors.cli.remote.invoke import PLANS, STATUS, print_result, requested, send_command
 from supvisors.cli.remote.names import (
     AddressArgument,
     AddressOption,
@@ -22,14 +22,15 @@ from supvisors.cli.remote.names import (
     as_namespec,
     is_process,
     namespec_of,
-    plan_concerns,
+    plan_involves,
 )
 from supvisors.cli.remote.outcome import Facts, await_running, await_stopped
-from supvisors.cli.remote.own_agent import carry_out, is_own_agent
-from supvisors.cli.remote.server import Server
+from supvisors.cli.remote.own_agent import control_agent, is_own_agent
 from supvisors.cli.remote.targets import connected, expand, resolve
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 
-_RULES: Final = "get_process_rules"
+_GET_RULES_METHOD: Final = "get_process_rules"
 _METHODS: Final = {
     "start": ("start_on_host", "start_process", "start_application"),
     "restart": ("restart_on_host", "restart_process", "restart_application"),
@@ -94,17 +95,19 @@ def start(
     if here and strategy:
         raise typer.BadParameter("--here cannot be combined with --strategy")
     if is_own_agent(name) and address is None and not (strategy or extra_args):
-        carry_out("start", conf, wait=not no_wait, as_json=as_json)
+        control_agent("start", conf, wait=not no_wait, as_json=as_json)
         return
-    with _connected(conf, name, address) as where:
-        target = _target(where, name, "--here" if here else _process_option(address, extra_args))
-        method, params = _call("start", target, strategy, extra_args, address)
+    with _connected(conf, name, address) as supervisord:
+        target = _resolve_target(
+            supervisord, name, "--here" if here else _process_option(address, extra_args)
+        )
+        method, params = _select_method("start", target, strategy, extra_args, address)
         if here:
             method = "start_args"
             params = [target, extra_args]
         is_started = True
         try:
-            _send(where, name, method, params, wait=not no_wait, as_json=as_json)
+            _send(supervisord, name, method, params, wait=not no_wait, as_json=as_json)
         except CommandError as error:
             if error.fault != "ALREADY_STARTED":
                 raise
@@ -114,16 +117,24 @@ def start(
                 raise CommandError(str(error), hint) from error
             is_started = False
         if is_started and no_wait:
-            text = requested(f"start of {name}{_on(address)}", STATUS if here else PLANS)
+            text = requested(
+                f"start of {name}{_on_host_suffix(address)}", STATUS if here else PLANS
+            )
         else:
             text = _check_start(
-                where, name, target, address, here=here, is_started=is_started, wait=not no_wait
+                supervisord,
+                name,
+                target,
+                address,
+                here=here,
+                is_started=is_started,
+                wait=not no_wait,
             )
-    confirm(method, True, text, as_json)
+    print_result(method, True, text, as_json)
 
 
 def _check_start(
-    where: Server,
+    supervisord: Server,
     name: str,
     target: str,
     address: str | None,
@@ -134,35 +145,39 @@ def _check_start(
 ) -> str:
     """Check that the processes of a start are running, and return the message to print."""
     namespec = as_namespec(target)
-    rules = server.ask(where, _RULES, namespec)
+    rules = server.ask(supervisord, _GET_RULES_METHOD, namespec)
     if not is_process(target):
         rules = [rule for rule in rules if rule["start_sequence"] > 0 and not rule["wait_exit"]]
     names = set(map(namespec_of, rules))
-    host = server.ask(where, "get_board")["address"] if here else address or ""
-    facts = await_running(where, namespec, names, host=host, wait=wait, is_started=is_started)
+    host = server.ask(supervisord, "get_board")["address"] if here else address or ""
+    facts = await_running(supervisord, namespec, names, host=host, wait=wait, is_started=is_started)
     if not host and not any(rule["managed"] for rule in rules):
         _note_idle_hosts(name, facts)
     # With --here, the fault means that at least one process of a group was running.
     if is_started or (here and len(names) > 1):
-        return f"{name} is started{' here' if here else _on(address)}"
+        return f"{name} is started{' here' if here else _on_host_suffix(address)}"
     if any(each["statename"] in ("STARTING", "BACKOFF") for each in facts):
         return f"{name} is already starting; 'supvisors status' shows the progress"
-    return f"{name} is already running on {all_hosts.names(_hosts(facts, 'RUNNING'))}"
+    return f"{name} is already running on {all_hosts.names(_hosts_in_states(facts, 'RUNNING'))}"
 
 
 def _note_idle_hosts(name: str, facts: Facts) -> None:
     """Point out that a program without rules is started on one host, and not on all."""
-    running = _hosts(facts, "RUNNING")
-    idle = [host for host in _hosts(facts, "STOPPED", "EXITED", "FATAL") if host not in running]
+    running = _hosts_in_states(facts, "RUNNING")
+    idle = [
+        host
+        for host in _hosts_in_states(facts, "STOPPED", "EXITED", "FATAL")
+        if host not in running
+    ]
     if running and idle:
-        complain(
+        print_error(
             f"note: {name} is not running on {all_hosts.names(idle)}. The program is not listed "
             "in the rules file, so 'supvisors start' starts it on one host only. Run 'supvisors "
             f"start {name} --address HOST' for each other host that should run it"
         )
 
 
-def _hosts(facts: Facts, *states: str) -> list[str]:
+def _hosts_in_states(facts: Facts, *states: str) -> list[str]:
     return list(dict.fromkeys(each["address"] for each in facts if each["statename"] in states))
 
 
@@ -185,44 +200,51 @@ def stop(
     The name 'supvisors' refers to the Supvisors agent, which is stopped on this host only.
     """
     if is_own_agent(name) and address is None:
-        carry_out("stop", conf, wait=not no_wait, as_json=as_json)
+        control_agent("stop", conf, wait=not no_wait, as_json=as_json)
         return
-    with _connected(conf, name, address) as where:
+    with _connected(conf, name, address) as supervisord:
         if address is None:
-            target = resolve(where, name, to_stop=True)
+            target = resolve(supervisord, name, to_stop=True)
             method = "stop_process" if is_process(target) else "stop_application"
         else:
-            target = _target(where, name, "--address")
+            target = _resolve_target(supervisord, name, "--address")
             method = "stop_on_host"
         params = [target] if address is None else [target, address]
-        text = f"{name} is stopped{_on(address)}"
+        text = f"{name} is stopped{_on_host_suffix(address)}"
         if no_wait:
             shown_by = STATUS if is_process(target) else PLANS
-            text = requested(f"stop of {name}{_on(address)}", shown_by)
+            text = requested(f"stop of {name}{_on_host_suffix(address)}", shown_by)
         try:
-            _send(where, name, method, params, wait=not no_wait, as_json=as_json)
+            _send(supervisord, name, method, params, wait=not no_wait, as_json=as_json)
         except CommandError as error:
             if error.fault != "NOT_RUNNING":
                 raise
-            facts = await_stopped(where, as_namespec(target), wait=not no_wait, host=address or "")
-            if not _hosts(facts, "STOPPING"):
-                text = f"{name} is already stopped{_on(address)}"
-            if unknown := _hosts(facts, "UNKNOWN"):
-                text += f", but its state on {all_hosts.names(unknown)} is unknown"
+            facts = await_stopped(
+                supervisord, as_namespec(target), wait=not no_wait, host=address or ""
+            )
+            if not _hosts_in_states(facts, "STOPPING"):
+                text = f"{name} is already stopped{_on_host_suffix(address)}"
+            text += _unknown_copies(facts)
             if address is not None:
-                text += _other_copies(where, target)
-        if address is not None and (state := _host_state(where, address)) != "RUNNING":
-            text = f"{name} will stay stopped on {address} when that {state} host returns"
-    confirm(method, True, text, as_json)
+                text += _other_copies(supervisord, target)
+        else:
+            if address is not None and (state := _host_state(supervisord, address)) != "RUNNING":
+                text = f"{name} will stay stopped on {address} when that {state} host returns"
+    print_result(method, True, text, as_json)
 
 
-def _other_copies(where: Server, target: str) -> str:
-    others = _hosts(server.ask(where, "get_process_facts", target), "RUNNING")
+def _unknown_copies(facts: Facts) -> str:
+    unknown = _hosts_in_states(facts, "UNKNOWN")
+    return f", but its state on {all_hosts.names(unknown)} is unknown" if unknown else ""
+
+
+def _other_copies(supervisord: Server, target: str) -> str:
+    others = _hosts_in_states(server.ask(supervisord, "get_process_facts", target), "RUNNING")
     return f"; it keeps running on {all_hosts.names(others)}" if others else ""
 
 
-def _host_state(where: Server, address: str) -> str:
-    return str(server.ask(where, "get_address_info", address)["statename"])
+def _host_state(supervisord: Server, address: str) -> str:
+    return str(server.ask(supervisord, "get_address_info", address)["statename"])
 
 
 def restart(
@@ -254,27 +276,27 @@ def restart(
     if rolling is not None and (strategy or extra_args):
         raise typer.BadParameter("--rolling cannot be combined with --strategy or --args")
     if is_own_agent(name) and address is None and not (strategy or extra_args):
-        carry_out("restart", conf, wait=not no_wait, as_json=as_json)
+        control_agent("restart", conf, wait=not no_wait, as_json=as_json)
         return
     namespec = as_namespec(name)
-    with _connected(conf, name, address) as where:
+    with _connected(conf, name, address) as supervisord:
         if rolling is None:
-            target = _target(where, name, _process_option(address, extra_args))
+            target = _resolve_target(supervisord, name, _process_option(address, extra_args))
             if address is None:
-                _check_stop_order(where, name, target)
-            method, params = _call("restart", target, strategy, extra_args, address)
+                _check_stop_order(supervisord, name, target)
+            method, params = _select_method("restart", target, strategy, extra_args, address)
         else:
             method = "rolling_restart"
             params = [namespec, rolling]
-        _send(where, name, method, params, wait=not no_wait, as_json=as_json)
+        _send(supervisord, name, method, params, wait=not no_wait, as_json=as_json)
         may_have_idle_hosts = not no_wait and address is None
         if may_have_idle_hosts and not any(
-            r["managed"] for r in server.ask(where, _RULES, namespec)
+            r["managed"] for r in server.ask(supervisord, _GET_RULES_METHOD, namespec)
         ):
-            _note_idle_hosts(name, server.ask(where, "get_process_facts", namespec))
-    on = _on(address)
-    text = requested(f"restart of {name}{on}") if no_wait else f"{name} is restarted{on}"
-    confirm(method, True, text, as_json)
+            _note_idle_hosts(name, server.ask(supervisord, "get_process_facts", namespec))
+    on_host = _on_host_suffix(address)
+    text = requested(f"restart of {name}{on_host}") if no_wait else f"{name} is restarted{on_host}"
+    print_result(method, True, text, as_json)
 
 
 def move(
@@ -293,11 +315,11 @@ def move(
     HOST, it starts on another host that its rule allows, and the command exits with status 1. A
     moved program still fails over according to its rule.
     """
-    with _connected(conf, name, host) as where:
+    with _connected(conf, name, host) as supervisord:
         params = [as_namespec(name), host]
-        _send(where, name, "move_process", params, wait=not no_wait, as_json=as_json)
+        _send(supervisord, name, "move_process", params, wait=not no_wait, as_json=as_json)
     text = requested(f"move of {name} to {host}") if no_wait else f"{name} is running on {host}"
-    confirm("move_process", True, text, as_json)
+    print_result("move_process", True, text, as_json)
 
 
 def _connected(conf: str | None, name: str, host: str | None) -> AbstractContextManager[Server]:
@@ -305,26 +327,44 @@ def _connected(conf: str | None, name: str, host: str | None) -> AbstractContext
 
 
 def _send(
-    where: Server, name: str, method: str, params: Sequence[object], *, wait: bool, as_json: bool
+    supervisord: Server,
+    name: str,
+    method: str,
+    params: Sequence[object],
+    *,
+    wait: bool,
+    as_json: bool,
 ) -> None:
-    """Call a method, and show the progress of the plans that concern a name."""
-    order(where, method, params, concerns=partial(plan_concerns, name), wait=wait, as_json=as_json)
+    """Call an RPC method, and show the progress of the plans that affect `name`."""
+    send_command(
+        supervisord,
+        method,
+        params,
+        plan_filter=partial(plan_involves, name),
+        wait=wait,
+        as_json=as_json,
+    )
 
 
-def _on(address: str | None) -> str:
+def _on_host_suffix(address: str | None) -> str:
     return "" if address is None else f" on {address}"
 
 
 def _process_option(address: str | None, extra_args: str) -> str:
-    """Return an option in use that applies only to processes, or ''."""
-    return "--address" if address is not None else "--args" if extra_args else ""
+    """Return `--address` or `--args` if it was given, or ''. Both apply only to processes."""
+    if address is not None:
+        return "--address"
+    return "--args" if extra_args else ""
 
 
-def _check_stop_order(where: Server, name: str, target: str) -> None:
+def _check_stop_order(supervisord: Server, name: str, target: str) -> None:
     """Reject the restart of an application if it would ignore the stop order of its rules."""
     if is_process(name) or not is_process(target):
         return
-    if len({rule["stop_sequence"] for rule in server.ask(where, _RULES, target)}) > 1:
+    if (
+        len({rule["stop_sequence"] for rule in server.ask(supervisord, _GET_RULES_METHOD, target)})
+        > 1
+    ):
         raise CommandError(
             f"the rules give {name} a stop order but no start order, so it was not restarted",
             f"run 'supvisors stop {name}' and 'supvisors start {name}', or restart '{name}:*' to "
@@ -332,16 +372,16 @@ def _check_stop_order(where: Server, name: str, target: str) -> None:
         )
 
 
-def _target(where: Server, name: str, process_option: str) -> str:
+def _resolve_target(supervisord: Server, name: str, process_option: str) -> str:
     """Resolve the name for a start or restart, or for a stop on one host.
 
     Args:
         process_option: an option in use that applies only to processes, or ''.
     """
-    target = resolve(where, name)
+    target = resolve(supervisord, name)
     if not process_option or is_process(target):
         return target
-    processes = expand(where, name)
+    processes = expand(supervisord, name)
     if len(processes) > 1:
         raise typer.BadParameter(
             f"{process_option} applies to processes, and {name} is an application with a start "
@@ -350,11 +390,11 @@ def _target(where: Server, name: str, process_option: str) -> str:
     return processes[0]
 
 
-def _call(
-    verb: str, target: str, strategy: str, extra_args: str, address: str | None
+def _select_method(
+    action: str, target: str, strategy: str, extra_args: str, address: str | None
 ) -> tuple[str, Sequence[object]]:
     """Return the method and the parameters for a start or restart."""
-    on_host, of_process, of_application = _METHODS[verb]
+    on_host, of_process, of_application = _METHODS[action]
     if address is not None:
         return on_host, [target, address, extra_args]
     if is_process(target):

@@ -1,11 +1,11 @@
-"""`supvisors debug`: information for bug reports."""
+"""`supvisors debug`: collects information for bug reports."""
 
 from __future__ import annotations
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 
 debug = typer.Typer(add_completion=False, rich_markup_mode=None, no_args_is_help=True)
@@ -25,5 +25,5 @@ def dump(conf: ConfOption = None) -> None:
     to a bug report, so that the decision can be reproduced.
     """
     text = server.call(conf, "get_dump")
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         print(text, end="")

@@ -5,11 +5,13 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import CommandError, complain
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import print_error
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 
 #: The agent responds within 50 s, even if a host fails during the change.
 TIMEOUT_S: Final = 60.0
@@ -25,9 +27,9 @@ def promote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     In NATS mode, first give the host the permissions of a director. Generate the users with
     'supvisors keys nats --director HOST', and reload the NATS servers.
     """
-    where = server.find_server(conf)
-    done = server.ask(where, "promote", address, timeout_s=TIMEOUT_S)
-    confirm("promote", done, f"{address} is now a director", as_json)
+    supervisord = server.find_server(conf)
+    done = server.ask(supervisord, "promote", address, timeout_s=TIMEOUT_S)
+    print_result("promote", done, f"{address} is now a director", as_json)
 
 
 def demote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
@@ -38,25 +40,25 @@ def demote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
 
     In NATS mode, generate the users again afterwards, to revoke the permissions of a director.
     """
-    where = server.find_server(conf)
-    before = server.ask(where, "get_status").get("cluster", {})
-    done = server.ask(where, "demote", address, timeout_s=TIMEOUT_S)
+    supervisord = server.find_server(conf)
+    before = server.ask(supervisord, "get_status").get("cluster", {})
+    done = server.ask(supervisord, "demote", address, timeout_s=TIMEOUT_S)
     if before["host"] == address:
-        _wait_for_own_restart(where, address)
-    confirm("demote", done, f"{address} is now a member", as_json)
+        _wait_for_own_restart(supervisord, address)
+    print_result("demote", done, f"{address} is now a member", as_json)
     if before.get("topology") == "hub" and not as_json:
-        complain(
+        print_error(
             f"the NATS user of {address} may still have the permissions of a director. Hint: "
             "generate the users with 'supvisors keys nats' on a director, and reload the servers"
         )
 
 
-def _wait_for_own_restart(where: server.Server, address: str) -> None:
+def _wait_for_own_restart(supervisord: Server, address: str) -> None:
     """Wait until this host's agent is back as a member, and the cluster has a master."""
     deadline_s = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline_s:
         try:
-            status = server.ask(where, "get_status")
+            status = server.ask(supervisord, "get_status")
         except CommandError:  # the agent is restarting
             pass
         else:

@@ -1,7 +1,7 @@
-"""`supvisors events`: what the event port publishes, as it is published.
+"""`supvisors events`: prints the messages of the event port as they are published.
 
-Invariants: only the headers asked for are shown, although ZeroMQ filters by prefix. Each line
-is flushed before the next message is received.
+ZeroMQ matches subscriptions by prefix, so the headers are compared again here, and only the
+requested kinds are shown. Each line is flushed before the next message is received.
 """
 
 from __future__ import annotations
@@ -22,23 +22,23 @@ from rich.text import Text
 from zmq.utils.monitor import recv_monitor_message
 
 from supvisors.cli.commands.history import InterleavedHistory
-from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.event_port import (
     HostOption,
     KeyOption,
     PortOption,
     SecondsOption,
     ServerKeyOption,
-    curve_of,
-    port_of,
-    tell,
+    configured_event_port,
+    curve_keys_of,
+    print_notice,
 )
-from supvisors.cli.errors import CommandError, until_reader_leaves
+from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote.names import as_namespec
 from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.event_history import Emit as EmitPast
-from supvisors.cli.show.event_history import EventQuery, show_past
+from supvisors.cli.show.event_history import EventQuery, show_history
 from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.cli.show.missed import MissedEvents
 from supvisors.cli.show.show import clock_text, line
@@ -51,6 +51,7 @@ from supvisors.cli.show.streaming import (
 )
 from supvisors.cli.show.tables import date_text
 from supvisors.client import Curve
+from supvisors.client.errors import CommandError
 from supvisors.client.event_filter import EventFilter, as_set
 from supvisors.config import EVENT_HOST
 from supvisors.model import Body
@@ -59,14 +60,14 @@ from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS, WireError, body_as_dict, decode, header_of
 from supvisors.wire.sync.outputs import Event, Status
 
-#: Messages that wait while standard output is slow; what comes after is lost.
+#: The number of messages that are buffered while standard output is slow. Further ones are dropped.
 QUEUE_LENGTH: Final = 100_000
-#: The loop turns at least this often.
+#: The longest time that one poll may block.
 POLL_TIMEOUT_S: Final = 60.0
-#: A restarted agent is found again within this time.
+#: The interval between attempts to reconnect, for example after the agent has restarted.
 RECONNECT_MS: Final = 100
-#: So many ends of a connection, before anything was heard, are no restart of an agent.
-CUTS_MIN: Final = 3
+#: A restart of the agent cannot explain this many disconnections before the first message.
+FLAPPING_DISCONNECTS_MIN: Final = 3
 
 Emit = Callable[[Body], None]
 
@@ -119,17 +120,17 @@ def events(
     closed. If the command cannot connect to the event port, it prints the reason and exits with
     status 1.
     """
-    chosen = _chosen(headers or [])
+    chosen = _parse_headers(headers or [])
     process = process and [as_namespec(name) for name in process]
     deadline = None if seconds is None else time.monotonic() + seconds
-    event_port = port or port_of(conf)
-    curve = curve_of(server_key, key)
+    event_port = port or configured_event_port(conf)
+    curve = curve_keys_of(server_key, key)
     if since is not None:
-        past = EventQuery(
+        query = EventQuery(
             host=host,
             port=event_port,
             curve=curve,
-            headers=_with_events(chosen, follow=follow),
+            headers=_headers_for_since(chosen, follow=follow),
             since=as_since(since),
             application=application,
             process=process,
@@ -138,75 +139,78 @@ def events(
             count=count,
             seconds=seconds,
         )
-        is_ours = host == EVENT_HOST and not (headers or port)
-        if as_json or follow or count or not is_ours:
-            return show_past(past, _print_json_of if as_json else _line_printer_of_past())
+        is_default_query = host == EVENT_HOST and not (headers or port)
+        if as_json or follow or count or not is_default_query:
+            return show_history(query, _print_past_json if as_json else _past_line_printer())
         about = [*(application or ()), *(process or ()), *(address or ())]
-        return _show_all_past(past, conf, about)
+        return _show_past_with_history(query, conf, about)
     event_filter = EventFilter(
         applications=as_set(application), processes=as_set(process), addresses=as_set(address)
     )
     emit = _print_json if as_json else _line_printer()
-    hearing = EventPortProbe(host, event_port, curve)
-    was_asked = True
+    probe = EventPortProbe(host, event_port, curve)
+    was_interrupted = True
     with (
         interruptible(signal.SIGINT, signal.SIGTERM) as interrupt,
-        until_reader_leaves(),
-        _subscribed(host, event_port, curve, chosen, event_filter) as feed,
+        suppress_broken_pipe(),
+        _subscribed(host, event_port, curve, chosen, event_filter) as subscription,
     ):
-        was_asked = _listen(feed, hearing, emit, interrupt, count, deadline)
-        # a connection that is cut again and again may be up at this very moment
-        signs = (hearing.is_there, feed.line.is_up())
-        hearing.is_there = all(signs) if feed.line.is_cut() else any(signs)
-    return hearing.status(was_asked_to_end=was_asked)
+        was_interrupted = _listen(subscription, probe, emit, interrupt, count, deadline)
+        # A connection that is dropped repeatedly may be up by chance, so require both signs in that
+        # case.
+        signs = (probe.is_reachable, subscription.monitor.is_up())
+        probe.is_reachable = all(signs) if subscription.monitor.is_flapping() else any(signs)
+    return probe.status(was_interrupted=was_interrupted)
 
 
 @dataclass(frozen=True)
-class _Feed:
-    """A subscription.
+class _Subscription:
+    """A subscription to the event port.
 
     Attributes:
-        headers: first frames of the messages to show.
-        event_filter: what else decides which ones.
-        line: the connection to the publisher.
+        address: `HOST:PORT`, for messages.
+        headers: the headers (first frames) of the messages to show.
+        event_filter: selects messages by application, process and host.
+        monitor: tracks the state of the connection to the publisher.
     """
 
     address: str
     headers: frozenset[bytes]
     event_filter: EventFilter
     socket: zmq.Socket[bytes]
-    line: _Line
+    monitor: _ConnectionMonitor
 
 
-class _Line:
-    """The connection of a socket, as its monitor tells of it."""
+class _ConnectionMonitor:
+    """Tracks the connection state of a ZeroMQ socket through its monitor socket."""
 
     def __init__(self, socket: zmq.Socket[bytes]) -> None:
         events = zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_DISCONNECTED
         self._socket = socket
         self._monitor = socket.get_monitor_socket(events)
         self._is_up = False
-        self._ends = 0
+        self._disconnect_count = 0
 
     def is_up(self) -> bool:
-        """Tell whether it was let in, and has not ended since."""
+        """Return whether the handshake has succeeded and the connection is still open."""
         while self._monitor.poll(0):
             event = recv_monitor_message(self._monitor)["event"]
-            self._ends += self._is_up and event == zmq.EVENT_DISCONNECTED
+            if self._is_up and event == zmq.EVENT_DISCONNECTED:
+                self._disconnect_count += 1
             self._is_up = event == zmq.EVENT_HANDSHAKE_SUCCEEDED
         return self._is_up
 
-    def is_cut(self) -> bool:
-        """Tell whether it ends again and again, after it was let in."""
+    def is_flapping(self) -> bool:
+        """Return whether the connection was repeatedly closed after a successful handshake."""
         self.is_up()
-        return self._ends >= CUTS_MIN
+        return self._disconnect_count >= FLAPPING_DISCONNECTS_MIN
 
     def close(self) -> None:
         self._socket.disable_monitor()
         self._monitor.close()
 
 
-def _chosen(headers: Sequence[str]) -> frozenset[bytes]:
+def _parse_headers(headers: Sequence[str]) -> frozenset[bytes]:
     unknown = [header for header in headers if header not in HEADERS]
     if unknown:
         raise typer.BadParameter(
@@ -218,7 +222,7 @@ def _chosen(headers: Sequence[str]) -> frozenset[bytes]:
 @contextmanager
 def _subscribed(
     host: str, port: int, curve: Curve | None, headers: frozenset[bytes], event_filter: EventFilter
-) -> Iterator[_Feed]:
+) -> Iterator[_Subscription]:
     address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     context = zmq.Context()
     socket = context.socket(zmq.SUB)
@@ -228,12 +232,12 @@ def _subscribed(
     socket.setsockopt(zmq.IPV6, 1)
     for header in headers:
         socket.subscribe(header)
-    connection = _Line(socket)
+    connection = _ConnectionMonitor(socket)
     try:
         if curve is not None:
             curve.apply(socket)
         socket.connect(f"tcp://{address}")
-        yield _Feed(address, headers, event_filter, socket, connection)
+        yield _Subscription(address, headers, event_filter, socket, connection)
     except ValueError as error:
         raise CommandError(str(error), "correct --key or --server-key") from error
     except zmq.ZMQError as error:
@@ -245,74 +249,75 @@ def _subscribed(
 
 
 def _listen(
-    feed: _Feed,
-    hearing: EventPortProbe,
+    subscription: _Subscription,
+    probe: EventPortProbe,
     emit: Emit,
     interrupt: Interrupt,
     count: int | None,
     deadline: float | None,
 ) -> bool:
-    """Show messages until one of the ends that `events` documents.
+    """Print messages until `count` or `deadline` is reached, or the command is interrupted.
 
     Returns:
-        Whether it was asked to end, and did not do so by itself.
+        True if a signal or a closed output pipe ended the loop.
     """
     stdout = sys.stdout.fileno()
     poller = zmq.Poller()
-    poller.register(feed.socket, zmq.POLLIN)
+    poller.register(subscription.socket, zmq.POLLIN)
     poller.register(interrupt, zmq.POLLIN)
-    poller.register(stdout, zmq.POLLERR)  # the reader of a pipe may leave while all is quiet
+    poller.register(stdout, zmq.POLLERR)  # detects a closed pipe even when nothing is printed
     hint_time = time.monotonic() + HINT_DELAY_S
     shown = 0
     malformed = itertools.count(1)
-    watch = MissedEvents(feed.socket.subscribe, feed.event_filter.takes)
+    watch = MissedEvents(subscription.socket.subscribe, subscription.event_filter.matches)
     while count is None or shown < count:
         now = time.monotonic()
         if deadline is not None and now >= deadline:
             break
         if now >= hint_time:
-            _hint(feed, hearing)
+            _explain_silence(subscription, probe)
             hint_time = math.inf
         wait_s = min(POLL_TIMEOUT_S, min(hint_time, deadline or math.inf) - now)
         ready = dict(poller.poll(math.ceil(wait_s * 1000)))
         if stdout in ready or interrupt.fileno() in ready:
             return True
-        if feed.socket not in ready:
+        if subscription.socket not in ready:
             continue
         hint_time = math.inf
-        hearing.is_there = True
-        frames = feed.socket.recv_multipart()
-        if watch.take(frames) or frames[0] not in feed.headers:
+        probe.is_reachable = True
+        frames = subscription.socket.recv_multipart()
+        if watch.consume(frames) or frames[0] not in subscription.headers:
             continue
-        body = _body_of(feed, frames, malformed)
-        if body is not None:
+        if (body := _decode_and_filter(subscription, frames, malformed)) is not None:
             emit(body)
             shown += 1
     return False
 
 
-def _body_of(feed: _Feed, frames: list[bytes], malformed: Iterator[int]) -> Body | None:
+def _decode_and_filter(
+    subscription: _Subscription, frames: list[bytes], malformed: Iterator[int]
+) -> Body | None:
     try:
         body = decode(frames)
     except WireError as error:
-        tell(f"skipped malformed message number {next(malformed)}: {error}")
+        print_notice(f"skipped malformed message number {next(malformed)}: {error}")
         return None
-    return body if feed.event_filter.takes(Status(body, None, 0)) else None
+    return body if subscription.event_filter.matches(Status(body, None, 0)) else None
 
 
-def _hint(feed: _Feed, hearing: EventPortProbe) -> None:
-    """Tell what may be the matter after a time without any message."""
-    if feed.line.is_cut():
-        hearing.was_cut()
-    elif feed.line.is_up():
-        tell(f"connected to {feed.address}; no matching event has arrived yet")
+def _explain_silence(subscription: _Subscription, probe: EventPortProbe) -> None:
+    """Print the likely reason why no message has arrived yet."""
+    if subscription.monitor.is_flapping():
+        probe.report_disconnects()
+    elif subscription.monitor.is_up():
+        print_notice(f"connected to {subscription.address}; no matching event has arrived yet")
     else:
-        hearing.look()
+        probe.diagnose()
 
 
 def _print_json(body: Body) -> None:
     message = {"header": header_of(body), "body": body_as_dict(body)}
-    # whatever the locale is, JSON is UTF-8
+    # JSON is always UTF-8, regardless of the locale.
     sys.stdout.buffer.write(json_text(message).encode() + b"\n")
     sys.stdout.buffer.flush()
 
@@ -322,12 +327,12 @@ def _line_printer() -> Emit:
     return lambda body: console.print(line(body, clock_text()))
 
 
-def _print_json_of(notification: Status | Event) -> None:
+def _print_past_json(notification: Status | Event) -> None:
     _print_json(notification.body)
 
 
-def _line_printer_of_past() -> EmitPast:
-    """Return what prints a line with the date of its publication."""
+def _past_line_printer() -> EmitPast:
+    """Return a function that prints a past event with the date and time of its publication."""
     console = EventConsole()
 
     def emit(notification: Status | Event) -> None:
@@ -336,22 +341,24 @@ def _line_printer_of_past() -> EmitPast:
     return emit
 
 
-def _show_all_past(past: EventQuery, conf: str | None, about: Sequence[str]) -> int:
-    """Show what programs did, and between it what happened to hosts and by masters."""
+def _show_past_with_history(query: EventQuery, conf: str | None, about: Sequence[str]) -> int:
+    """Print past process events, interleaved with the entries of the cluster history."""
     console = EventConsole()
-    between = InterleavedHistory(conf, past.since, lambda text: console.print(Text(text)), about)
+    history_printer = InterleavedHistory(
+        conf, query.since, lambda text: console.print(Text(text)), about
+    )
 
     def emit(notification: Status | Event) -> None:
-        between.before(notification.t)
+        history_printer.before(notification.t)
         console.print(line(notification.body, date_text(notification.t)))
 
-    status = show_past(past, emit)
-    with until_reader_leaves():
-        between.before(math.inf)
+    status = show_history(query, emit)
+    with suppress_broken_pipe():
+        history_printer.before(math.inf)
     return status
 
 
-def _with_events(chosen: frozenset[bytes], *, follow: bool) -> tuple[str, ...]:
+def _headers_for_since(chosen: frozenset[bytes], *, follow: bool) -> tuple[str, ...]:
     headers = tuple(header for header in HEADERS if header.encode() in chosen)
     if PROCESS_EVENT_HEADER not in headers:
         raise typer.BadParameter(

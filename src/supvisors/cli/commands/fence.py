@@ -1,10 +1,10 @@
-"""`supvisors fence`, `unfence` and `absent`: who is shut out, and who is not there."""
+"""`supvisors fence`, `unfence` and `absent`: isolate a host, or mark it as switched off."""
 
 from __future__ import annotations
 
-from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption
 from supvisors.cli.remote.targets import connected
 
@@ -18,9 +18,11 @@ def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOptio
 
     Run this command on any host except the one that you want to fence.
     """
-    with connected(conf, hosts=[address]) as where:
-        done = server.ask(where, "fence", address)
-    confirm("fence", done, f"{address} is fenced, until 'supvisors unfence {address}'", as_json)
+    with connected(conf, hosts=[address]) as supervisord:
+        done = server.ask(supervisord, "fence", address)
+    print_result(
+        "fence", done, f"{address} is fenced, until 'supvisors unfence {address}'", as_json
+    )
 
 
 def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
@@ -29,10 +31,10 @@ def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     Run this command on any host except the fenced one. If the two sides of a network partition have
     fenced each other, run it once on each side.
     """
-    with connected(conf, hosts=[address]) as where:
-        done = server.ask(where, "unfence", address)
+    with connected(conf, hosts=[address]) as supervisord:
+        done = server.ask(supervisord, "unfence", address)
     text = f"{address} is no longer fenced, and will rejoin with its next heartbeat"
-    confirm("unfence", done, text, as_json)
+    print_result("unfence", done, text, as_json)
 
 
 def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
@@ -44,10 +46,10 @@ def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     A host marks itself as absent when its supervisord shuts down cleanly. Use this command for a
     host that went down without doing so, and is shown as SILENT.
     """
-    with connected(conf, hosts=[address]) as where:
-        done = server.ask(where, "absent", address)
+    with connected(conf, hosts=[address]) as supervisord:
+        done = server.ask(supervisord, "absent", address)
     text = (
         f"{address} is marked as absent, and does not count for the quorum (the hosts needed to "
         "elect a master) until it returns"
     )
-    confirm("absent", done, text, as_json)
+    print_result("absent", done, text, as_json)

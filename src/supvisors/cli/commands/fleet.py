@@ -1,7 +1,7 @@
-"""`supvisors cluster reread`, `update`, `versions` and `check`: one question to every host.
+"""`supvisors cluster reread`, `update`, `versions` and `check`, which run on every host.
 
-Invariants: an update shows what it would do on all hosts, and does nothing unless all have
-answered. The exit status is 1 when a host has no answer.
+An update first shows the pending changes of all hosts, and changes nothing unless all of them have
+responded. The exit status is 1 if a host does not respond.
 """
 
 from __future__ import annotations
@@ -12,14 +12,15 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
-from supvisors.cli.remote.all_hosts import HostAnswers
+from supvisors.cli.remote.all_hosts import HostResponses
 from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.remote.rolling_update import has_changes, roll
+from supvisors.cli.remote.rolling_update import has_changes, update_in_batches
 from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.cli.show.tables import open_console, print_table
+from supvisors.client.errors import CommandError
 from supvisors.shared.plain_text import printable
 
 OnlyArgument = Annotated[
@@ -47,9 +48,11 @@ def reread(
     Each supervisord reads its configuration files, as with 'supervisorctl reread', and reports the
     groups that were added, changed or removed. No program is started or stopped.
     """
-    where = server.find_server(conf)
-    answers = all_hosts.ask_all(where, "reread_configuration", only or (), without or ())
-    return _show(answers, as_json, _print_readings)
+    supervisord = server.find_server(conf)
+    responses = all_hosts.call_all_hosts(
+        supervisord, "reread_configuration", only or (), without or ()
+    )
+    return _show(responses, as_json, _print_pending_changes)
 
 
 def update(
@@ -91,39 +94,43 @@ def update(
     update. If you repeat the command, it continues with the remaining hosts only when the updated
     ones are healthy.
     """
-    where = server.find_server(conf)
-    answers = all_hosts.ask_all(where, "reread_configuration", only or (), without or ())
-    pending = [name for name, reading in answers.results.items() if has_changes(reading)]
+    supervisord = server.find_server(conf)
+    responses = all_hosts.call_all_hosts(
+        supervisord, "reread_configuration", only or (), without or ()
+    )
+    pending = [name for name, reading in responses.results.items() if has_changes(reading)]
     outcomes: dict[str, str] = {}
     if not as_json:
-        _show(answers, as_json, _print_readings)
+        _show(responses, as_json, _print_pending_changes)
     try:
-        if answers.problems:
+        if responses.problems:
             raise CommandError(
-                f"nothing was updated due to errors on {all_hosts.names(list(answers.problems))}",
-                f"fix them, or skip a host with --without {next(iter(answers.problems))}",
+                f"nothing was updated due to errors on {all_hosts.names(list(responses.problems))}",
+                f"fix them, or skip a host with --without {next(iter(responses.problems))}",
             )
         if pending and not yes:
             if as_json:
                 raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
-            ask_user(f"Removed and changed groups will be stopped on {_hosts(len(pending))}.")
-        for name, failure in roll(
-            where,
-            answers.results,
+            ask_user(
+                f"Removed and changed groups will be stopped on {_host_count_text(len(pending))}."
+            )
+        for name, failure in update_in_batches(
+            supervisord,
+            responses.results,
             at_a_time=rolling,
             timeout_s=timeout_s,
             healthy_time_s=healthy_time_s,
         ):
             outcomes[name] = failure
             if not as_json:
-                with until_reader_leaves():
+                with suppress_broken_pipe():
                     print(printable(f"{name}: {f'failed: {failure}' if failure else 'updated'}"))
     finally:
         left = [name for name in pending if name not in outcomes]
         failed = {name: failure for name, failure in outcomes.items() if failure}
         if as_json:
             updated = [name for name in outcomes if name not in failed]
-            _print_json({**answers.as_json(), "updated": updated, "failed": failed, "left": left})
+            _print_json({**responses.as_json(), "updated": updated, "failed": failed, "left": left})
     if failed:
         rest = f", and was not started on {all_hosts.names(left)}" if left else ""
         problem = f"the update failed on {all_hosts.names(list(failed))}{rest}"
@@ -145,8 +152,10 @@ def versions(
     not affect your programs. A new plugin is loaded only when supervisord is restarted; a reload is
     not enough.
     """
-    answers = all_hosts.ask_all(server.find_server(conf), "get_versions", only or (), without or ())
-    return _show(answers, as_json, _print_versions)
+    responses = all_hosts.call_all_hosts(
+        server.find_server(conf), "get_versions", only or (), without or ()
+    )
+    return _show(responses, as_json, _print_versions)
 
 
 def check(
@@ -160,35 +169,37 @@ def check(
     Each host checks its own configuration, without affecting the running programs. The exit status
     is 0 if all hosts respond and none reports an error.
     """
-    where = server.find_server(conf)
-    answers = all_hosts.ask_all(where, "check_configuration", only or (), without or ())
-    status = _show(answers, as_json, _print_checks)
-    return status if all(result["ok"] for result in answers.results.values()) else FAILURE
+    supervisord = server.find_server(conf)
+    responses = all_hosts.call_all_hosts(
+        supervisord, "check_configuration", only or (), without or ()
+    )
+    status = _show(responses, as_json, _print_checks)
+    return status if all(result["ok"] for result in responses.results.values()) else FAILURE
 
 
-def _show(answers: HostAnswers, as_json: bool, show: Callable[[dict[str, Any]], None]) -> int:
+def _show(responses: HostResponses, as_json: bool, show: Callable[[dict[str, Any]], None]) -> int:
     if as_json:
-        _print_json(answers.as_json())
+        _print_json(responses.as_json())
     else:
-        with until_reader_leaves():
-            show(answers.results)
-            all_hosts.print_missing(answers)
-    return FAILURE if answers.problems else SUCCESS
+        with suppress_broken_pipe():
+            show(responses.results)
+            all_hosts.print_missing(responses)
+    return FAILURE if responses.problems else SUCCESS
 
 
 def _print_json(body: dict[str, object]) -> None:
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         print(json.dumps(body))
 
 
-def _print_readings(results: dict[str, Any]) -> None:
-    all_hosts.print_grouped({name: _reading_lines(read) for name, read in results.items()})
+def _print_pending_changes(results: dict[str, Any]) -> None:
+    all_hosts.print_grouped({name: _change_lines(changes) for name, changes in results.items()})
 
 
-def _reading_lines(read: Any) -> Iterator[str]:
-    lines = [f"{kind}: {', '.join(read[kind])}" for kind in _KINDS if read[kind]]
+def _change_lines(changes: Any) -> Iterator[str]:
+    lines = [f"{kind}: {', '.join(changes[kind])}" for kind in _KINDS if changes[kind]]
     yield from lines or ["no group to update"]
-    yield from read["notes"]
+    yield from changes["notes"]
 
 
 def _print_checks(results: dict[str, Any]) -> None:
@@ -202,19 +213,19 @@ def _check_lines(found: Any) -> Iterator[str]:
 
 
 def _print_versions(results: dict[str, Any]) -> None:
-    groups = all_hosts.grouped({name: _version_cells(said) for name, said in results.items()})
+    groups = all_hosts.grouped({name: _version_cells(result) for name, result in results.items()})
     rows = [(*cells, all_hosts.names(hosts)) for cells, hosts in groups.items()]
     print_table(open_console(), _TITLES, rows, is_first=True)
 
 
-def _version_cells(said: Any) -> tuple[str, ...]:
-    supervisord = said["supervisord"] or "?"
-    installed = said["supervisor_package"]
+def _version_cells(result: Any) -> tuple[str, ...]:
+    supervisord = result["supervisord"] or "?"
+    installed = result["supervisor_package"]
     if installed not in ("", supervisord):
         supervisord += f" ({installed} installed)"
-    ours = (said["package"] or "?", said["agent"], said["plugin"])
-    return (*ours, supervisord, said["python"] or "?", said["restart"] or "-")
+    ours = (result["package"] or "?", result["agent"], result["plugin"])
+    return (*ours, supervisord, result["python"] or "?", result["restart"] or "-")
 
 
-def _hosts(count: int) -> str:
+def _host_count_text(count: int) -> str:
     return f"{count} host{'' if count == 1 else 's'}"

@@ -1,4 +1,4 @@
-"""`supvisors history`: what happened to the system, one line for each entry."""
+"""`supvisors history`: prints the cluster history, one line for each entry."""
 
 from __future__ import annotations
 
@@ -11,19 +11,20 @@ from typing import Annotated, Any
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.event_port import tell
-from supvisors.cli.errors import CommandError, until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.event_port import print_notice
+from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
     FilterArgument,
     JsonOption,
     as_namespec,
     check_names,
-    is_named,
+    is_mentioned,
 )
 from supvisors.cli.show.streaming import as_since
 from supvisors.cli.show.tables import date_text
+from supvisors.client.errors import CommandError
 from supvisors.shared.plain_text import json_text, printable
 
 
@@ -45,11 +46,11 @@ def history(
     hosts, master elections, plans, conflicts and operator commands. To include the state changes of
     programs, use 'supvisors events --since 8h'.
     """
-    entries = server.call(conf, "get_history", _seconds(as_since(since)))
+    entries = server.call(conf, "get_history", _age_s(as_since(since)))
     found = _mentioning(names or (), entries)
     if names and not found:  # a name that is in the history need not exist any more
         check_names(server.call(conf, "get_status"), either=names)
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         if as_json:
             print(json_text(found, indent=2))
             return
@@ -66,25 +67,26 @@ def _mentioning(names: Collection[str], entries: list[Any]) -> list[Any]:
         entry
         for entry in entries
         if not subjects
-        or any(is_named(name, (entry["who"], entry["what"], entry["why"])) for name in subjects)
+        or any(is_mentioned(name, (entry["who"], entry["what"], entry["why"])) for name in subjects)
     ]
 
 
 def line(entry: Mapping[str, Any]) -> str:
-    """Return an entry as a line, with the date by the clock and the zone of this host."""
+    """Format a history entry as one line, with its timestamp in the local time zone."""
     who = f"{entry['who']}: " if entry["who"] else ""
     why = f" ({entry['why']})" if entry["why"] else ""
     return printable(f"{date_text(entry['date_ms'])}  {who}{entry['what']}{why}")
 
 
 class InterleavedHistory:
-    """The entries since a time, to be printed between process events.
+    """Prints history entries between the process events of `supvisors events --since`.
 
     Args:
-        conf: of the supervisord whose agent is asked.
+        conf: the configuration of the supervisord to query, or None for the default.
+        since: the start of the period, as a point in time or an age.
         write: prints a line.
-        about: applications, processes and addresses: only what names one of them is printed; all,
-            when there is none.
+        about: names of applications, processes and hosts. If there are any, only the entries that
+            mention one of them are printed.
     """
 
     def __init__(
@@ -97,19 +99,19 @@ class InterleavedHistory:
         self._write = write
         self._entries: deque[Mapping[str, Any]] = deque()
         try:
-            self._entries += _mentioning(about, server.call(conf, "get_history", _seconds(since)))
+            self._entries += _mentioning(about, server.call(conf, "get_history", _age_s(since)))
         except CommandError as error:
-            tell(
+            print_notice(
                 f"showing only process events, because the cluster history is unavailable: {error}"
             )
 
     def before(self, t_ms: float) -> None:
-        """Print what happened up to a POSIX time in ms."""
+        """Print the remaining entries up to and including `t_ms`, a POSIX time in milliseconds."""
         while self._entries and self._entries[0]["date_ms"] <= t_ms:
             self._write(line(self._entries.popleft()))
 
 
-def _seconds(since: datetime | timedelta) -> int:
+def _age_s(since: datetime | timedelta) -> int:
     if isinstance(since, timedelta):
         return math.ceil(since.total_seconds())
     return max(0, math.ceil(time.time() - since.timestamp()))

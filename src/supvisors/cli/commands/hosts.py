@@ -1,6 +1,6 @@
-"""`supvisors drain`, `undrain` and `site`: one host, or all of them.
+"""`supvisors drain` and `undrain`, and the `supvisors cluster` command group.
 
-Invariants: nobody ends a whole site by mistake: the operator is asked, or has said --yes.
+To prevent accidents, restarting or shutting down the cluster requires a confirmation or `--yes`.
 """
 
 from __future__ import annotations
@@ -8,15 +8,15 @@ from __future__ import annotations
 import typer
 
 from supvisors.cli.commands import backup, directors, fleet, roster
-from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm, order, requested
+from supvisors.cli.remote.invoke import print_result, requested, send_command
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
 from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.question import YesOption, ask_user
 
 cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
-for _verb in (
+for _subcommand in (
     roster.add,
     roster.remove,
     roster.replace,
@@ -25,12 +25,14 @@ for _verb in (
     roster.leave,
     directors.promote,
     directors.demote,
+    fleet.reread,
+    fleet.update,
+    fleet.versions,
+    fleet.check,
+    backup.backup,
+    backup.restore,
 ):
-    cluster.command()(_verb)
-for _asks in (fleet.reread, fleet.update, fleet.versions, fleet.check):
-    cluster.command()(_asks)
-cluster.command()(backup.backup)
-cluster.command()(backup.restore)
+    cluster.command()(_subcommand)
 
 
 def drain(
@@ -50,19 +52,24 @@ def drain(
     Supvisors places no programs on the host until you run 'supvisors undrain HOST', even after a
     restart.
     """
-    with connected(conf, hosts=[address]) as where:
-        result = order(
-            where, "drain", [address], concerns=lambda _: True, wait=not no_wait, as_json=as_json
+    with connected(conf, hosts=[address]) as supervisord:
+        result = send_command(
+            supervisord,
+            "drain",
+            [address],
+            plan_filter=lambda _: True,
+            wait=not no_wait,
+            as_json=as_json,
         )
     done = f"{address} is drained, until 'supvisors undrain {address}'"
-    confirm("drain", result, requested(f"drain of {address}") if no_wait else done, as_json)
+    print_result("drain", result, requested(f"drain of {address}") if no_wait else done, as_json)
 
 
 def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow programs to start on a drained host again."""
-    with connected(conf, hosts=[address]) as where:
-        done = server.ask(where, "undrain", address)
-    confirm("undrain", done, f"{address} is no longer drained", as_json)
+    with connected(conf, hosts=[address]) as supervisord:
+        done = server.ask(supervisord, "undrain", address)
+    print_result("undrain", done, f"{address} is no longer drained", as_json)
 
 
 @cluster.callback()
@@ -75,13 +82,13 @@ def _cluster(ctx: typer.Context) -> None:
 @cluster.command("restart")
 def restart(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Stop all programs in order, then restart supervisord on every host."""
-    _end("restart", "restarted", yes, as_json, conf)
+    _restart_or_shut_down("restart", "restarted", yes, as_json, conf)
 
 
 @cluster.command("shutdown")
 def shutdown(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Stop all programs in order, then shut down supervisord on every host."""
-    _end("shutdown", "shut down", yes, as_json, conf)
+    _restart_or_shut_down("shutdown", "shut down", yes, as_json, conf)
 
 
 @cluster.command("recover")
@@ -97,9 +104,9 @@ def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOptio
     In NATS mode, the command is needed only if all directors are lost. The hosts in this host's
     'directors' option then become the directors.
     """
-    where = server.find_server(conf)
+    supervisord = server.find_server(conf)
     if not yes:
-        hosts = server.ask(where, "get_all_addresses_info")
+        hosts = server.ask(supervisord, "get_all_addresses_info")
         missing = [each["address_name"] for each in hosts if each["statename"] != "RUNNING"]
         ask_user(
             f"The cluster will continue without {', '.join(missing)}. Recent changes may be lost, "
@@ -108,18 +115,20 @@ def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOptio
             else "All hosts are running. If the cluster has no quorum, it will continue with the "
             "newest assignment table that it finds, and recent changes may be lost."
         )
-    result = server.ask(where, "recover_quorum")
+    result = server.ask(supervisord, "recover_quorum")
     text = "the reachable directors are taking over. Hint: see 'supvisors status'"
-    confirm("recover_quorum", result, text, as_json)
+    print_result("recover_quorum", result, text, as_json)
 
 
-def _end(method: str, participle: str, yes: bool, as_json: bool, conf: str | None) -> None:
-    where = server.find_server(conf)
+def _restart_or_shut_down(
+    method: str, participle: str, yes: bool, as_json: bool, conf: str | None
+) -> None:
+    supervisord = server.find_server(conf)
     if not yes:
-        names = [body["address_name"] for body in server.ask(where, "get_all_addresses_info")]
+        names = [body["address_name"] for body in server.ask(supervisord, "get_all_addresses_info")]
         hosts = ", ".join(names)
         ask_user(f"All programs will be stopped, and supervisord will be {participle} on {hosts}.")
-    result = server.ask(where, method)
-    confirm(
+    result = server.ask(supervisord, method)
+    print_result(
         method, result, f"all hosts are being {participle}. Hint: see 'supvisors status'", as_json
     )

@@ -1,6 +1,6 @@
-"""`supvisors page` and `hooks`: the HTTP door of this host.
+"""`supvisors page` and `hooks`, the commands that use this host's HTTP server.
 
-Invariants: a ticket never stands on a command line, where other users could read it.
+The secret in a sign-in link is never passed on a command line, where other users could read it.
 """
 
 from __future__ import annotations
@@ -15,12 +15,13 @@ from typing import Annotated
 import typer
 
 from supvisors.api.roles import CALLER_NAME, Role
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import complain, until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.tables import open_console, print_table
+from supvisors.client.supervisord import WAIT_TIMEOUT_S
 from supvisors.shared.plain_text import json_text
 from supvisors.system.atomic_file import make_directory, write_file
 
@@ -47,14 +48,14 @@ def page(
     user who can open supervisord's unix socket can already run every command.
     """
     link = server.call(conf, "open_session", role.value, user_name())
-    confirm("open_session", link, link, as_json)
+    print_result("open_session", link, link, as_json)
     has_screen = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
     if has_screen and not no_browser and not as_json:
         open_link(link)
 
 
 def user_name() -> str:
-    """Return the name of the person who runs this command, as causes show it."""
+    """Return the name of the user who runs this command, as it is recorded in the history."""
     try:
         name = os.environ.get("SUDO_USER") or pwd.getpwuid(os.getuid()).pw_name
     except KeyError:
@@ -63,7 +64,7 @@ def user_name() -> str:
 
 
 def open_link(link: str) -> None:
-    """Open a link with a secret in a browser, through a file that only this user can read."""
+    """Open a secret link in a browser, through a redirect file that only this user can read."""
     cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
     file = Path(cache, "supvisors", "page.html").absolute()
     redirect = f'<meta http-equiv="refresh" content="0;url={html.escape(link)}">\n'
@@ -71,12 +72,12 @@ def open_link(link: str) -> None:
         make_directory(str(file.parent))
         write_file(str(file), redirect.encode())
     except OSError as error:
-        complain(
+        print_error(
             f"cannot write {file} ({error.strerror}). Hint: open the link in a browser yourself"
         )
         return
     if not webbrowser.open(file.as_uri()):
-        complain("no browser was found. Hint: open the link yourself")
+        print_error("no browser was found. Hint: open the link yourself")
 
 
 @hooks.callback()
@@ -92,7 +93,7 @@ def list_hooks(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     found = server.call(conf, "get_hooks")
     keys = ("target", "waiting", "sent", "failed", "dropped", "problem")
     rows = ((h["name"], ", ".join(h["on"]), *(str(h[key]) for key in keys)) for h in found)
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         if as_json:
             print(json_text(found, indent=2))
         elif found:
@@ -111,5 +112,5 @@ def try_hook(
     conf: ConfOption = None,
 ) -> None:
     """Send a test message through a hook, and report whether it was delivered."""
-    done = server.ask(server.find_server(conf), "test_hook", name, timeout_s=server.WAIT_TIMEOUT_S)
-    confirm("test_hook", done, f"the hook {name} delivered a test message", as_json)
+    done = server.ask(server.find_server(conf), "test_hook", name, timeout_s=WAIT_TIMEOUT_S)
+    print_result("test_hook", done, f"the hook {name} delivered a test message", as_json)

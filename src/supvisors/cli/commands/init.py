@@ -18,20 +18,20 @@ from supvisors.cli.commands.setup_options import (
     ExampleOption,
     NameOption,
     ReloadOption,
-    parse_place,
+    parse_host_port,
 )
-from supvisors.cli.conf import conf_file
-from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.host_setup import EXAMPLE_GROUP, HostSetup
 from supvisors.cli.conf.key_target import KeyTarget
 from supvisors.cli.conf.marked_block import INIT, JOIN
 from supvisors.cli.conf.section import examine_rules
 from supvisors.cli.conf.starter_rules import starter_rules, with_example
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import activate
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.question import YesOption
+from supvisors.client import conf_file
+from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import is_name
 from supvisors.config.settings import UNNAMED
@@ -46,7 +46,7 @@ def init(
     example: ExampleOption = False,
     reload: ReloadOption = False,
     name: NameOption = None,
-    place: Annotated[
+    host_port: Annotated[
         str | None,
         typer.Option(
             "--at",
@@ -73,7 +73,13 @@ def init(
     """
     with redirect_stdout(sys.stderr if as_json else sys.stdout):
         result = _set_up(
-            HostSetup(conf), name, place, example=example, reload=reload, dry_run=dry_run, yes=yes
+            HostSetup(conf),
+            name,
+            host_port,
+            example=example,
+            reload=reload,
+            dry_run=dry_run,
+            yes=yes,
         )
     if as_json:
         print(json.dumps({"command": "init", "result": result}))
@@ -82,7 +88,7 @@ def init(
 def _set_up(
     setup: HostSetup,
     name: str | None,
-    place: str | None,
+    host_port: str | None,
     *,
     example: bool,
     reload: bool,
@@ -91,7 +97,7 @@ def _set_up(
 ) -> dict[str, object]:
     """Show and make the changes. Return them for `--json`, even in a dry run."""
     is_set_up = setup.has_block(INIT) or setup.has_block(JOIN)
-    options, target = (_keep_host if is_set_up else _new_host)(setup, name, place)
+    options, target = (_existing_host if is_set_up else _new_host)(setup, name, host_port)
     rules = _rules_change(setup, target.settings, example=example)
     changes = setup.plan(None if is_set_up else INIT, options, rules=rules, example=example)
     with target.open() as store:
@@ -100,10 +106,10 @@ def _set_up(
     needs_reload = has_work or not activate.is_agent_running(setup.file)
     pid = setup.check_interpreter(reload=reload) if needs_reload else 0
     if has_work:
-        _show(changes, target, needs_key=needs_key, in_full=dry_run)
+        _show_changes(changes, target, needs_key=needs_key, in_full=dry_run)
     else:
         print(f"Supvisors is already set up in {setup.block_file}. No file needs to change.")
-    setup.warn_of_taken_ports(target.settings.event_port, target.settings.local)
+    setup.warn_of_ports_in_use(target.settings.event_port, target.settings.local)
     if reload and needs_reload:
         print(f"Reload supervisord. {activate.RELOAD_WARNING}")
     files = [change.file for change in changes]
@@ -128,7 +134,7 @@ def _set_up(
 
 
 def _new_host(
-    setup: HostSetup, name: str | None, place: str | None
+    setup: HostSetup, name: str | None, host_port: str | None
 ) -> tuple[dict[str, str], KeyTarget]:
     """Return the `[supvisors]` options of a cluster that has only this host, and its key store."""
     if setup.has_section:
@@ -142,7 +148,7 @@ def _new_host(
         problem = f"{name!r} cannot be the name of this host"
         fix = f"give --name with letters, digits, '.', '_' or '-', other than {UNNAMED!r}"
         raise CommandError(problem, fix)
-    host, port = parse_place(place)
+    host, port = parse_host_port(host_port)
     host = host or reachable_address()
     if name != setup.reading.identifier and not host_facts().has(host.lower()):
         raise CommandError(
@@ -160,13 +166,17 @@ def _new_host(
     return options, target
 
 
-def _keep_host(
-    setup: HostSetup, name: str | None, place: str | None
+def _existing_host(
+    setup: HostSetup, name: str | None, host_port: str | None
 ) -> tuple[dict[str, str], KeyTarget]:
-    """Return no new options and the key store, unless a second run asks for another address."""
+    """Return no new options, and the key store of a host that is already set up.
+
+    Raises:
+        CommandError: `name` or `host_port` differs from the existing configuration.
+    """
     target = setup.key_target({})
     local = target.settings.local
-    host, port = parse_place(place)
+    host, port = parse_host_port(host_port)
     if AddressEntry(name or local.name, host.lower() or local.host, port or local.port) != local:
         raise CommandError(
             f"this host is already set up as {local}, and init does not change that",
@@ -211,7 +221,7 @@ def _rules_change(setup: HostSetup, settings: Settings, *, example: bool) -> Fil
     raise CommandError(problem, "end the file with that tag, or leave out --example")
 
 
-def _show(
+def _show_changes(
     changes: Sequence[FileChange], target: KeyTarget, *, needs_key: bool, in_full: bool
 ) -> None:
     """Print the planned changes. Without `in_full`, print only the lines that load Supvisors."""
@@ -221,9 +231,10 @@ def _show(
     if needs_key:
         print(f"Create this host's key in {target.store.directory}")
     for change in changes:
-        is_shown = in_full or (change is changes[-1] and INIT.is_in(change.after))
-        is_shown = is_shown or change.before is not None
-        print(f"{'Create' if change.before is None else 'Add to'} {change.file}{':' * is_shown}")
+        loads_plugin = change is changes[-1] and INIT.is_in(change.after)
+        is_shown = in_full or loads_plugin or change.before is not None
+        action = "Create" if change.before is None else "Add to"
+        print(f"{action} {change.file}{':' if is_shown else ''}")
         if is_shown:
             text = "\n".join(change.added_lines()).strip("\n")
             print(*(f"    {line}".rstrip() for line in text.split("\n")), sep="\n")
@@ -244,7 +255,7 @@ def _apply(changes: Sequence[FileChange], target: KeyTarget, *, needs_key: bool)
         if needs_key:
             if not os.path.lexists(directory):
                 undo.callback(shutil.rmtree, directory, ignore_errors=True)
-            with target.open(makes=True) as store:
+            with target.open(create=True) as store:
                 store.init()
         for change in changes:
             undo.callback(change.revert)
@@ -271,15 +282,17 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
     settings = target.settings
     print()
     rules = examine_rules(settings.rules_file, None).rules if settings.rules_file else None
-    own = [g for g in setup.reading.processes if rules is None or not rules.is_managed(g)]
-    if own:
-        names = ", ".join(own[:_NAMES_SHOWN_MAX]) + ", ..." * (len(own) > _NAMES_SHOWN_MAX)
+    unmanaged = [g for g in setup.reading.processes if rules is None or not rules.is_managed(g)]
+    if unmanaged:
+        names = ", ".join(unmanaged[:_NAMES_SHOWN_MAX])
+        if len(unmanaged) > _NAMES_SHOWN_MAX:
+            names += ", ..."
         print(f"Supvisors does not start, stop or move your existing programs ({names}).")
         print("If several hosts start the same program, each keeps running its own copy.")
         guide = settings.rules_file or "docs/rules.md"
         print(f"To run one copy with failover, follow the steps in {guide}.")
     if example:
-        how = "its marked lines from " * (setup.example_file == setup.file)
+        how = "its marked lines from " if setup.example_file == setup.file else ""
         print(f"To remove the example later, delete {how}{setup.example_file}")
         print(f"and its <application> in {settings.rules_file}, then reload supervisord.")
     if not leaves_loopback(settings.local):
@@ -288,10 +301,13 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
             f"Before hosts on other machines can join, correct address_list in {setup.block_file}."
         )
     is_default = os.path.abspath(conf_file.find_default() or "") == setup.file
-    invite = "supvisors cluster invite" + f" -c {shlex.quote(setup.file)}" * (not is_default)
+    invite = "supvisors cluster invite"
+    if not is_default:
+        invite += f" -c {shlex.quote(setup.file)}"
     if step:
         print(f"Next, {step}")
     print(
         f"{'Then' if step else 'Next'}, add each further host. Failover needs three hosts in all:"
     )
-    print(f"    {invite} | ssh HOST supvisors cluster join -{' --example' * example} --reload")
+    example_option = " --example" if example else ""
+    print(f"    {invite} | ssh HOST supvisors cluster join -{example_option} --reload")

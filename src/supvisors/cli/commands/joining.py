@@ -21,16 +21,22 @@ from supvisors.bus.invitation import (
     encode_join,
     read_invitation,
 )
-from supvisors.bus.zmq.reception import DirectorUnreachableError, find_way, knock
-from supvisors.cli.conf import conf_file, supervisor_conf
+from supvisors.bus.zmq.invitation_port import (
+    DirectorUnreachableError,
+    find_route,
+    send_join_request,
+)
+from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.host_setup import RULES_NAME, HostSetup, files_with, has_factory
-from supvisors.cli.conf.key_target import KeyTarget, key_target_of, tell
+from supvisors.cli.conf.key_target import KeyTarget, key_target_of, print_notice
 from supvisors.cli.conf.marked_block import EXAMPLE, INIT, JOIN
 from supvisors.cli.conf.section import examine_rules
-from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.cli.errors import CommandError
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.remote import activate, server
+from supvisors.client import conf_file
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import server_of
 from supvisors.config import AddressEntry, locate_in_files
 from supvisors.config.settings import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
@@ -41,41 +47,43 @@ from supvisors.system.atomic_file import make_directory
 from supvisors.system.host_facts import host_facts
 
 #: How long `leave` waits for the agent to save the removal of its host.
-KEPT_TIMEOUT_S: Final = 10.0
+REMOVAL_SAVED_TIMEOUT_S: Final = 10.0
 #: The cluster sets these options, and a later section cannot unset an option.
-_OF_THE_SITE: Final = ("quorum", "directors", "cluster")
+_CLUSTER_WIDE_OPTIONS: Final = ("quorum", "directors", "cluster")
 _RESTART_AGENT: Final = "run 'supervisorctl reread' and 'supervisorctl restart supvisors'"
-_KEPT: Final = "the host list and the keys"
+_STORED_DATA: Final = "the host list and the keys"
 
 
 def join_cluster(
-    line: str, asked: AddressEntry, conf: str | None, *, example: bool, reload: bool
+    line: str, requested: AddressEntry, conf: str | None, *, example: bool, reload: bool
 ) -> None:
-    """Join a cluster with an invitation. Empty fields of `asked` get their defaults.
+    """Join a cluster with an invitation. Empty fields of `requested` get their defaults.
 
     Raises:
         CommandError: this host has not joined, or `reload` failed after it had.
     """
-    invitation = _invitation(line)
-    asked = replace(asked, name=asked.name or invitation.name)
+    invitation = _parse_invitation(line)
+    requested = replace(requested, name=requested.name or invitation.name)
     setup = HostSetup(conf)
-    local = setup.local_options(asked.port or 0)
-    site = setup.key_target(local)
-    _check_free(setup, site)
-    setup.plan(JOIN, local, rules=_rules_change(setup, site, b""), example=example)
+    local = setup.local_options(requested.port or 0)
+    target = setup.key_target(local)
+    _check_not_in_cluster(setup, target)
+    setup.plan(JOIN, local, rules=_rules_change(setup, target, b""), example=example)
     pid = setup.check_interpreter(reload=reload)
-    own, welcome = _register(setup, site, invitation, asked)
+    own, welcome = _register(setup, target, invitation, requested)
     try:
-        _configure(setup, site, {**_cluster_options(own, welcome), **local}, welcome, example)
+        _configure(setup, target, {**_cluster_options(own, welcome), **local}, welcome, example)
     except CommandError as error:
         raise CommandError(
             f"{error}. The cluster already lists {own.name}, so use the same invitation again, or "
             f"first run 'supvisors cluster remove {own.name}' on {invitation.director}"
         ) from error
     print(f"{own.name} has joined the cluster of {invitation.director}.", flush=True)
-    setup.warn_of_taken_ports(site.settings.event_port, AddressEntry(own.name, own.host, own.port))
-    _warn_of_other_rules(site, welcome, invitation.director)
-    _warn_of_autostart(setup, site.settings.rules_file or setup.rules_file)
+    setup.warn_of_ports_in_use(
+        target.settings.event_port, AddressEntry(own.name, own.host, own.port)
+    )
+    _warn_of_other_rules(target, welcome, invitation.director)
+    _warn_of_autostart(setup, target.settings.rules_file or setup.rules_file)
     if reload:
         _reload(setup.file, pid, {own.name, invitation.director})
     elif not example and activate.is_agent_running(setup.file):
@@ -85,17 +93,17 @@ def join_cluster(
 
 
 def _register(
-    setup: HostSetup, site: KeyTarget, invitation: Invitation, asked: AddressEntry
+    setup: HostSetup, target: KeyTarget, invitation: Invitation, requested: AddressEntry
 ) -> tuple[JoinRequest, Welcome]:
     """Ask the inviting host to add this host; return the request and the response."""
     try:
-        ip, own_ip = find_way(invitation)
-        own = _own_entry(setup, site, asked, own_ip)
-        key = _own_key(site, invitation)
+        ip, own_ip = find_route(invitation)
+        own = _own_entry(setup, target, requested, own_ip)
+        key = _own_key(target, invitation)
         request = JoinRequest(
             invitation.secret, own.name, own.host, own.port or 0, key, setup.reading.identifier
         )
-        welcome = decode_welcome(knock(invitation, ip, encode_join(request)))
+        welcome = decode_welcome(send_join_request(invitation, ip, encode_join(request)))
     except DirectorUnreachableError as error:
         raise CommandError(str(error)) from error
     if welcome.refusal:
@@ -104,20 +112,20 @@ def _register(
 
 
 def _configure(
-    setup: HostSetup, site: KeyTarget, options: dict[str, str], welcome: Welcome, example: bool
+    setup: HostSetup, target: KeyTarget, options: dict[str, str], welcome: Welcome, example: bool
 ) -> None:
     """Save the cluster's keys, roster and rules, and then the configuration."""
-    rules = _rules_change(setup, site, welcome.rules)
+    rules = _rules_change(setup, target, welcome.rules)
     if rules is not None:
         options = {**options, "rules_file": rules.file}
     changes = setup.plan(JOIN, options, rules=rules, example=example)
-    _store(site, welcome)
+    _save_cluster_state(target, welcome)
     for change in _with_backup(changes, rules):
         change.apply()
         print(f"{'Created' if change.before is None else 'Updated'} {change.file}")
 
 
-def _invitation(line: str) -> Invitation:
+def _parse_invitation(line: str) -> Invitation:
     try:
         invitation = read_invitation(line)
     except ValueError as error:
@@ -132,28 +140,32 @@ def _invitation(line: str) -> Invitation:
     return invitation
 
 
-def _check_free(setup: HostSetup, site: KeyTarget) -> None:
+def _check_not_in_cluster(setup: HostSetup, target: KeyTarget) -> None:
     """Reject a host that already belongs to a cluster."""
-    others = [name for name in site.names if name != site.settings.local.name]
+    others = [name for name in target.names if name != target.settings.local.name]
     # Without any Supvisors configuration, a roster is only left over from an interrupted run.
     is_configured = setup.has_plugin or setup.has_section
     if (others and is_configured) or setup.has_block(JOIN):
         names = f" (with {', '.join(others[:5])})" if others else ""
         problem = f"this host already belongs to a cluster{names}"
         raise CommandError(problem, "to join another cluster, run 'supvisors cluster leave' first")
-    for option in _OF_THE_SITE:
+    for option in _CLUSTER_WIDE_OPTIONS:
         if option in setup.reading.collected.options:
             file, line = locate_in_files(*setup.reading.files)(option)
             problem = f"{file}:{line} sets {option}, but a joining host gets it from the cluster"
             raise CommandError(problem, "remove that line, then run this command again")
 
 
-def _own_entry(setup: HostSetup, site: KeyTarget, asked: AddressEntry, ip: str) -> AddressEntry:
+def _own_entry(
+    setup: HostSetup, target: KeyTarget, requested: AddressEntry, ip: str
+) -> AddressEntry:
     """Return the entry of this host, with defaults for the fields that the user left out."""
-    local = site.settings.local
+    local = target.settings.local
     if "address_list" not in setup.reading.collected.options:
         local = replace(local, name=setup.default_name, host=ip)
-    own = AddressEntry(asked.name or local.name, asked.host or local.host, asked.port or local.port)
+    own = AddressEntry(
+        requested.name or local.name, requested.host or local.host, requested.port or local.port
+    )
     if own.name == UNNAMED:
         problem = f"a host cannot be named {UNNAMED}, the default identifier of every supervisord"
         raise CommandError(problem, "choose another name with --name")
@@ -163,7 +175,7 @@ def _own_entry(setup: HostSetup, site: KeyTarget, asked: AddressEntry, ip: str) 
             f"correct --at, or if the address is right, set identifier = {own.name} in "
             "[supervisord]",
         )
-    event_port = site.settings.event_port
+    event_port = target.settings.event_port
     if event_port - (own.port or 0) in BUS_PORT_OFFSETS:
         problem = (
             f"port {own.port} conflicts with event_port {event_port}, which is among the ports "
@@ -173,8 +185,8 @@ def _own_entry(setup: HostSetup, site: KeyTarget, asked: AddressEntry, ip: str) 
     return own
 
 
-def _own_key(site: KeyTarget, invitation: Invitation) -> str:
-    with site.open(makes=True) as store:
+def _own_key(target: KeyTarget, invitation: Invitation) -> str:
+    with target.open(create=True) as store:
         if invitation.has_keys:
             return store.public() if store.has_own() else store.init()
         if store.has_own():
@@ -185,19 +197,19 @@ def _own_key(site: KeyTarget, invitation: Invitation) -> str:
     return ""
 
 
-def _store(site: KeyTarget, welcome: Welcome) -> None:
+def _save_cluster_state(target: KeyTarget, welcome: Welcome) -> None:
     """Save the keys and the roster of the cluster in `state_dir`."""
-    directory = site.settings.state_dir
-    assert directory is not None, "a target has one"
-    _forget(site)
-    with site.open(makes=True) as store:
-        for name, (key, *coming) in welcome.keys.items():
+    directory = target.settings.state_dir
+    assert directory is not None, "a key target always has a state_dir"
+    _forget_other_hosts(target)
+    with target.open(create=True) as store:
+        for name, (key, *pending) in welcome.keys.items():
             store.add(name, key)
-            if coming:
-                store.expect(name, coming[0])
+            if pending:
+                store.add_pending(name, pending[0])
         try:
             make_directory(directory)
-            if "cluster" not in welcome.options:  # a member keeps no roster
+            if "cluster" not in welcome.options:  # a member does not store the roster
                 StateFile(directory, ROSTER).save(welcome.roster)
         except (OSError, StateError) as error:
             raise CommandError(
@@ -205,9 +217,9 @@ def _store(site: KeyTarget, welcome: Welcome) -> None:
             ) from error
 
 
-def _rules_change(setup: HostSetup, site: KeyTarget, rules: bytes | None) -> FileChange | None:
+def _rules_change(setup: HostSetup, target: KeyTarget, rules: bytes | None) -> FileChange | None:
     """Return the change that saves the cluster's rules, unless this host has a `rules_file`."""
-    if rules is None or site.settings.rules_file is not None:
+    if rules is None or target.settings.rules_file is not None:
         return None
     return FileChange(setup.rules_file, content_of(setup.rules_file), rules)
 
@@ -231,10 +243,10 @@ def _cluster_options(own: JoinRequest, welcome: Welcome) -> dict[str, str]:
     }
 
 
-def _warn_of_other_rules(site: KeyTarget, welcome: Welcome, director: str) -> None:
-    file = site.settings.rules_file
+def _warn_of_other_rules(target: KeyTarget, welcome: Welcome, director: str) -> None:
+    file = target.settings.rules_file
     if file is not None and welcome.rules is not None and content_of(file) != welcome.rules:
-        tell(
+        print_notice(
             f"this host keeps its own rules file {file}, which differs from the one on {director}. "
             "Hint: all hosts need the same rules, so copy that file here"
         )
@@ -244,7 +256,7 @@ def _warn_of_autostart(setup: HostSetup, rules_file: str) -> None:
     rules = examine_rules(rules_file, None).rules
     for section, group in setup.reading.autostarted:
         if rules is not None and rules.is_managed(group):
-            tell(
+            print_notice(
                 f"the cluster manages {group}, but this supervisord also starts it, so it can run "
                 f"twice. Hint: set autostart = false in [{section}]"
             )
@@ -270,27 +282,31 @@ def leave_cluster(conf: str | None, *, force: bool) -> None:
         CommandError: this host has not left.
     """
     reading = supervisor_conf.read(conf_file.find(conf))
-    site = key_target_of(conf, _KEPT)
-    name = site.settings.local.name
+    target = key_target_of(conf, _STORED_DATA)
+    name = target.settings.local.name
     changes = _undo_join(reading)
-    if not changes and site.names == [name] and not site.settings.removed:
+    if not changes and target.names == [name] and not target.settings.removed:
         raise CommandError(
             f"{name} is not in a cluster with other hosts, so there is nothing to do"
         )
     for change in changes:
         change.check_writable()
-    if name not in site.settings.removed and not _is_removed(reading, conf, name, force=force):
-        tell(
+    if name not in target.settings.removed and not _request_removal(
+        reading, conf, name, force=force
+    ):
+        print_notice(
             f"the other hosts may still list {name}. Hint: unless you have already done so, run "
             f"'supvisors cluster remove {name}' on a director (a host that can become master)"
         )
     written = reading.collected.options
-    if not changes and ("," in written.get("address_list", "") or site.settings.servers):
+    if not changes and ("," in written.get("address_list", "") or target.settings.servers):
         file = reading.collected.file
-        print(f"{name} keeps {_KEPT} of the other hosts, because {file} still refers to them.")
+        print(
+            f"{name} keeps {_STORED_DATA} of the other hosts, because {file} still refers to them."
+        )
         print("Next, remove those hosts from [supvisors], and run 'supvisors cluster leave' again.")
         return
-    _forget(site)
+    _forget_other_hosts(target)
     for change in changes:
         change.apply()
         print(f"{'Removed' if change.after is None else 'Restored'} {change.file}")
@@ -302,7 +318,7 @@ def leave_cluster(conf: str | None, *, force: bool) -> None:
     print(f"Next, if supervisord is running, {step}.")
 
 
-def _undo_join(reading: ConfReading) -> list[FileChange]:
+def _undo_join(reading: ParsedConf) -> list[FileChange]:
     """Return the changes that remove the lines and the files that `join` wrote."""
     files = files_with(reading, JOIN)
     if not files:
@@ -326,20 +342,28 @@ def _undo_join(reading: ConfReading) -> list[FileChange]:
     return changes
 
 
-def _is_removed(reading: ConfReading, conf: str | None, name: str, *, force: bool) -> bool:
-    """Ask for the removal of this host; return False where no agent of the site runs here."""
+def _request_removal(reading: ParsedConf, conf: str | None, name: str, *, force: bool) -> bool:
+    """Ask the cluster to remove this host, and return whether it did.
+
+    Return False if no agent of a cluster with other hosts runs here, or if the request is rejected
+    and
+    `force` is set.
+
+    Raises:
+        CommandError: the request is rejected, and `force` is not set.
+    """
     try:
-        where = server.server_of(reading.file, reading.parser)
-        if len(server.ask(where, "get_all_addresses_info")) < 2:
+        supervisord = server_of(reading.file, reading.parser)
+        if len(server.ask(supervisord, "get_all_addresses_info")) < 2:
             return False
     except CommandError:
         return False
     try:
-        server.ask(where, "remove_address", name)
+        server.ask(supervisord, "remove_address", name)
     except CommandError as error:
         if force:
             return False
-        if key_target_of(conf, _KEPT).settings.is_member:
+        if key_target_of(conf, _STORED_DATA).settings.is_member:
             # The director's hint is to run the command there, which would make the director leave.
             raise CommandError(
                 f"{name} is a member, so a director must remove it from the cluster",
@@ -351,19 +375,20 @@ def _is_removed(reading: ConfReading, conf: str | None, name: str, *, force: boo
             "master), then repeat this command here with --force"
         )
         raise CommandError(f"{error}; alternatively, {fix}") from error
-    # the agent would else write the roster after it was removed here
-    end_s = time.monotonic() + KEPT_TIMEOUT_S
-    while time.monotonic() < end_s:
-        settings = key_target_of(conf, _KEPT).settings
+    # Wait until the agent has saved the removal. Otherwise it would write the roster file again
+    # after we have deleted it.
+    deadline_s = time.monotonic() + REMOVAL_SAVED_TIMEOUT_S
+    while time.monotonic() < deadline_s:
+        settings = key_target_of(conf, _STORED_DATA).settings
         if settings.is_member or name in settings.removed:
             break
         time.sleep(0.1)
     return True
 
 
-def _forget(site: KeyTarget) -> None:
-    """Remove all that `state_dir` has of other hosts."""
-    with site.open() as store:
+def _forget_other_hosts(target: KeyTarget) -> None:
+    """Delete the keys and all other records of the other hosts from `state_dir`."""
+    with target.open() as store:
         for name in store.peers():
             store.remove(name)
         store.forget_revoked()
@@ -375,7 +400,7 @@ def _forget(site: KeyTarget) -> None:
             REPORTS.file_name,
             *tables,
         ):
-            path = os.path.join(site.settings.state_dir or "", file)
+            path = os.path.join(target.settings.state_dir or "", file)
             try:
                 with suppress(FileNotFoundError):
                     os.unlink(path)

@@ -1,9 +1,8 @@
-"""`supvisors keys export` and `import`: the keys of a site in one file, the same for all hosts.
+"""`supvisors keys export` and `import`: distribute all public keys of a cluster in one file.
 
-The file has a line `ADDRESS KEY` for each host, and `ADDRESS KEY NEW_KEY` for one that changes
-its key. `collected_keys.py` checks that each line comes from the host that it names.
-
-Invariants: no secret key is printed or read. A file with a mistake changes nothing.
+The file has a line `HOST KEY` for each host, or `HOST KEY NEW_KEY` for a host that is rotating its
+key. `collected_keys.py` checks that each line comes from the host that it names. Secret keys are
+never printed or imported. If the file has an error, nothing is changed.
 """
 
 from __future__ import annotations
@@ -19,35 +18,37 @@ from supvisors.cli.commands.collected_keys import (
     file_label,
     read_key_file,
 )
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import KeyTarget, key_target_of, tell
-from supvisors.cli.errors import CommandError
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.key_target import KeyTarget, key_target_of, print_notice
+from supvisors.client.errors import CommandError
 from supvisors.keys import KeyStore, read_key
-from supvisors.keys.change import KeyRotation
+from supvisors.keys.rotation import KeyRotation
 
-#: The key of an address, and the one to which it changes, if it does.
-Line = tuple[str, ...]
+#: The active public key of a host, followed by its pending key during a rotation.
+HostKeys = tuple[str, ...]
 
-_AGAIN = collect_hint("supvisors keys export")
+_COLLECT_HINT = collect_hint("supvisors keys export")
 
 
 def export(
     conf: ConfOption = None,
-    every: Annotated[
+    include_others: Annotated[
         bool, typer.Option("--all", help="Also print the stored keys of the other hosts.")
     ] = False,
 ) -> None:
     """Print this host's name and public key in the format of 'keys import'."""
-    site = key_target_of(conf)
-    with site.open() as store:
-        change = KeyRotation(store)
-        own = (store.public(), *((change.pair()[0],) if change.is_begun() else ()))
-        others = _held(store) if every else {}
-    for name, keys in {site.settings.local.name: own, **others}.items():
+    target = key_target_of(conf)
+    with target.open() as store:
+        rotation = KeyRotation(store)
+        own: HostKeys = (store.public(),)
+        if rotation.is_begun():
+            own += (rotation.pair()[0],)
+        others = _stored_keys(store) if include_others else {}
+    for name, keys in {target.settings.local.name: own, **others}.items():
         print(name, *keys)
 
 
-def take(
+def import_keys(
     file: Annotated[
         str,
         typer.Argument(
@@ -73,45 +74,56 @@ def take(
     A file without these prefixes can add missing keys, but cannot change known ones. Hosts that the
     file does not name keep their keys. If the file has an error, nothing is imported.
     """
-    site = key_target_of(conf)
-    collected = read_key_file(file, site.names, _AGAIN)
-    keys = _checked(site, file_label(file), collected)
-    with site.open(makes=True) as store:
-        held = _held(store)
-        _check_changes(file_label(file), keys, held, is_bound=collected.is_bound, replace=replace)
-        allowed = {n: line for n, line in keys.items() if collected.is_bound or n not in held}
-        for name, line in allowed.items():  # before the first write
-            for key in set(line) - set(held.get(name, ())):
+    target = key_target_of(conf)
+    collected = read_key_file(file, target.names, _COLLECT_HINT)
+    keys = _validate_keys(target, file_label(file), collected)
+    with target.open(create=True) as store:
+        stored = _stored_keys(store)
+        _check_changes(file_label(file), keys, stored, is_bound=collected.is_bound, replace=replace)
+        allowed = {n: line for n, line in keys.items() if collected.is_bound or n not in stored}
+        for name, line in allowed.items():  # validate all keys before the first write
+            for key in set(line) - set(stored.get(name, ())):
                 store.check(name, key)
-        news = [name for name, line in allowed.items() if _take(store, name, line, held.get(name))]
-    tell(f"imported {len(news)} new keys out of {len(keys)}: {', '.join(news) or 'none'}")
-    if news and not collected.is_bound:
-        tell(f"warning: {UNBOUND_WARNING}. Hint: {_AGAIN}")
-    known = {site.settings.local.name, *held, *keys}
-    lacking = [name for name in site.names if name not in known]
-    if lacking:
-        tell(
-            f"no key yet for {', '.join(lacking)}. Hint: run 'supvisors keys export' on those "
+        imported = [
+            name
+            for name, line in allowed.items()
+            if _store_keys(store, name, line, stored.get(name))
+        ]
+    print_notice(
+        f"imported {len(imported)} new keys out of {len(keys)}: {', '.join(imported) or 'none'}"
+    )
+    if imported and not collected.is_bound:
+        print_notice(f"warning: {UNBOUND_WARNING}. Hint: {_COLLECT_HINT}")
+    known = {target.settings.local.name, *stored, *keys}
+    missing = [name for name in target.names if name not in known]
+    if missing:
+        print_notice(
+            f"no key yet for {', '.join(missing)}. Hint: run 'supvisors keys export' on those "
             "hosts and import the output"
         )
 
 
-def _held(store: KeyStore) -> dict[str, Line]:
-    """Return the lines of all others."""
-    coming = store.coming()
+def _stored_keys(store: KeyStore) -> dict[str, HostKeys]:
+    """Return the stored keys of the other hosts, by host name."""
+    pending = store.pending_keys()
     return {
-        name: (key, *((coming[name],) if name in coming else ()))
+        name: (key, pending[name]) if name in pending else (key,)
         for name, key in store.peers().items()
     }
 
 
-def _is_outdated(line: Line, held: Line) -> bool:
+def _is_outdated(line: HostKeys, stored: HostKeys) -> bool:
     """Return whether the line was exported before a key rotation that has finished since."""
-    return line[1:] == held[:1]
+    return line[1:] == stored[:1]
 
 
 def _check_changes(
-    file: str, keys: dict[str, Line], held: dict[str, Line], *, is_bound: bool, replace: bool
+    file: str,
+    keys: dict[str, HostKeys],
+    stored: dict[str, HostKeys],
+    *,
+    is_bound: bool,
+    replace: bool,
 ) -> None:
     """Raise `CommandError` if a known host would get another key without the operator's consent.
 
@@ -120,7 +132,9 @@ def _check_changes(
     changed = [
         name
         for name, line in keys.items()
-        if name in held and not set(line) <= set(held[name]) and not _is_outdated(line, held[name])
+        if name in stored
+        and not set(line) <= set(stored[name])
+        and not _is_outdated(line, stored[name])
     ]
     if not changed or (is_bound and replace):
         return
@@ -129,55 +143,64 @@ def _check_changes(
         raise CommandError(problem, "if you rotated or recreated these keys, add --replace")
     raise CommandError(
         f"{problem} and does not record which host printed each line",
-        f"{_AGAIN}; then import them with --replace",
+        f"{_COLLECT_HINT}; then import them with --replace",
     )
 
 
-def _take(store: KeyStore, name: str, line: Line, held: Line | None) -> bool:
-    """Take the keys of an address; return whether any of them is new here."""
+def _store_keys(store: KeyStore, name: str, line: HostKeys, stored: HostKeys | None) -> bool:
+    """Store the keys of one host, and return whether that changed anything."""
     key, *new = line
-    if held is not None and _is_outdated(line, held):
+    if stored is not None and _is_outdated(line, stored):
         return False
-    if held is None or key not in held:
+    if stored is None or key not in stored:
         store.add(name, key)
-        held = None
-    elif key != held[0]:
-        store.settle(name, key)
-    if new and (held is None or new[0] not in held):
-        store.expect(name, new[0])
+        stored = None
+    elif key != stored[0]:
+        store.activate_pending(name, key)
+    if new and (stored is None or new[0] not in stored):
+        store.add_pending(name, new[0])
         return True
-    return held is None or key != held[0]
+    return stored is None or key != stored[0]
 
 
-def _checked(site: KeyTarget, file: str, collected: KeyFile) -> dict[str, Line]:
-    """Return address -> keys of all other hosts.
+def _validate_keys(target: KeyTarget, file: str, collected: KeyFile) -> dict[str, HostKeys]:
+    """Validate the collected lines, and return the keys of the other hosts by host name.
 
     Raises:
-        CommandError: with the line that is wrong, before anything is written.
+        CommandError: a line is invalid, or conflicts with another line or this host's key.
     """
-    keys: dict[str, Line] = {}
+    keys: dict[str, HostKeys] = {}
     for line in collected.lines:
         where = line.where
         name = line.name
         line_keys = line.value.split()
         if len(line_keys) not in (1, 2):
             problem = f"expected a host name and its key, but found {len(line_keys) + 1} fields"
-            raise CommandError(f"{where}: {problem}", _AGAIN)
+            raise CommandError(f"{where}: {problem}", _COLLECT_HINT)
         try:
-            its_keys = tuple(map(read_key, line_keys))
+            host_keys = tuple(map(read_key, line_keys))
         except ValueError as error:
-            raise CommandError(f"{where}: {error}", _AGAIN) from None
-        if keys.setdefault(name, its_keys) != its_keys:
-            raise CommandError(f"{where}: an earlier line gives a different key for {name}", _AGAIN)
-        twins = [o for o, its in keys.items() if o != name and set(its) & set(its_keys)]
-        if twins:
-            raise CommandError(f"{where}: the same key is also listed for {twins[0]}", _AGAIN)
-    local = site.settings.local.name
+            raise CommandError(f"{where}: {error}", _COLLECT_HINT) from None
+        if keys.setdefault(name, host_keys) != host_keys:
+            raise CommandError(
+                f"{where}: an earlier line gives a different key for {name}", _COLLECT_HINT
+            )
+        duplicates = [
+            other
+            for other, other_keys in keys.items()
+            if other != name and set(other_keys) & set(host_keys)
+        ]
+        if duplicates:
+            raise CommandError(
+                f"{where}: the same key is also listed for {duplicates[0]}", _COLLECT_HINT
+            )
+    local = target.settings.local.name
     own = keys.pop(local, None)
-    with site.open() as store:
-        is_other = own is not None and store.has_own() and store.public() not in own
-    if is_other:
+    with target.open() as store:
+        is_mismatch = own is not None and store.has_own() and store.public() not in own
+    if is_mismatch:
         raise CommandError(
-            f"the key that {file} lists for this host ({local}) is not this host's key", _AGAIN
+            f"the key that {file} lists for this host ({local}) is not this host's key",
+            _COLLECT_HINT,
         )
     return keys

@@ -1,7 +1,7 @@
-"""`supvisors keys`: which hosts may join the system.
+"""`supvisors keys`: manages the keys that determine which hosts may join the cluster.
 
-Invariants: no secret key is printed. Standard output of `show` is the public key and nothing
-else.
+No secret key is ever printed. `show` prints only the public key on standard output, so that
+scripts can capture it.
 """
 
 from __future__ import annotations
@@ -13,18 +13,18 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.commands.client_keys import client
-from supvisors.cli.commands.key_files import export, take
+from supvisors.cli.commands.key_files import export, import_keys
 from supvisors.cli.commands.nats_keys import nats
 from supvisors.cli.commands.rotate import rotate
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import key_target_of, tell
-from supvisors.cli.errors import CommandError
-from supvisors.keys.change import KeyRotation
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.key_target import key_target_of, print_notice
+from supvisors.client.errors import CommandError
+from supvisors.keys.rotation import KeyRotation
 
 keys = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 keys.add_typer(client, name="client")
 keys.command("export")(export)
-keys.command("import")(take)
+keys.command("import")(import_keys)
 keys.command("nats")(nats)
 keys.command("rotate")(rotate)
 
@@ -63,20 +63,24 @@ def _keys(ctx: typer.Context) -> None:
 @keys.command("init")
 def init(conf: ConfOption = None) -> None:
     """Create the key of this host. An existing key is never overwritten."""
-    site = key_target_of(conf)
-    with site.open(makes=True) as store:
+    target = key_target_of(conf)
+    with target.open(create=True) as store:
         public = store.init()
-    tell(f"created {site.store.own_path}; to use the key, run: supervisorctl restart supvisors")
-    tell(f"on each other host, run: supvisors keys add {site.settings.local.name} '{public}'")
+    print_notice(
+        f"created {target.store.own_path}; to use the key, run: supervisorctl restart supvisors"
+    )
+    print_notice(
+        f"on each other host, run: supvisors keys add {target.settings.local.name} '{public}'"
+    )
 
 
 @keys.command("show")
 def show(conf: ConfOption = None, as_json: JsonOption = False) -> None:
     """Print the public key of this host."""
-    site = key_target_of(conf)
-    with site.open() as store:
+    target = key_target_of(conf)
+    with target.open() as store:
         public = store.public()
-    print(json.dumps({"address": site.settings.local.name, "key": public}) if as_json else public)
+    print(json.dumps({"address": target.settings.local.name, "key": public}) if as_json else public)
 
 
 @keys.command("add")
@@ -101,15 +105,15 @@ def add(
 
     Put the key in single quotes, because it contains characters that are special to the shell.
     """
-    site = key_target_of(conf)
+    target = key_target_of(conf)
     key = sys.stdin.read() if key == "-" else key
-    if address == site.settings.local.name:
+    if address == target.settings.local.name:
         hint = "a host does not need its own public key; run this command on the other hosts"
         raise CommandError(f"{address} is this host", hint)
-    with site.open(makes=True) as store:
+    with target.open(create=True) as store:
         store.add(address, key, replace=replace)
-    if address not in site.names:
-        tell(
+    if address not in target.names:
+        print_notice(
             f"{address} is not in address_list; the key of that host is stored, but is not used "
             "until you add the host"
         )
@@ -118,31 +122,31 @@ def add(
 @keys.command("remove")
 def remove(address: AddressArgument, conf: ConfOption = None) -> None:
     """Remove the key of a host. The key is rejected immediately."""
-    site = key_target_of(conf)
-    with site.open() as store:
+    target = key_target_of(conf)
+    with target.open() as store:
         store.remove(address)
 
 
 @keys.command("list")
 def list_keys(conf: ConfOption = None, as_json: JsonOption = False) -> None:
     """Show the key of each host, and pending keys from an unfinished rotation."""
-    site = key_target_of(conf)
-    local = site.settings.local.name
-    with site.open() as store:
-        held = store.peers()
-        pending = store.coming()
+    target = key_target_of(conf)
+    local = target.settings.local.name
+    with target.open() as store:
+        stored = store.peers()
+        pending = store.pending_keys()
         if store.has_own():
-            held[local] = store.public()
+            stored[local] = store.public()
         if (rotation := KeyRotation(store)).is_begun():
             pending[local] = rotation.pair()[0]
     rows = [
         {
             "address": name,
-            "key": held.get(name),
+            "key": stored.get(name),
             "pending": pending.get(name),
-            "listed": name in site.names,
+            "listed": name in target.names,
         }
-        for name in (*site.names, *sorted(set(held) - set(site.names)))
+        for name in (*target.names, *sorted(set(stored) - set(target.names)))
     ]
     if as_json:
         print(json.dumps({"local": local, "addresses": rows}, indent=2))
@@ -150,7 +154,7 @@ def list_keys(conf: ConfOption = None, as_json: JsonOption = False) -> None:
     width = max(len(str(row["address"])) for row in rows)
     for row in rows:
         remarks = ("this host", row["address"] == local), ("not in address_list", not row["listed"])
-        remark = ", ".join(words for words, holds in remarks if holds)
+        remark = ", ".join(text for text, applies in remarks if applies)
         line = f"{row['address']:{width}}  {row['key'] or 'no key':40}  {remark}"
         print(line.rstrip())
         if row["pending"]:

@@ -22,10 +22,10 @@ from supvisors.cli.commands.collected_keys import (
     collect_hint,
     read_key_file,
 )
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import settings_in, tell
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.key_target import load_settings, print_notice
 from supvisors.cli.conf.owner import Owner, acting_as, owner_of
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from supvisors.config import Settings
 from supvisors.config.addresslist import is_name
 from supvisors.shared.exposure import exposed
@@ -33,12 +33,12 @@ from supvisors.shared.files import read_whole
 from supvisors.shared.installation import extra_hint
 from supvisors.storage.credentials import FILE_BYTES_MAX, SEED
 
-_AGAIN: Final = collect_hint("supvisors keys nats --init")
-_ADD_ROLES: Final = (
+_COLLECT_HINT: Final = collect_hint("supvisors keys nats --init")
+_ADD_ROLES_HINT: Final = (
     "run 'supvisors keys nats --operator operator.nk --reader reader.nk --system system.nk', and "
     "append its output to the hosts' keys"
 )
-#: What is meant as an nkey, and not as the name in a certificate.
+#: Text that matches is treated as an nkey, and not as the name in a TLS certificate.
 _KEY_LIKE: Final = re.compile(r"[A-Z0-9]{40,}")
 
 
@@ -124,7 +124,7 @@ def nats(
             )
         print("\n".join(_role_line(role, path) for role, path in seed_files.items()))
         return
-    path, settings = settings_in(conf)
+    path, settings = load_settings(conf)
     if not settings.servers:
         hint = "set the cluster option, for example: cluster = nats://n1,nats://n2,nats://n3"
         raise CommandError(f"{path}: [supvisors] cluster lists no NATS servers", hint)
@@ -134,34 +134,34 @@ def nats(
     _warn_if_directors_unreadable(settings)
     directors = list(dict.fromkeys([*settings.directors, *(director or ())]))
     known_names = [*directors, *(entry.name for entry in settings.addresses)]
-    collected = read_key_file(file or "-", known_names, _AGAIN, allows_roles=True)
-    users = _users(collected)
+    collected = read_key_file(file or "-", known_names, _COLLECT_HINT, allows_roles=True)
+    users = _host_users(collected)
     role_users = _role_users(collected, users)
     if len(users) > 1 and not collected.is_bound:
-        tell(f"warning: {UNBOUND_WARNING}. Hint: {_AGAIN}")
+        print_notice(f"warning: {UNBOUND_WARNING}. Hint: {_COLLECT_HINT}")
     if role_users and not collected.is_bound:
         names = ", ".join(f"{user.role} {user.name}" for user in role_users)
-        tell(
+        print_notice(
             f"warning: a host may have added one of these users to its output: {names}. Hint: "
             "check that you created each of them"
         )
     print(account(settings.cluster_name, users, directors, role_users), end="")
     if missing := sorted({Role.OPERATOR, Role.SYSTEM} - {user.role for user in role_users}):
-        tell(
+        print_notice(
             f"there is no {' or '.join(missing)} user, which you need to maintain the NATS "
-            f"servers. Hint: {_ADD_ROLES}"
+            f"servers. Hint: {_ADD_ROLES_HINT}"
         )
     if lacking := [name for name in directors if name not in users]:
-        tell(
+        print_notice(
             "the collected lines contain no key for these directors, so "
-            f"the NATS servers will reject them: {', '.join(lacking)}. Hint: {_AGAIN}"
+            f"the NATS servers will reject them: {', '.join(lacking)}. Hint: {_COLLECT_HINT}"
         )
 
 
 def _warn_if_directors_unreadable(settings: Settings) -> None:
     directory = settings.state_dir
     if directory is not None and os.path.isdir(directory) and not os.access(directory, os.X_OK):
-        tell(
+        print_notice(
             f"warning: {directory} cannot be read, so the users ignore any promotion or demotion. "
             "Hint: run this command as root or as the agent's user"
         )
@@ -196,8 +196,8 @@ def _public_key(path: str, owner: Owner | None, option: str, next_step: str) -> 
     """Return the public key of a seed file, which is created if it does not exist."""
     try:
         if not os.path.lexists(path):
-            _write(path, new_seed(), owner)
-            tell(f"created {path}; {next_step}")
+            _write_seed(path, new_seed(), owner)
+            print_notice(f"created {path}; {next_step}")
         with acting_as(owner):
             found = SEED.search(read_whole(os.path.realpath(path), FILE_BYTES_MAX))
         return public_nkey(found[0].strip() if found else b"")
@@ -214,14 +214,18 @@ def _public_key(path: str, owner: Owner | None, option: str, next_step: str) -> 
         raise CommandError(f"cannot create or read {path} ({error.strerror})", hint) from error
 
 
-def _write(path: str, seed: bytes, owner: Owner | None) -> None:
-    """Make the file: as root where only root may write, else with the rights of its user."""
-    is_roots = owner is not None and exposed(path, ()) is None
-    with acting_as(None if is_roots else owner):
+def _write_seed(path: str, seed: bytes, owner: Owner | None) -> None:
+    """Create a seed file that belongs to `owner`.
+
+    Root creates the file if only root can write to its directory. Otherwise it is created with the
+    owner's permissions, because another user could redirect the path.
+    """
+    creates_as_root = owner is not None and exposed(path, ()) is None
+    with acting_as(None if creates_as_root else owner):
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         try:
             with open(descriptor, "wb") as stream:
-                if owner is not None and is_roots:
+                if owner is not None and creates_as_root:
                     os.fchown(descriptor, owner.uid, owner.gid)
                 stream.write(seed + b"\n")
                 stream.flush()
@@ -231,30 +235,30 @@ def _write(path: str, seed: bytes, owner: Owner | None) -> None:
             raise
 
 
-def _users(collected: KeyFile) -> dict[str, str]:
-    """Return address -> its key, or the name in its certificate.
+def _host_users(collected: KeyFile) -> dict[str, str]:
+    """Return the nkey or the certificate name of each host, by host name.
 
     Raises:
-        CommandError: with the line that is wrong.
+        CommandError: a line is invalid, or conflicts with another one.
     """
     users: dict[str, str] = {}
     names: dict[str, str] = {}
     for line in collected.lines:
         name = line.name
         user = line.value
-        if problem := _problem(name, user):
-            raise CommandError(f"{line.where}: {problem}", _AGAIN)
+        if problem := _line_problem(name, user):
+            raise CommandError(f"{line.where}: {problem}", _COLLECT_HINT)
         if users.setdefault(name, user) != user:
             fix = (
                 f"if you recreated the credential of {name}, delete its old lines; otherwise "
-                f"{_AGAIN}"
+                f"{_COLLECT_HINT}"
             )
             raise CommandError(
                 f"{line.where}: an earlier line gives a different key for {name}", fix
             )
         if names.setdefault(user, name) != name:
             raise CommandError(
-                f"{line.where}: the same key is also listed for {names[user]}", _AGAIN
+                f"{line.where}: the same key is also listed for {names[user]}", _COLLECT_HINT
             )
     return users
 
@@ -271,9 +275,9 @@ def _role_users(collected: KeyFile, hosts: Mapping[str, str]) -> list[RoleUser]:
         name, _, key = line.value.partition(" ")
         if line.name not in tuple(Role) or not is_name(name) or not key:
             problem = f"expected {ROLE_PREFIX}ROLE NAME KEY, where ROLE is one of {', '.join(Role)}"
-            raise CommandError(f"{line.where}: {problem}", _ADD_ROLES)
-        if problem := _problem(name, key):
-            raise CommandError(f"{line.where}: {problem}", _ADD_ROLES)
+            raise CommandError(f"{line.where}: {problem}", _ADD_ROLES_HINT)
+        if problem := _line_problem(name, key):
+            raise CommandError(f"{line.where}: {problem}", _ADD_ROLES_HINT)
         user = RoleUser(Role(line.name), name, key.strip())
         label = f"the {user.role} user {name}"
         if users.setdefault((user.role, name), user) != user:
@@ -289,8 +293,8 @@ def _role_users(collected: KeyFile, hosts: Mapping[str, str]) -> list[RoleUser]:
     return list(users.values())
 
 
-def _problem(name: str, user: str) -> str:
-    """Return what is wrong with one line, without its words: they may be a secret."""
+def _line_problem(name: str, user: str) -> str:
+    """Return why a line is invalid, or ''. The line is not quoted, because it may be a secret."""
     if any(SEED.search(word.encode(errors="replace")) for word in (name, *user.split())):
         return "the line contains a secret seed, which must stay on its host"
     if not is_name(name) or not user or not user.isprintable():

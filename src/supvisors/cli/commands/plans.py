@@ -1,4 +1,4 @@
-"""`supvisors plans`: what is being started and stopped, and how far it is."""
+"""`supvisors plans`: shows the starts and stops that are in progress."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.tables import Body, open_console, print_table
 from supvisors.shared.plain_text import printable
 
-#: A plan of a large application has hundreds of names.
+#: Lists of names are wrapped at this width, because a plan can have hundreds of them.
 LINE_WIDTH: Final = 48
 
 
@@ -27,7 +27,7 @@ def plans(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     application or to recover from the failure of a program or a host.
     """
     found = server.call(conf, "get_plans")
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
         elif found:
@@ -37,7 +37,7 @@ def plans(as_json: JsonOption = False, conf: ConfOption = None) -> None:
 
 
 def print_plans(console: Console, found: Sequence[Body], *, is_first: bool = False) -> None:
-    """Print plans as `supvisors.get_plans` gives them; nothing when there is none."""
+    """Print the result of `supvisors.get_plans` as a table, or nothing if it is empty."""
     print_table(
         console,
         ("PLAN", "APPLICATION", "IN PROGRESS", "WAITING", "WHY"),
@@ -45,8 +45,8 @@ def print_plans(console: Console, found: Sequence[Body], *, is_first: bool = Fal
             (
                 plan["verb"],
                 plan["application_name"],
-                _folded(plan["active"]),
-                _folded(plan["waiting"]),
+                _wrap_names(plan["active"]),
+                _wrap_names(plan["waiting"]),
                 plan["why"],
             )
             for plan in found
@@ -55,8 +55,8 @@ def print_plans(console: Console, found: Sequence[Body], *, is_first: bool = Fal
     )
 
 
-def _folded(names: Sequence[str]) -> Text:
-    """Return names in lines that are no longer than `LINE_WIDTH`, unless a name is."""
+def _wrap_names(names: Sequence[str]) -> Text:
+    """Join names with commas, and wrap the text between names at `LINE_WIDTH`."""
     lines = [""]
     for name in map(printable, names):
         if lines[-1] and len(lines[-1]) + len(name) + 2 > LINE_WIDTH:
@@ -68,7 +68,7 @@ def _folded(names: Sequence[str]) -> Text:
 
 
 def plan_line(plan: Body) -> str:
-    """Return a plan as a short line: what is under way, and how much waits."""
+    """Summarize a plan in one line, such as `starting web, db (3 waiting)`."""
     doing = "starting" if plan["verb"] == "start" else "stopping"
     names = ", ".join(plan["active"]) or plan["application_name"] or "…"
     waiting = f" ({len(plan['waiting'])} waiting)" if plan["waiting"] else ""

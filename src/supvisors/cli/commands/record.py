@@ -1,7 +1,8 @@
-"""`supvisors record`: what clients are told, into a file.
+"""`supvisors record`: writes the published events to a file.
 
-Invariants: what was told before it ends, however it ends, is in the file. No other file is removed
-but that one, wherever its path leads meanwhile.
+The file is line-buffered, so it has every event received so far even if the command is killed. If
+the event port cannot be reached, the file is removed again. The removal uses a descriptor of the
+directory, so a directory that is swapped in the meantime cannot redirect it to another file.
 """
 
 from __future__ import annotations
@@ -15,25 +16,25 @@ from typing import Annotated, Final, TextIO
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.event_port import (
     HostOption,
     KeyOption,
     PortOption,
     SecondsOption,
     ServerKeyOption,
-    curve_of,
-    port_of,
-    tell,
+    configured_event_port,
+    curve_keys_of,
+    print_notice,
 )
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.reachability import EventPortProbe
-from supvisors.cli.show.streaming import entered, streaming
+from supvisors.cli.show.streaming import open_stream, streaming
 from supvisors.client import Status, connect
+from supvisors.client.errors import CommandError
 from supvisors.config import EVENT_HOST
 from supvisors.recording.format import Recorder, RecordingEntry
 
-_NEW: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
+_CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 
 
 def record(
@@ -58,64 +59,64 @@ def record(
     The exit status is 0 after --count, --seconds, Ctrl-C or SIGTERM. If the command cannot connect
     to the event port, it prints the reason and exits with status 1.
     """
-    event_port = port or port_of(conf)
-    curve = curve_of(server_key, key)
+    event_port = port or configured_event_port(conf)
+    curve = curve_keys_of(server_key, key)
     written = 0
-    hearing = EventPortProbe(host, event_port, curve)
+    probe = EventPortProbe(host, event_port, curve)
 
     async def write(stream: TextIO) -> None:
         nonlocal written
         recorder = Recorder(stream)
-        async with entered(connect(host, event_port, curve=curve), hearing) as events:
+        async with open_stream(connect(host, event_port, curve=curve), probe) as events:
             now_ms = time.time_ns() // 1_000_000
             for body, facts in events.cluster.statuses():
                 recorder.write(RecordingEntry(0, Status(body, facts, now_ms)))
-            began_s = time.monotonic()
+            started_s = time.monotonic()
             async for event in events:
                 recorder.write(
-                    RecordingEntry(max(1, int((time.monotonic() - began_s) * 1000)), event)
+                    RecordingEntry(max(1, int((time.monotonic() - started_s) * 1000)), event)
                 )
                 written += 1
                 if written == count:
                     return
 
     try:
-        with _made(file, hearing) as stream:
-            status = streaming(partial(write, stream), seconds, hearing)
+        with _new_recording_file(file, probe) as stream:
+            status = streaming(partial(write, stream), seconds, probe)
     except ValueError as error:
         problem = f"cannot subscribe to {host}: {error}"
         raise CommandError(problem, "correct --host or the keys") from error
-    if hearing.is_there:
-        tell(f"recorded {written} events in {file}")
+    if probe.is_reachable:
+        print_notice(f"recorded {written} events in {file}")
     return status
 
 
 @contextmanager
-def _made(file: str, hearing: EventPortProbe) -> Iterator[TextIO]:
-    """Make a file, and close it in the end; without anything heard it is removed.
+def _new_recording_file(file: str, probe: EventPortProbe) -> Iterator[TextIO]:
+    """Create a file and yield it. Remove it afterwards if the event port was never reached.
 
     Raises:
-        CommandError: it cannot be made, or not be written on.
+        CommandError: the file cannot be created or written.
     """
     directory, name = os.path.split(file)
-    place = -1
+    directory_fd = -1
     try:
-        place = os.open(directory or ".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        made = os.open(name, _NEW, 0o666, dir_fd=place)
+        directory_fd = os.open(directory or ".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        file_fd = os.open(name, _CREATE_FLAGS, 0o666, dir_fd=directory_fd)
     except OSError as error:
-        if place >= 0:
-            os.close(place)
+        if directory_fd >= 0:
+            os.close(directory_fd)
         raise CommandError(
             f"cannot create {file} ({error.strerror})", "choose another path"
         ) from None
     try:
-        with open(made, "w", encoding="utf-8", buffering=1) as stream:
+        with open(file_fd, "w", encoding="utf-8", buffering=1) as stream:
             yield stream
     except OSError as error:
         problem = f"cannot write {file} ({error.strerror})"
         raise CommandError(problem, "free some disk space and record again") from error
     finally:
-        if not hearing.is_there:
+        if not probe.is_reachable:
             with suppress(FileNotFoundError):
-                os.unlink(name, dir_fd=place)
-        os.close(place)
+                os.unlink(name, dir_fd=directory_fd)
+        os.close(directory_fd)

@@ -9,16 +9,17 @@ from datetime import timedelta
 
 import typer
 
-from supvisors.cli.errors import CommandError, complain, until_reader_leaves
+from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.server import Server
 from supvisors.cli.show.question import ask_user
 from supvisors.cli.show.streaming import as_duration
 from supvisors.cli.show.tables import Body, open_console, print_table
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 
 
 def remove_hosts(
-    where: Server,
+    supervisord: Server,
     names: Sequence[str],
     older_than: str | None,
     *,
@@ -28,7 +29,7 @@ def remove_hosts(
 ) -> None:
     """Remove the named hosts, or all dead hosts if none is named."""
     silent_s = _seconds(older_than)
-    hosts = server.ask(where, "preview_removal", ",".join(names))
+    hosts = server.ask(supervisord, "preview_removal", ",".join(names))
     if not names:
         hosts = [host for host in hosts if _is_selected(host, silent_s)]
     if problem := next((host["problem"] for host in hosts if host["problem"]), ""):
@@ -37,7 +38,7 @@ def remove_hosts(
         _print_hosts(hosts)
     at_risk = [host for host in hosts if host["unconfirmed"]]
     for host in at_risk:
-        complain(
+        print_error(
             f"warning: {', '.join(host['unconfirmed'])} may still be running on "
             f"{host['address_name']}, which was lost, and the cluster cannot stop programs on a "
             "removed host. Hint: make sure that the host is switched off"
@@ -47,8 +48,8 @@ def remove_hosts(
         # A script that names its hosts has already confirmed them.
         if not yes and (not names or (at_risk and sys.stdin.isatty())):
             ask_user(f"{', '.join(chosen)} will be removed from the cluster.")
-        server.ask(where, "remove_addresses", ",".join(chosen), not names)
-    with until_reader_leaves():
+        server.ask(supervisord, "remove_addresses", ",".join(chosen), not names)
+    with suppress_broken_pipe():
         if as_json:
             is_done = bool(chosen) and not dry_run
             print(json.dumps({"command": "remove_address", "result": is_done, "hosts": hosts}))
@@ -64,14 +65,14 @@ def _seconds(text: str | None) -> float:
 
 
 def _is_selected(host: Body, silent_s: float) -> bool:
-    """Return whether --dead removes a host, and report any reason other than its age."""
+    """Return whether `--dead` removes a host. Print why not, unless it was lost too recently."""
     if host["dead"] and host["silent_s"] < silent_s:
         return False
     problem = host["problem"]
     if not problem and not host["dead"]:
         problem = "it is fenced, or it may be alive. Hint: to remove it anyway, give its name"
     if problem:
-        complain(f"skipping {host['address_name']}: {problem}")
+        print_error(f"skipping {host['address_name']}: {problem}")
     return not problem
 
 
@@ -84,12 +85,14 @@ def _print_hosts(hosts: Sequence[Body]) -> None:
         )
         for host in hosts
     )
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         print_table(open_console(), ("HOST", "SILENT FOR", "RAN WHEN LOST"), rows, is_first=True)
 
 
 def _summary(names: Sequence[str], *, dry_run: bool) -> str:
     if not names:
         return "there is no dead host to remove"
-    verb = "would be" if dry_run else "was" if len(names) == 1 else "were"
-    return f"{', '.join(names)} {verb} removed from the cluster"
+    auxiliary = "was" if len(names) == 1 else "were"
+    if dry_run:
+        auxiliary = "would be"
+    return f"{', '.join(names)} {auxiliary} removed from the cluster"

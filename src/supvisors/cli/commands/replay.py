@@ -1,6 +1,6 @@
-"""`supvisors replay`: a recording, published again.
+"""`supvisors replay`: publishes a recording again.
 
-Invariants: the whole file is read before a port is opened.
+The whole file is read and validated before the port is opened.
 """
 
 from __future__ import annotations
@@ -9,14 +9,15 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.cli.conf.event_port import default_port, tell
-from supvisors.cli.errors import CommandError
+from supvisors.cli.conf.event_port import default_port, print_notice
 from supvisors.cli.show.streaming import streaming
+from supvisors.client.errors import CommandError
 from supvisors.publisher import EventPortInUseError
 from supvisors.recording.format import InvalidRecordingError, read
 from supvisors.recording.player import FaultRates, play
 
-#: How long clients are served after the end, in s: a beat tells them what they lost at last.
+#: How long to keep serving after the last event, so that a heartbeat can show clients that they
+#: missed the final events.
 STAY_S: Final = 3.0
 
 
@@ -70,7 +71,7 @@ def replay(
     event_port = port or default_port()
     try:
         with open(file, encoding="utf-8") as stream:
-            moments = list(read(stream))
+            entries = list(read(stream))
     except (OSError, UnicodeDecodeError) as error:
         raise CommandError(
             f"{file}: {error}", "pass a file that 'supvisors record' created"
@@ -82,9 +83,9 @@ def replay(
 
     async def publish() -> None:
         faults = FaultRates(drop, duplicate, reorder, seed)
-        await play(moments, event_port, speed, faults, stay)
+        await play(entries, event_port, speed, faults, stay)
 
-    tell(f"publishing {file} on 127.0.0.1:{event_port}")
+    print_notice(f"publishing {file} on 127.0.0.1:{event_port}")
     try:
         streaming(publish, None)
     except EventPortInUseError:

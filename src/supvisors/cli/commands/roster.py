@@ -1,6 +1,7 @@
-"""`supvisors cluster add`, `remove`, `invite`, `join` and `leave`: who belongs to the site.
+"""`supvisors cluster add`, `remove`, `replace`, `invite`, `join` and `leave`.
 
-Invariants: standard output of `invite` is the line and nothing else.
+These commands change which hosts belong to the cluster. `invite` prints only the invitation on
+standard output, so that it can be piped to `join`.
 """
 
 from __future__ import annotations
@@ -15,12 +16,12 @@ from supvisors.cli.commands.setup_options import (
     ExampleOption,
     NameOption,
     ReloadOption,
-    parse_place,
+    parse_host_port,
 )
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import complain
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import print_error
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption, complete_address
 from supvisors.cli.show.question import YesOption
 
@@ -58,10 +59,10 @@ def add(
 
     This command also lets a removed host return. If the host was fenced, it stays fenced.
     """
-    host, port = parse_place(place or None)
+    host, port = parse_host_port(place or None)
     key = sys.stdin.read().strip() if key == "-" else key
     done = server.call(conf, "add_address", name, host, port, key)
-    confirm("add_address", done, f"{name} was added to the cluster", as_json)
+    print_result("add_address", done, f"{name} was added to the cluster", as_json)
 
 
 def remove(
@@ -107,8 +108,8 @@ def remove(
         raise typer.BadParameter("give either the names of hosts or --dead")
     if older_than is not None and not dead:
         raise typer.BadParameter("--older-than requires --dead")
-    where = server.find_server(conf)
-    remove_hosts(where, names or [], older_than, dry_run=dry_run, yes=yes, as_json=as_json)
+    supervisord = server.find_server(conf)
+    remove_hosts(supervisord, names or [], older_than, dry_run=dry_run, yes=yes, as_json=as_json)
 
 
 def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
@@ -120,7 +121,7 @@ def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     from the network, because its programs would otherwise run twice.
     """
     done = server.call(conf, "replace_address", address)
-    confirm("replace_address", done, f"another machine may now join as {address}", as_json)
+    print_result("replace_address", done, f"another machine may now join as {address}", as_json)
 
 
 def invite(
@@ -153,7 +154,7 @@ def invite(
     line = server.call(conf, "invite", minutes, name)
     print(json.dumps({"command": "invite", "result": line}) if as_json else line)
     if not as_json and sys.stdout.isatty():
-        complain(
+        print_error(
             f"within {minutes} minutes, run 'supvisors cluster join LINE' on the new host, where "
             "LINE is the line above"
         )
@@ -191,9 +192,9 @@ def join(
     from supvisors.cli.commands.joining import join_cluster
     from supvisors.config import AddressEntry
 
-    asked = AddressEntry(name or "", *parse_place(place))
+    requested = AddressEntry(name or "", *parse_host_port(place))
     invitation = sys.stdin.read() if line == "-" else line
-    join_cluster(invitation, asked, conf, example=example, reload=reload)
+    join_cluster(invitation, requested, conf, example=example, reload=reload)
 
 
 def leave(

@@ -1,6 +1,6 @@
-"""`supvisors keys rotate`: another key for this host, without a moment in which it is lost.
+"""`supvisors keys rotate`: replaces this host's key without disconnecting the host.
 
-Invariants: the old key is in force until all others know the new one, or are named by the user.
+The old key stays active until every other host accepts the new key or is named in `--without`.
 """
 
 from __future__ import annotations
@@ -9,19 +9,20 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import KeyTarget, key_target_of, tell
-from supvisors.cli.errors import FAILURE, SUCCESS, CommandError
-from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, ask
-from supvisors.keys.change import KeyRotation
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.key_target import KeyTarget, key_target_of, print_notice
+from supvisors.cli.errors import FAILURE, SUCCESS
+from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, probe_key
+from supvisors.client.errors import CommandError
+from supvisors.keys.rotation import KeyRotation
 
-_WORDS = {
-    KeyProbeResult.KNOWS: "accepts the new key",
-    KeyProbeResult.REFUSES: "does not accept the new key yet",
-    KeyProbeResult.SILENT: "does not respond",
-    KeyProbeResult.STRANGER: "cannot be checked, because its key is not stored on this host",
+_RESULT_TEXTS = {
+    KeyProbeResult.ACCEPTED: "accepts the new key",
+    KeyProbeResult.REJECTED: "does not accept the new key yet",
+    KeyProbeResult.NO_RESPONSE: "does not respond",
+    KeyProbeResult.NO_PEER_KEY: "cannot be checked, because its key is not stored on this host",
 }
-_HAND_ON = (
+_DISTRIBUTE_HINT = (
     "distribute the new key: collect the keys as 'supvisors keys import --help' shows, and import "
     "them on the other hosts with --replace; then run 'supvisors keys rotate' here again"
 )
@@ -58,58 +59,58 @@ def rotate(
     The exit status is 0 if the new key is active (or, with --make, has been created), and 1
     otherwise.
     """
-    site = key_target_of(conf)
-    unknown = sorted(set(without or ()) - set(site.names))
+    target = key_target_of(conf)
+    unknown = sorted(set(without or ()) - set(target.names))
     if unknown:
         raise CommandError(
             f"{', '.join(unknown)} is not in address_list",
             "correct the host name given to --without",
         )
-    with site.open() as store:
-        change = KeyRotation(store)
-        if change.begin():
-            tell(
+    with target.open() as store:
+        rotation = KeyRotation(store)
+        if rotation.begin():
+            print_notice(
                 "created a new key; the old key stays active until all other hosts accept the "
                 "new one"
             )
-            if not make and _peers(site):
-                tell(_HAND_ON)
+            if not make and _peers(target):
+                print_notice(_DISTRIBUTE_HINT)
                 return FAILURE
         if make:
             return SUCCESS
-        pair = change.pair()
-        peers = _peers(site)
-    answers = ask(peers, pair)
-    for name, answer in answers.items():
-        print(f"{name:{max(map(len, answers))}}  {_WORDS[answer]}")
-    lacking = [name for name, answer in answers.items() if answer is not KeyProbeResult.KNOWS]
-    if set(lacking) - set(without or ()):
-        tell(_HAND_ON)
+        pair = rotation.pair()
+        peers = _peers(target)
+    results = probe_key(peers, pair)
+    for name, result in results.items():
+        print(f"{name:{max(map(len, results))}}  {_RESULT_TEXTS[result]}")
+    not_ready = [name for name, result in results.items() if result is not KeyProbeResult.ACCEPTED]
+    if set(not_ready) - set(without or ()):
+        print_notice(_DISTRIBUTE_HINT)
         return FAILURE
-    with site.open() as store:
+    with target.open() as store:
         KeyRotation(store).finish()
-    tell("the new key is now active; a running agent switches to it within a second or two")
-    if lacking:
-        tell(
-            f"{', '.join(lacking)} cannot connect to this host until you import the new key there "
-            "with 'supvisors keys import'"
+    print_notice("the new key is now active; a running agent switches to it within a second or two")
+    if not_ready:
+        print_notice(
+            f"{', '.join(not_ready)} cannot connect to this host until you import the new key "
+            "there with 'supvisors keys import'"
         )
-    if site.settings.event_host is not None:
-        tell(
+    if target.settings.event_host is not None:
+        print_notice(
             "remote programs that subscribe to this host's events can use this host's old key "
             f"until the agent restarts; after that they need the new key: '{pair[0]}'"
         )
     return SUCCESS
 
 
-def _peers(site: KeyTarget) -> list[KeyProbeTarget]:
-    """Return the other addresses, with the keys that are held for them."""
-    held = site.store.peers()
-    coming = site.store.coming()
+def _peers(target: KeyTarget) -> list[KeyProbeTarget]:
+    """Return the other hosts, each with its stored active and pending keys."""
+    stored = target.store.peers()
+    pending = target.store.pending_keys()
     peers = []
-    for entry in site.settings.addresses:
-        if entry != site.settings.local:
+    for entry in target.settings.addresses:
+        if entry != target.settings.local:
             assert entry.port is not None, f"settings leave {entry} without a port"
-            keys = [keys[entry.name] for keys in (held, coming) if entry.name in keys]
+            keys = [table[entry.name] for table in (stored, pending) if entry.name in table]
             peers.append(KeyProbeTarget(entry.name, entry.host, entry.port, tuple(keys)))
     return peers

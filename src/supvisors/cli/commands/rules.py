@@ -1,4 +1,4 @@
-"""`supvisors rules`: the rules in force, and reading them anew."""
+"""`supvisors rules`: shows and reloads the active rules."""
 
 from __future__ import annotations
 
@@ -11,21 +11,21 @@ from rich.text import Text
 
 from supvisors.cli.commands.rules_apply import apply_rules
 from supvisors.cli.commands.rules_check import check_rules
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, complete_name, is_process
-from supvisors.cli.remote.server import Server
 from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.console import QUIET
 from supvisors.cli.show.tables import Body, open_console, print_table
+from supvisors.client.supervisord import Server
 
 rules = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 rules.command("check")(check_rules)
 rules.command("apply")(apply_rules)
 
-#: What a rule has by default is not told.
+#: The default values of a process rule, which the output omits.
 _DEFAULTS: Final = {
     "addresses": ["*"],
     "instances": "one",
@@ -55,7 +55,7 @@ def reload_rules(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     (a member that may send commands), the file of a director is used.
     """
     result = server.call(conf, "reload_rules")
-    confirm("reload_rules", result, str(result), as_json)
+    print_result("reload_rules", result, str(result), as_json)
 
 
 @rules.command("show")
@@ -73,9 +73,9 @@ def show(
     conf: ConfOption = None,
 ) -> None:
     """Show the active rules, as loaded by the agent on this host."""
-    with connected(conf, programs=[name]) as where:
-        found = _asked(where, name)
-    with until_reader_leaves():
+    with connected(conf, programs=[name]) as supervisord:
+        found = _fetch_rules(supervisord, name)
+    with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
         elif not found["applications"] and not found["processes"]:
@@ -87,31 +87,36 @@ def show(
                 show_strategies(console, found["strategies"])
 
 
-def _asked(where: Server, name: str) -> dict[str, Any]:
-    """Return the rules of what a name means, and the strategies of the options."""
+def _fetch_rules(supervisord: Server, name: str) -> dict[str, Any]:
+    """Fetch the configured strategies, and the rules for `name` or all managed applications."""
     applications: list[Any] = []
     processes: list[Any] = []
     if is_process(name):
-        processes = server.ask(where, "get_process_rules", name)
+        processes = server.ask(supervisord, "get_process_rules", name)
     elif name:
-        applications = [server.ask(where, "get_application_rules", name)]
-        processes = server.ask(where, "get_process_rules", f"{name}:*")
+        applications = [server.ask(supervisord, "get_application_rules", name)]
+        processes = server.ask(supervisord, "get_process_rules", f"{name}:*")
     else:
-        bodies = server.ask(where, "get_all_applications_info")
+        bodies = server.ask(supervisord, "get_all_applications_info")
         names = [body["application_name"] for body in bodies]
-        every = [server.ask(where, "get_application_rules", each) for each in names]
+        every = [server.ask(supervisord, "get_application_rules", each) for each in names]
         applications = [each for each in every if each["managed"]]
-    strategies = server.ask(where, "get_strategies")
+    strategies = server.ask(supervisord, "get_strategies")
     return {"strategies": strategies, "applications": applications, "processes": processes}
 
 
 def show_rules(console: Console, found: Body) -> None:
-    """Print rules as `supvisors.get_application_rules` and `get_process_rules` give them."""
+    """Print the results of `supvisors.get_application_rules` and `get_process_rules`."""
     print_table(
         console,
         ("APPLICATION", "START", "STOP", "STRATEGY", "ON START FAILURE", "ON RUN FAILURE"),
         (
-            (each["application_name"], *_ranks(each), each["starting_strategy"], *_failures(each))
+            (
+                each["application_name"],
+                *_sequences(each),
+                each["starting_strategy"],
+                *_failure_strategies(each),
+            )
             if each["managed"]
             else (each["application_name"], Text("not managed", QUIET))
             for each in found["applications"]
@@ -122,7 +127,11 @@ def show_rules(console: Console, found: Body) -> None:
         console,
         ("PROCESS", "START", "STOP", "RULE"),
         (
-            (f"{each['application_name']}:{each['process_name']}", *_ranks(each), _words(each))
+            (
+                f"{each['application_name']}:{each['process_name']}",
+                *_sequences(each),
+                _rule_cell(each),
+            )
             for each in found["processes"]
         ),
         is_first=not found["applications"],
@@ -130,7 +139,7 @@ def show_rules(console: Console, found: Body) -> None:
 
 
 def show_strategies(console: Console, found: Body) -> None:
-    """Print what `supvisors.get_strategies` says is in force."""
+    """Print the result of `supvisors.get_strategies`."""
     print_table(
         console,
         ("OPTION", "VALUE"),
@@ -142,34 +151,34 @@ def show_strategies(console: Console, found: Body) -> None:
     )
 
 
-def _ranks(each: Body) -> tuple[str, str]:
+def _sequences(each: Body) -> tuple[str, str]:
     return str(each["start_sequence"]), str(each["stop_sequence"])
 
 
-def _failures(each: Body) -> tuple[str, str]:
+def _failure_strategies(each: Body) -> tuple[str, str]:
     return each["starting_failure_strategy"], each["running_failure_strategy"]
 
 
-def _words(each: Body) -> Text | str:
-    return _exceptions(each) if each["managed"] else Text("not managed", QUIET)
+def _rule_cell(each: Body) -> Text | str:
+    return _non_default_values(each) if each["managed"] else Text("not managed", QUIET)
 
 
-def rule_words(rule: Body) -> str:
-    """Return a rule of a process as a line: its ranks, and what it has beside the defaults."""
-    ranks = f"start_sequence {rule['start_sequence']}, stop_sequence {rule['stop_sequence']}"
-    return ", ".join(filter(None, (ranks, _exceptions(rule))))
+def describe_rule(rule: Body) -> str:
+    """Format a process rule as one line: its start and stop sequences and non-default values."""
+    sequences = f"start_sequence {rule['start_sequence']}, stop_sequence {rule['stop_sequence']}"
+    return ", ".join(filter(None, (sequences, _non_default_values(rule))))
 
 
-def _exceptions(rule: Body) -> str:
-    """Return what a rule of a process has other than by default."""
-    words = []
+def _non_default_values(rule: Body) -> str:
+    """Format the values of a process rule that differ from the defaults."""
+    parts = []
     for element, default in _DEFAULTS.items():
         value = rule[element]
         if value == default:
             continue
         if isinstance(value, bool):
-            words.append(element)
+            parts.append(element)
         else:
             text = " ".join(value) if isinstance(value, list) else str(value)
-            words.append(f"{element} {text}")
-    return ", ".join(words)
+            parts.append(f"{element} {text}")
+    return ", ".join(parts)

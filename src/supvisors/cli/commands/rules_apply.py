@@ -7,12 +7,12 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import CommandError
+from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.remote import all_hosts, server
-from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
+from supvisors.client.errors import CommandError
 from supvisors.config import ConfigError
 from supvisors.rules import parse_rules
 from supvisors.rules.table import BYTES_MAX
@@ -42,18 +42,18 @@ def apply_rules(
     """
     text = _read(file)
     name = os.path.abspath(file)
-    where = server.find_server(conf)
+    supervisord = server.find_server(conf)
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not as_json:
-        preview = server.ask(where, "apply_rules", text, name, True)
-        confirm("apply_rules", preview, _preview(preview), as_json)
+        preview = server.ask(supervisord, "apply_rules", text, name, True)
+        print_result("apply_rules", preview, _preview(preview), as_json)
     if dry_run:
         return
     if not yes:
         ask_user("All hosts will use these rules.")
-    result = server.ask(where, "apply_rules", text, name, False)
-    confirm("apply_rules", result, _outcome(result), as_json)
+    result = server.ask(supervisord, "apply_rules", text, name, False)
+    print_result("apply_rules", result, _outcome(result), as_json)
 
 
 def _read(file: str) -> str:

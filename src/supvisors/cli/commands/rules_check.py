@@ -1,4 +1,4 @@
-"""`supvisors rules check`: what is wrong with a rules file, before any host reads it."""
+"""`supvisors rules check`: reports the errors in a rules file before any host loads it."""
 
 from __future__ import annotations
 
@@ -9,12 +9,14 @@ from typing import Annotated
 import typer
 from rich.text import Text
 
-from supvisors.cli.commands.check import as_dicts, count, print_findings
-from supvisors.cli.conf import conf_file, supervisor_conf
-from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.commands.check import findings_as_json, print_findings, summarize_findings
+from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.config_checks import Finding, Severity
 from supvisors.cli.conf.section import examine_rules
-from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, until_reader_leaves
+from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
+from supvisors.client import conf_file
+from supvisors.client.errors import CommandError
 
 
 def check_rules(
@@ -38,23 +40,25 @@ def check_rules(
         raise CommandError(
             f"{file} does not exist or is not a file", "give the path of a rules file"
         )
-    own = conf_file.find(conf) if conf is not None else conf_file.find_default()
-    found = examine_rules(file, supervisor_conf.read(own) if own is not None else None)
-    findings = [Finding(Severity.FAULT, mistake) for mistake in found.faults]
-    findings += [Finding(Severity.WARNING, mistake) for mistake in found.warnings]
+    conf_path = conf_file.find(conf) if conf is not None else conf_file.find_default()
+    found = examine_rules(file, supervisor_conf.read(conf_path) if conf_path is not None else None)
+    findings = [Finding(Severity.ERROR, problem) for problem in found.faults]
+    findings += [Finding(Severity.WARNING, problem) for problem in found.warnings]
     digest = found.rules.digest if found.rules is not None else None
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         if as_json:
-            told = {"file": file, "conf": own, "ok": digest is not None, "digest": digest}
-            print(json.dumps({**told, "findings": as_dicts(findings)}, indent=2))
+            result = {"file": file, "conf": conf_path, "ok": digest is not None, "digest": digest}
+            print(json.dumps({**result, "findings": findings_as_json(findings)}, indent=2))
             return SUCCESS if digest is not None else FAILURE
         console = print_findings(findings)
         if found.rules is None:
-            console.print(Text(f"{file}: {count(findings)}", "bold"))
+            console.print(Text(f"{file}: {summarize_findings(findings)}", "bold"))
             return FAILURE
         names = ", ".join(found.rules.applications) or "none"
         against = (
-            f"checked against {own}" if own is not None else "checked without a supervisord.conf"
+            f"checked against {conf_path}"
+            if conf_path is not None
+            else "checked without a supervisord.conf"
         )
         text = f": {file}: digest {digest}, {against} (applications: {names})"
         console.print(Text.assemble(("OK", "bold green"), text))

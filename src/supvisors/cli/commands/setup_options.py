@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 import typer
 
-_PLACE: Final = re.compile(r"(?P<host>\[[^\[\]]+\]|[^:\[\]]+)(?::(?P<port>[1-9][0-9]{0,4}))?")
+_HOST_PORT: Final = re.compile(r"(?P<host>\[[^\[\]]+\]|[^:\[\]]+)(?::(?P<port>[1-9][0-9]{0,4}))?")
 
 NameOption = Annotated[
     str | None,
@@ -33,11 +33,11 @@ ReloadOption = Annotated[
 ]
 
 
-def parse_place(text: str | None) -> tuple[str, int]:
+def parse_host_port(text: str | None) -> tuple[str, int]:
     """Return the host and the port of `HOST[:PORT]`. A missing host is '', a missing port is 0."""
     if text is None:
         return "", 0
-    match = _PLACE.fullmatch(text)
+    match = _HOST_PORT.fullmatch(text)
     if match is None:
         raise typer.BadParameter(f"{text!r} is not of the form host, host:port or [IPv6]:port")
     return match["host"].strip("[]"), int(match["port"] or 0)

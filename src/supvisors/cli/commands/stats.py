@@ -1,6 +1,7 @@
-"""`supvisors stats`: the use of hosts and of their programs.
+"""`supvisors stats`: shows the resource usage of hosts and of their programs.
 
-Invariants: a host without statistics is named, and the others are shown.
+If the statistics of a host are unavailable, the error is reported and the other hosts are still
+shown.
 """
 
 from __future__ import annotations
@@ -13,18 +14,19 @@ import typer
 from rich.filesize import decimal
 
 from supvisors.api.results import HostStatistics
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
     FilterArgument,
     JsonOption,
     check_names,
-    concerns,
+    matches_name,
     namespec_of,
 )
-from supvisors.cli.remote.server import Server
 from supvisors.cli.show.tables import date_text, open_console, print_table
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 from supvisors.shared.plain_text import json_text, printable
 
 HOSTS_AT_A_TIME: Final = 16
@@ -48,21 +50,21 @@ def stats(
     child processes. CPU usage is a percentage of one processor for a program, and of all
     processors for a host. The history of another host begins when it is first requested.
     """
-    where = server.find_server(conf)
-    hosts = _hosts(where, names or [])
+    supervisord = server.find_server(conf)
+    hosts = _hosts(supervisord, names or [])
 
     def is_selected(host: str, namespec: str) -> bool:
-        return not names or host in names or any(concerns(name, namespec) for name in names)
+        return not names or host in names or any(matches_name(name, namespec) for name in names)
 
     def measure(name: str) -> dict[str, Any]:
         try:
             if history:
-                return {"history": server.ask(where, "get_statistics_history", name)["host"]}
+                return {"history": server.ask(supervisord, "get_statistics_history", name)["host"]}
             return {
-                "host": server.ask(where, "get_host_statistics", name),
+                "host": server.ask(supervisord, "get_host_statistics", name),
                 "processes": [
                     each
-                    for each in server.ask(where, "get_process_statistics", name)
+                    for each in server.ask(supervisord, "get_process_statistics", name)
                     if is_selected(name, each["namespec"])
                 ],
             }
@@ -71,7 +73,7 @@ def stats(
 
     with ThreadPoolExecutor(HOSTS_AT_A_TIME) as pool:
         found = dict(zip(hosts, pool.map(measure, hosts), strict=True))
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         if as_json:
             print(json_text(found, indent=2))
         elif names and not hosts:
@@ -80,34 +82,34 @@ def stats(
             _print_tables(found)
     errors = dict.fromkeys(each["error"] for each in found.values() if "error" in each)
     for text in errors:
-        complain(text)
+        print_error(text)
     return FAILURE if errors else SUCCESS
 
 
-def _hosts(where: Server, names: list[str]) -> list[str]:
+def _hosts(supervisord: Server, names: list[str]) -> list[str]:
     """Return the named hosts and those that run the named programs; by default, all RUNNING."""
-    known = server.ask(where, "get_all_addresses_info")
+    known = server.ask(supervisord, "get_all_addresses_info")
     if not names:
         return [body["address_name"] for body in known if body["statename"] == "RUNNING"]
     all_hosts = {body["address_name"] for body in known}
     hosts = [name for name in names if name in all_hosts]
     if programs := [name for name in names if name not in all_hosts]:
-        status = server.ask(where, "get_status")
+        status = server.ask(supervisord, "get_status")
         check_names(status, either=programs)
         for body in status["processes"]:
-            if any(concerns(name, namespec_of(body)) for name in programs):
+            if any(matches_name(name, namespec_of(body)) for name in programs):
                 hosts += body["addresses"]
     return list(dict.fromkeys(hosts))
 
 
 def _print_tables(found: Mapping[str, Mapping[str, Any]]) -> None:
     console = open_console()
-    past = (
+    history_rows = (
         (name, date_text(sample["date_ms"]), *_cells(sample))
         for name, each in found.items()
         for sample in each.get("history", ())
     )
-    print_table(console, ("HOST", "TIME", *_HOST_TITLES), past, is_first=True)
+    print_table(console, ("HOST", "TIME", *_HOST_TITLES), history_rows, is_first=True)
     hosts = ((name, *_cells(each["host"])) for name, each in found.items() if "host" in each)
     print_table(console, ("HOST", *_HOST_TITLES), hosts, is_first=True)
     processes = (

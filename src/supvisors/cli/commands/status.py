@@ -1,13 +1,16 @@
-"""`supvisors status`: what the agent of this host knows of all hosts, at one instant.
+"""`supvisors status`: shows a snapshot of the cluster, as this host's agent sees it.
 
-Invariants: warnings come last, where they are seen; nothing is cut when the output is no
-terminal.
+Warnings are printed last, so that they stay on the screen. Lines are not truncated if the output
+is not a terminal.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterator, Mapping
+import signal
+import time
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from datetime import timedelta
 from typing import Annotated, Final
 
@@ -16,26 +19,28 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.commands.plans import print_plans
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import FAILURE, SUCCESS, until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import FilterArgument, complete_address, namespec_of
 from supvisors.cli.show.console import BAD, BUSY, QUIET
 from supvisors.cli.show.selection import select
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
-from supvisors.cli.show.watch import watch
+from supvisors.client.errors import CommandError
 from supvisors.shared.plain_text import printable
 
-#: What `--check` prints when there is no warning: Nagios wants a line.
-ALL_WELL: Final = "OK: no warnings"
-#: What an operator wants of a process, as it is told.
-_HELD: Final = {"stopped": "stopped by an operator", "disabled": "disabled"}
+#: Printed by `--check` if there are no warnings, because Nagios requires a line of output.
+NO_WARNINGS_TEXT: Final = "OK: no warnings"
+#: The labels of the intents that keep a process from running.
+_INTENT_LABELS: Final = {"stopped": "stopped by an operator", "disabled": "disabled"}
 #: The groups of the agent and of the HTTP server.
 OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
-#: The hosts of a process with more copies are only counted.
+#: If a process runs on more hosts than this, only the number of hosts is shown.
 HOSTS_LISTED_MAX: Final = 5
-#: From these ages in s on an age is told in another unit: seconds in it, and its name.
-UNITS: Final = ((7200, 3600, "h"), (120, 60, "min"), (10, 1, "s"))
+#: The units for showing an age: the minimum age in seconds, the seconds per unit, and the name.
+AGE_UNITS: Final = ((7200, 3600, "h"), (120, 60, "min"), (10, 1, "s"))
+#: The pause between two refreshes of `--_watch`.
+WATCH_PERIOD_S: Final = 1.0
 
 
 def status(
@@ -87,32 +92,32 @@ def status(
     """
     if watched and (check or as_json):
         raise typer.BadParameter("--watch cannot be combined with --check or --json")
-    where = server.find_server(conf)
+    supervisord = server.find_server(conf)
 
-    def look() -> Body:
-        found = server.ask(where, "get_status")
+    def fetch_status() -> Body:
+        found = server.ask(supervisord, "get_status")
         return select(found, names or (), address or (), failed=failed)
 
     def draw(console: Console) -> None:
-        found = look()
+        found = fetch_status()
         # The agent's clock may differ from ours.
         now_ms = found["now_ms"]
         named = {name.partition(":")[0] for name in names or ()}
         show_status(console, found, now_ms, show_all=show_all, named=named)
 
     if watched:
-        watch(draw)
+        _watch(draw)
         return SUCCESS
     if not (check or as_json):
-        with until_reader_leaves():
+        with suppress_broken_pipe():
             draw(open_console())
         return SUCCESS
-    found = look()
-    with until_reader_leaves():
+    found = fetch_status()
+    with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
         else:
-            print(*(map(printable, found["warnings"] or [ALL_WELL])), sep="\n")
+            print(*(map(printable, found["warnings"] or [NO_WARNINGS_TEXT])), sep="\n")
     return FAILURE if check and found["warnings"] else SUCCESS
 
 
@@ -124,10 +129,10 @@ def show_status(
     show_all: bool = False,
     named: Collection[str] = (),
 ) -> None:
-    """Print a status as `supvisors.get_status` gives it.
+    """Print the result of `supvisors.get_status`.
 
     Args:
-        now_ms: date of now on the clock of the agent that was asked, in POSIX ms.
+        now_ms: the current POSIX time in milliseconds, by the clock of the responding agent.
         show_all: include our own programs and the rules digest even if they are as expected.
         named: the applications that the user asked for, which are never hidden.
     """
@@ -135,10 +140,10 @@ def show_status(
     leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
     console.print(Text.assemble("Supvisors  ", state_text(found["supvisors"]), "  ", leader))
     if "cluster" in found:
-        console.print(Text(printable(_cluster(found["cluster"])), QUIET))
+        console.print(Text(printable(_describe_cluster(found["cluster"])), QUIET))
     intents = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
     rules = found.get("rules", {})
-    copies = _held_copies(intents)
+    copies = _stopped_copies(intents)
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
     # A host that has just joined or returned is RUNNING shortly before its absence is cleared.
@@ -154,7 +159,7 @@ def show_status(
                 f"{body['loading']} %",
                 _age(body["local_time"], now_ms),
                 *([_digest(rules.get(name))] if has_rules else []),
-                _marks(name, master, intents, absent),
+                _host_labels(name, master, intents, absent),
             )
             for body in found["addresses"]
         ),
@@ -220,8 +225,8 @@ def _process_cells(body: Body, copies: Body, now_ms: int) -> Iterator[tuple[str 
         yield state_text(copy), count, copy["address"], str(copy["pid"] or ""), uptime
     if not copies.get("hosts"):
         hosts = body["addresses"]
-        where = f"{len(hosts)} hosts" if len(hosts) > HOSTS_LISTED_MAX else ", ".join(hosts)
-        yield state_text(body, is_bad=not body["expected_exit"]), count, where, "", ""
+        location = f"{len(hosts)} hosts" if len(hosts) > HOSTS_LISTED_MAX else ", ".join(hosts)
+        yield state_text(body, is_bad=not body["expected_exit"]), count, location, "", ""
 
 
 def _uptime(duration_ms: int) -> str:
@@ -229,12 +234,12 @@ def _uptime(duration_ms: int) -> str:
     return str(timedelta(seconds=max(0, duration_ms) // MS_PER_S))
 
 
-def _cluster(cluster: Body) -> str:
-    """Return role, server and lease of the agent that was asked, in one line."""
-    is_hub = cluster["topology"] == "hub"
-    parts = [f"this host is a {cluster['role']} in {'NATS' if is_hub else 'star'} mode"]
+def _describe_cluster(cluster: Body) -> str:
+    """Describe the responding agent's role, NATS server, lease and directors in one line."""
+    uses_nats = cluster["topology"] == "hub"
+    parts = [f"this host is a {cluster['role']} in {'NATS' if uses_nats else 'star'} mode"]
     parts += [f"status from {cluster['through']}"] if cluster["through"] else []
-    if is_hub:
+    if uses_nats:
         parts.append(f"server {cluster['server']}" if cluster["server"] else "no server connected")
     if (lease := cluster.get("lease")) is not None:
         renewed = f"token {lease['token']}, renewed {lease['age_ms'] / MS_PER_S:.1f} s ago"
@@ -244,10 +249,10 @@ def _cluster(cluster: Body) -> str:
     return "; ".join(parts)
 
 
-def _marks(
+def _host_labels(
     address: str, master: str, intents: Mapping[tuple[str, str], str], absent: Collection[str]
 ) -> Text:
-    """Return what is special about an address."""
+    """Return the labels of a host: master, drained or absent."""
     is_drained = intents.get(("address", address)) == "drained"
     marks = [("master", "bold")] if address == master else []
     marks += [("drained", BUSY)] if is_drained else []
@@ -255,12 +260,12 @@ def _marks(
     return Text(", ").join(Text(*mark) for mark in marks)
 
 
-def _held_copies(intents: Mapping[tuple[str, str], str]) -> dict[str, list[str]]:
-    """Return by namespec the addresses whose copies operators hold back."""
+def _stopped_copies(intents: Mapping[tuple[str, str], str]) -> dict[str, list[str]]:
+    """Return the hosts on which an operator has stopped or disabled a copy, by namespec."""
     copies: dict[str, list[str]] = {}
     for (kind, name), wanted in intents.items():
         process, _, address = name.partition(" at ")
-        if kind == "process" and address and wanted in _HELD:
+        if kind == "process" and address and wanted in _INTENT_LABELS:
             copies.setdefault(process, []).append(address)
     return copies
 
@@ -269,22 +274,22 @@ def _remark(body: Body, wanted: str, copies: Collection[str]) -> Text:
     """Return whether a process has crashed, and where operators have stopped or disabled it."""
     places = f"stopped by an operator on {printable(', '.join(copies))}" if copies else ""
     marks = [] if body["expected_exit"] else [Text("unexpected exit", BAD)]
-    marks += [Text(held, QUIET)] if (held := _HELD.get(wanted, places)) else []
+    marks += [Text(label, QUIET)] if (label := _INTENT_LABELS.get(wanted, places)) else []
     return Text(", ").join(marks)
 
 
 def _digest(digest: str | None) -> Text:
-    """Return which rules an address has; None stands for one that does not tell."""
+    """Format the digest of a host's rules. None means that the host has not reported one."""
     return Text("") if digest is None else Text(printable(digest) or "none")
 
 
-def _age(date_ms: int, now_ms: int) -> Text:
-    """Return how long ago a date is; 0 stands for never."""
-    if not date_ms:
+def _age(timestamp_ms: int, now_ms: int) -> Text:
+    """Format the age of a timestamp, such as `5 min ago`. A timestamp of 0 means never."""
+    if not timestamp_ms:
         return Text("never", QUIET)
-    age_s = max(0, now_ms - date_ms) / MS_PER_S
-    for least_s, unit_s, unit in UNITS:
-        if age_s >= least_s:
+    age_s = max(0, now_ms - timestamp_ms) / MS_PER_S
+    for min_age_s, unit_s, unit in AGE_UNITS:
+        if age_s >= min_age_s:
             return Text(f"{age_s / unit_s:.0f} {unit} ago")
     return Text(f"{age_s:.1f} s ago")
 
@@ -293,3 +298,50 @@ def _failures(body: Body) -> Text:
     if body["major_failure"]:
         return Text("major, minor" if body["minor_failure"] else "major", BAD)
     return Text("minor" if body["minor_failure"] else "", BUSY)
+
+
+def _watch(draw: Callable[[Console], None]) -> None:
+    """Redraw the output on the alternate screen until Ctrl-C or SIGTERM, then restore the terminal.
+
+    Args:
+        draw: prints the whole output. If a later call fails, its error is shown instead.
+
+    Raises:
+        CommandError: the first call of `draw` failed.
+        typer.BadParameter: standard output is not a terminal.
+    """
+    console = open_console()
+    if not console.is_terminal:
+        raise typer.BadParameter("--watch requires standard output to be a terminal")
+    console.soft_wrap = False  # long lines would push the first lines off the screen
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with suppress(KeyboardInterrupt):
+        shown = _capture_screen(console, draw)
+        with console.screen() as screen:
+            try:
+                while True:
+                    screen.update(shown)
+                    time.sleep(WATCH_PERIOD_S)
+                    try:
+                        shown = _capture_screen(console, draw)
+                    except CommandError as error:
+                        shown = Text(str(error), BAD)
+            finally:  # a second Ctrl-C must not interrupt restoring the terminal
+                signal.signal(signal.SIGINT, signal.SIG_IGN)
+
+
+def _capture_screen(console: Console, draw: Callable[[Console], None]) -> Text:
+    """Capture the output of `draw`, omitting the middle lines if it does not fit on the screen."""
+    with console.capture() as capture:
+        draw(console)
+    lines = capture.get().splitlines()
+    excess = len(lines) - console.height
+    if excess > 0:
+        half = (console.height - 1) // 2
+        note = console.render_str(
+            f"… {excess + 1} more lines: pass names to show fewer", style=QUIET
+        )
+        head = lines[: console.height - 1 - half]
+        tail = lines[len(lines) - half :]
+        return Text("\n").join([*map(Text.from_ansi, head), note, *map(Text.from_ansi, tail)])
+    return Text.from_ansi("\n".join(lines))

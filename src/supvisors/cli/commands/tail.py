@@ -1,7 +1,7 @@
-"""`supvisors tail`: the output of programs, on whichever hosts.
+"""`supvisors tail`: shows the output of programs on any host.
 
-Invariants: lines of several programs never mix; a host that does not answer delays no other one,
-and its output comes when it is back.
+Lines of different programs are never mixed. Each log is polled by its own thread, so a host that
+does not respond delays no other host. Its output appears when it responds again.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ import typer
 
 from supvisors.api.results import OutputBody
 from supvisors.api.table import OUTPUT_BYTES_MAX
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import SUCCESS, CommandError, complain, until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import (
     NAME_HELP,
     JsonOption,
@@ -36,16 +36,18 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.remote.several import for_each
 from supvisors.cli.remote.targets import connected, expand
+from supvisors.client.errors import CommandError
 from supvisors.shared.plain_text import json_text
 
 TAIL_BYTES: Final = 1600
 _CHARACTER_BYTES_MAX: Final = 4
-#: The pause of one follower; that of many is longer, so that supervisord gets 40 calls a second.
+#: The minimum interval between polls of one log. With many logs it is longer, so that supervisord
+#: receives at most `POLLS_PER_S_MAX` polls per second.
 POLL_S: Final = 0.25
 POLLS_PER_S_MAX: Final = 40
 
-#: Reads a piece, given offset, length and file.
-Read = Callable[[str, int, str], OutputBody]
+#: Reads a chunk of a log. The arguments are the offset, the length and the ID of the log file.
+ReadChunk = Callable[[str, int, str], OutputBody]
 
 
 def tail(
@@ -106,34 +108,34 @@ def tail(
     hosts = [address] if address else []
 
     def show(namespec: str) -> None:
-        with connected(conf, programs=[namespec], hosts=hosts) as where:
-            text = str(server.ask(where, "tail_process", namespec, address, channel, size))
+        with connected(conf, programs=[namespec], hosts=hosts) as supervisord:
+            text = str(server.ask(supervisord, "tail_process", namespec, address, channel, size))
         text = _last_lines(namespec, text, line_count)
         if as_json:
-            confirm("tail_process", text, "", as_json)
+            print_result("tail_process", text, "", as_json)
             return
-        with until_reader_leaves():
+        with suppress_broken_pipe():
             sys.stdout.write(text)
             sys.stdout.write("" if text.endswith("\n") or not text else "\n")
 
     namespecs: list[str] = []
 
     def add(name: str) -> None:
-        with connected(conf, programs=[name]) as where:
-            namespecs.extend(expand(where, name))
+        with connected(conf, programs=[name]) as supervisord:
+            namespecs.extend(expand(supervisord, name))
 
     if not follows:
         status = for_each(names, add)
-        return for_each(namespecs, show, is_headed=not as_json) or status
-    with connected(conf, programs=names, hosts=hosts) as where:
+        return for_each(namespecs, show, print_headings=not as_json) or status
+    with connected(conf, programs=names, hosts=hosts) as supervisord:
         if address:
-            server.ask(where, "get_address_info", address)
-        bodies = [server.ask(where, "get_process_info", as_namespec(name)) for name in names]
-    read = partial(server.ask, where, "read_output")
-    logs: dict[str, Read] = {
+            server.ask(supervisord, "get_address_info", address)
+        bodies = [server.ask(supervisord, "get_process_info", as_namespec(name)) for name in names]
+    read = partial(server.ask, supervisord, "read_output")
+    logs: dict[str, ReadChunk] = {
         name: partial(read, name, address, channel) for name in map(namespec_of, chain(*bodies))
     }
-    with contextlib.suppress(KeyboardInterrupt), until_reader_leaves():
+    with contextlib.suppress(KeyboardInterrupt), suppress_broken_pipe():
         _follow(logs, size, line_count, as_json)
     return SUCCESS
 
@@ -145,72 +147,75 @@ def _last_lines(name: str, text: str, count: int | None) -> str:
     lines = re.findall(r".*\n|.+", text)
     # The agent may have dropped the first bytes, because they were part of a character.
     if len(lines) <= count and len(text.encode()) > OUTPUT_BYTES_MAX - _CHARACTER_BYTES_MAX:
-        complain(f"{name}: showing only the last {OUTPUT_BYTES_MAX} bytes, which is the limit")
+        print_error(f"{name}: showing only the last {OUTPUT_BYTES_MAX} bytes, which is the limit")
     return "".join(lines[max(0, len(lines) - count) :])
 
 
-def _follow(logs: dict[str, Read], length: int, line_count: int | None, as_json: bool) -> None:
-    news: queue.Queue[tuple[str, OutputBody | str]] = queue.Queue(len(logs))
+def _follow(logs: dict[str, ReadChunk], length: int, line_count: int | None, as_json: bool) -> None:
+    chunks: queue.Queue[tuple[str, OutputBody | str]] = queue.Queue(len(logs))
     pause_s = max(POLL_S, len(logs) / POLLS_PER_S_MAX)
 
     def poll(name: str) -> None:
         count = line_count
-        for piece in _pieces(logs[name], length, pause_s):
-            if not isinstance(piece, str):
-                piece["text"] = _last_lines(name, piece["text"], count)
+        for chunk in _poll_chunks(logs[name], length, pause_s):
+            if not isinstance(chunk, str):
+                chunk["text"] = _last_lines(name, chunk["text"], count)
                 count = None  # only the first piece is old output
-            news.put((name, piece))
+            chunks.put((name, chunk))
 
     for name in logs:
         threading.Thread(target=poll, args=[name], daemon=True).start()
     width = max(map(len, logs))
     unfinished = dict.fromkeys(logs, "")
-    reader_left = select.poll()
-    reader_left.register(sys.stdout.fileno(), select.POLLERR)
-    while not reader_left.poll(0):
-        name, piece = news.get()
-        if isinstance(piece, str):
-            complain(f"{name}: {piece}")
+    stdout_closed = select.poll()
+    stdout_closed.register(sys.stdout.fileno(), select.POLLERR)
+    while not stdout_closed.poll(0):
+        name, chunk = chunks.get()
+        if isinstance(chunk, str):
+            print_error(f"{name}: {chunk}")
         elif as_json:
-            sys.stdout.write(json_text({"namespec": name, **piece}) + "\n" if piece["text"] else "")
+            sys.stdout.write(json_text({"namespec": name, **chunk}) + "\n" if chunk["text"] else "")
         elif len(logs) == 1:
-            sys.stdout.write(piece["text"])
+            sys.stdout.write(chunk["text"])
         else:
-            lines, unfinished[name] = _lines(unfinished[name], piece)
+            lines, unfinished[name] = _split_lines(unfinished[name], chunk)
             sys.stdout.write("".join(f"{name:{width}} | {line}\n" for line in lines))
         sys.stdout.flush()
 
 
-def _lines(unfinished: str, piece: OutputBody) -> tuple[list[str], str]:
-    """Return the lines to print, and the rest. A line without an end waits for one more piece."""
-    *lines, rest = (unfinished + piece["text"]).split("\n")
-    is_quiet = not piece["text"] and not piece["more"]
+def _split_lines(unfinished: str, chunk: OutputBody) -> tuple[list[str], str]:
+    """Return the lines to print, and the unfinished last line.
+
+    An unfinished line is held back until the log has no new output or the line becomes too long.
+    """
+    *lines, rest = (unfinished + chunk["text"]).split("\n")
+    is_quiet = not chunk["text"] and not chunk["more"]
     if rest and (is_quiet or len(rest) > OUTPUT_BYTES_MAX):
         return [*lines, rest], ""
     return lines, rest
 
 
-def _pieces(read: Read, length: int, pause_s: float) -> Iterator[OutputBody | str]:
-    """Yield the pieces of one log for ever, and a sentence for each new obstacle."""
+def _poll_chunks(read: ReadChunk, length: int, pause_s: float) -> Iterator[OutputBody | str]:
+    """Poll a log forever, and yield its chunks, or a message for each new error or gap."""
     offset = -length
     file = ""
-    obstacle = ""
+    last_error = ""
     while True:
         try:
-            piece = read(str(offset), OUTPUT_BYTES_MAX, file)
+            chunk = read(str(offset), OUTPUT_BYTES_MAX, file)
         except CommandError as error:
-            if str(error) != obstacle:
-                obstacle = str(error)
-                yield obstacle
+            if str(error) != last_error:
+                last_error = str(error)
+                yield last_error
             time.sleep(4 * pause_s)
             continue
-        offset = piece["offset"]
-        file = piece["file"]
-        obstacle = ""
-        if piece["gap"]:
+        offset = chunk["offset"]
+        file = chunk["file"]
+        last_error = ""
+        if chunk["gap"]:
             yield (
-                f"some output may be missing: the log on {piece['address']} was truncated or "
+                f"some output may be missing: the log on {chunk['address']} was truncated or "
                 "replaced, or the process has moved to that host"
             )
-        yield piece
-        time.sleep(0 if piece["more"] else pause_s)
+        yield chunk
+        time.sleep(0 if chunk["more"] else pause_s)

@@ -1,6 +1,6 @@
-"""`supvisors tokens`: the callers of the HTTP door of this host.
+"""`supvisors tokens`: manages the access tokens for this host's HTTP server.
 
-Invariants: a token is printed once, alone on standard output.
+A token is printed only once, and nothing else is printed with it on standard output.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from typing import Annotated, Any
 import typer
 
 from supvisors.api.roles import Role
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.conf.key_target import key_target_of, tell
-from supvisors.cli.errors import CommandError
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.key_target import key_target_of, print_notice
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.tables import date_text, open_console, print_table
+from supvisors.client.errors import CommandError
 from supvisors.shared.plain_text import json_text
 from supvisors.storage.tokens import TokenStore, new_token, record_of
 
@@ -78,12 +78,12 @@ def add(
     token, record = new_token(
         name, role or Role.WATCH, int(time.time()) + days * 86_400 if days else 0
     )
-    with _store(conf, name, makes=True) as store:
+    with _open_store(conf, name, create=True) as store:
         record = record if line is None else record_of(name, line)
         store.add(record)
     if line is None:
         print(token, flush=True)
-    tell(
+    print_notice(
         f"the token {name} has the role {record.role} on this host; only its hash is stored, so "
         "the token cannot be shown again"
     )
@@ -92,7 +92,7 @@ def add(
 @tokens.command("list")
 def list_tokens(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """List the tokens with their roles and expiry dates."""
-    with _store(conf, "") as store:
+    with _open_store(conf, "") as store:
         found = [_entry(store, name) for name in store.names()]
     rows = [
         (e["name"], e["role"], date_text(e["expires_ms"]) or "never", e["problem"]) for e in found
@@ -108,7 +108,7 @@ def list_tokens(as_json: JsonOption = False, conf: ConfOption = None) -> None:
 @tokens.command()
 def show(name: TokenName, conf: ConfOption = None) -> None:
     """Print a token's hash, for use with 'add NAME --hash LINE' on other hosts."""
-    with _store(conf, name) as store:
+    with _open_store(conf, name) as store:
         line = store.read(name).line
     print(line)
 
@@ -116,7 +116,7 @@ def show(name: TokenName, conf: ConfOption = None) -> None:
 @tokens.command()
 def remove(name: TokenName, conf: ConfOption = None) -> None:
     """Revoke a token on this host, and close the streams that use it."""
-    with _store(conf, name) as store:
+    with _open_store(conf, name) as store:
         store.remove(name)
     print(f"removed the token {name} from this host")
 
@@ -141,10 +141,11 @@ def _entry(store: TokenStore, name: str) -> dict[str, Any]:
 
 
 @contextmanager
-def _store(conf: str | None, name: str, *, makes: bool = False) -> Iterator[TokenStore]:
+def _open_store(conf: str | None, name: str, *, create: bool = False) -> Iterator[TokenStore]:
+    """Yield the token store with its owner's permissions, and raise errors as `CommandError`."""
     target = key_target_of(conf, "tokens")
     store = TokenStore(str(target.settings.state_dir))
-    with target.open(makes=makes):
+    with target.open(create=create):
         try:
             yield store
         except FileExistsError as error:

@@ -1,6 +1,6 @@
-"""`supvisors top`: its options, and which agent may be asked.
+"""`supvisors top`: parses the options, connects to the agent and starts the full-screen view.
 
-Invariants: Textual is imported only when the screen opens.
+Textual is an optional dependency, so it is imported only when the view opens.
 """
 
 from __future__ import annotations
@@ -14,21 +14,22 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.commands.http_server import user_name
-from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.event_port import (
     HostOption,
     KeyOption,
     PortOption,
     ServerKeyOption,
-    curve_of,
-    port_of,
+    configured_event_port,
+    curve_keys_of,
 )
-from supvisors.cli.errors import CommandError
-from supvisors.cli.remote.server import Server, find_server
+from supvisors.cli.remote.server import find_server
 from supvisors.cli.top.agent_client import AgentClient
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.controller import Controller
 from supvisors.cli.top.port_reader import PortReader
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 from supvisors.config import EVENT_HOST
 from supvisors.shared.installation import extra_hint
 
@@ -57,8 +58,8 @@ def top(
     if find_spec("textual") is None:
         problem = "'supvisors top' requires Textual, which is not installed"
         raise CommandError(problem, extra_hint("top"))
-    event_port = port or port_of(conf)
-    curve = curve_of(server_key, key)
+    event_port = port or configured_event_port(conf)
+    curve = curve_keys_of(server_key, key)
     is_local = host in (EVENT_HOST, "localhost") and curve is None
     server = _server(conf) if is_local else "with --host or --server-key, only events are available"
     try:
@@ -76,7 +77,7 @@ def top(
 
 
 def _server(conf: str | None) -> Server | str:
-    """Return the supervisord of this host, or why there is none."""
+    """Return the local supervisord, or a message that explains why it is unavailable."""
     try:
         return replace(find_server(conf), caller=user_name())
     except CommandError as error:

@@ -1,4 +1,4 @@
-"""`supvisors what-if`: dry runs."""
+"""`supvisors what-if`: previews the starts and stops that a command or a failure would cause."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import Annotated
 import typer
 
 from supvisors.api.results import DryRunBody
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import CommandError, until_reader_leaves
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
     AddressArgument,
@@ -18,9 +18,10 @@ from supvisors.cli.remote.names import (
     NameArgument,
     as_namespec,
 )
-from supvisors.cli.remote.server import Server
 from supvisors.cli.remote.targets import connected, resolve
 from supvisors.cli.show.tables import open_console, print_table
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 from supvisors.shared.plain_text import json_text, printable
 
 what_if = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
@@ -52,9 +53,9 @@ def start(
             raise typer.BadParameter("--address cannot be combined with --strategy")
         _show(_on_host(conf, name, "start", address, "ALREADY_STARTED"), as_json)
         return
-    with connected(conf, programs=[name]) as where:
-        target = resolve(where, name)
-        _show(_dry_run(where, "ALREADY_STARTED", "plan_start", target, strategy), as_json)
+    with connected(conf, programs=[name]) as supervisord:
+        target = resolve(supervisord, name)
+        _show(_dry_run(supervisord, "ALREADY_STARTED", "plan_start", target, strategy), as_json)
 
 
 @what_if.command()
@@ -68,9 +69,9 @@ def stop(
     if address is not None:
         _show(_on_host(conf, name, "stop", address, "NOT_RUNNING"), as_json)
         return
-    with connected(conf, programs=[name]) as where:
-        target = resolve(where, name, to_stop=True)
-        _show(_dry_run(where, "NOT_RUNNING", "plan_stop", target), as_json)
+    with connected(conf, programs=[name]) as supervisord:
+        target = resolve(supervisord, name, to_stop=True)
+        _show(_dry_run(supervisord, "NOT_RUNNING", "plan_stop", target), as_json)
 
 
 @what_if.command()
@@ -96,11 +97,11 @@ def restart(
         raise typer.BadParameter(
             "--rolling cannot be combined with --strategy, because each process stays on its host"
         )
-    with connected(conf, programs=[name]) as where:
+    with connected(conf, programs=[name]) as supervisord:
         if rolling is None:
-            found = server.ask(where, "plan_restart", resolve(where, name), strategy)
+            found = server.ask(supervisord, "plan_restart", resolve(supervisord, name), strategy)
         else:
-            found = server.ask(where, "plan_rolling_restart", as_namespec(name), rolling)
+            found = server.ask(supervisord, "plan_rolling_restart", as_namespec(name), rolling)
     _show(found, as_json)
 
 
@@ -131,30 +132,32 @@ def conciliate(
 @what_if.command()
 def drain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Show where the programs of a host would move."""
-    with connected(conf, hosts=[address]) as where:
-        _show(server.ask(where, "plan_drain", address), as_json)
+    with connected(conf, hosts=[address]) as supervisord:
+        _show(server.ask(supervisord, "plan_drain", address), as_json)
 
 
 @what_if.command()
 def loss(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Show which programs would fail over if a host lost power."""
-    with connected(conf, hosts=[address]) as where:
-        _show(server.ask(where, "plan_loss", address), as_json)
+    with connected(conf, hosts=[address]) as supervisord:
+        _show(server.ask(supervisord, "plan_loss", address), as_json)
 
 
 def _on_host(
-    conf: str | None, name: str, action: str, host: str, nothing_to_do: str | None = None
+    conf: str | None, name: str, action: str, host: str, ignored_fault: str | None = None
 ) -> DryRunBody:
-    with connected(conf, programs=[name], hosts=[host]) as where:
-        return _dry_run(where, nothing_to_do, "plan_on_host", as_namespec(name), action, host)
+    with connected(conf, programs=[name], hosts=[host]) as supervisord:
+        return _dry_run(supervisord, ignored_fault, "plan_on_host", as_namespec(name), action, host)
 
 
-def _dry_run(where: Server, nothing_to_do: str | None, method: str, *params: str) -> DryRunBody:
-    """Return the result of a dry run, or an empty one if it fails with `nothing_to_do`."""
+def _dry_run(
+    supervisord: Server, ignored_fault: str | None, method: str, *params: str
+) -> DryRunBody:
+    """Return the result of a dry run, or an empty result if its fault is `ignored_fault`."""
     try:
-        found: DryRunBody = server.ask(where, method, *params)
+        found: DryRunBody = server.ask(supervisord, method, *params)
     except CommandError as error:
-        if nothing_to_do is None or error.fault != nothing_to_do:
+        if ignored_fault is None or error.fault != ignored_fault:
             raise
         return {"orders": [], "down": [], "problems": [], "notes": [str(error)]}
     return found
@@ -166,7 +169,7 @@ def _show(found: DryRunBody, as_json: bool) -> None:
     lines += [f"not running afterwards: {', '.join(found['down'])}"] if found["down"] else []
     lines += [f"problem: {text}" for text in found["problems"]]
     lines += [f"note: {text}" for text in found["notes"]]
-    with until_reader_leaves():
+    with suppress_broken_pipe():
         if as_json:
             print(json_text(found, indent=2))
             return

@@ -1,4 +1,4 @@
-"""`supvisors why` and `supvisors facts`: why a process is as it is, and what is known of it."""
+"""`supvisors why` and `supvisors facts`: explain a process's state, and show its details."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from typing import Any, Final
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.cli.commands.rules import rule_words
-from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import until_reader_leaves
+from supvisors.cli.commands.rules import describe_rule
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
 from supvisors.cli.remote.targets import connected, expand
@@ -28,8 +28,8 @@ from supvisors.model import namespec
 from supvisors.shared.plain_text import printable
 
 _LABEL_WIDTH: Final = len("restarts")
-#: What is wanted of a process, in words.
-_WANTED: Final = {
+#: The description of each intent (desired state) of a process.
+_INTENT_TEXTS: Final = {
     "auto": "as the rules specify",
     "started": "started, and not stopped by an operator since",
     "stopped": "stopped, until an operator starts it",
@@ -45,9 +45,9 @@ def why(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None
     its recent state changes with their causes. For an application, each process is shown in turn;
     with --json, as a separate object.
     """
-    with connected(conf, programs=[name]) as where:
-        reports = [server.ask(where, "why", each) for each in expand(where, name)]
-    with until_reader_leaves():
+    with connected(conf, programs=[name]) as supervisord:
+        reports = [server.ask(supervisord, "why", each) for each in expand(supervisord, name)]
+    with suppress_broken_pipe():
         for number, found in enumerate(reports):
             if as_json:
                 print(json.dumps(found, indent=2))
@@ -63,9 +63,9 @@ def facts(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = No
     There is one line for each host on which the program is configured. LAST EXIT and RAN FOR
     describe the last run that ended on that host. RESTARTS counts Supervisor's automatic restarts.
     """
-    with connected(conf, programs=[name]) as where:
-        found = server.ask(where, "get_process_facts", as_namespec(name))
-    with until_reader_leaves():
+    with connected(conf, programs=[name]) as supervisord:
+        found = server.ask(supervisord, "get_process_facts", as_namespec(name))
+    with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
         elif found:
@@ -75,7 +75,7 @@ def facts(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = No
 
 
 def show_why(console: Console, found: Body) -> None:
-    """Print an answer of `supvisors.why`."""
+    """Print the result of `supvisors.why`."""
     state = state_text(found, is_bad=not found["expected_exit"])
     places = ", ".join(found["addresses"])
     console.print(
@@ -86,8 +86,8 @@ def show_why(console: Console, found: Body) -> None:
             f"  on {printable(places)}" if places else "",
         )
     )
-    for label, words in why_lines(found):
-        console.print(Text.assemble((f"{label:{_LABEL_WIDTH}}  ", QUIET), printable(words)))
+    for label, text in why_lines(found):
+        console.print(Text.assemble((f"{label:{_LABEL_WIDTH}}  ", QUIET), printable(text)))
     may_start = "yes, once it is enabled" if found["wanted"] == "disabled" else "yes"
     print_table(
         console,
@@ -119,24 +119,24 @@ def show_why(console: Console, found: Body) -> None:
 
 
 def why_lines(found: Body) -> Iterator[tuple[str, str]]:
-    """Yield label and words of the intent, the decision and the rule of a process."""
+    """Yield `(label, text)` pairs for the intent, state, restart count and rule of a process."""
     by = f" (by {found['wanted_by']}: {found['wanted_why']})" if found["wanted_by"] else ""
     if found["managed"] or found["wanted"] != "auto":
-        yield "wanted", f"{_WANTED.get(found['wanted'], found['wanted'])}{by}"
+        yield "wanted", f"{_INTENT_TEXTS.get(found['wanted'], found['wanted'])}{by}"
     if found["arguments"]:
         yield "args", found["arguments"]
     if found["decided"] and all(found["decided"] != slot["why"] for slot in found["slots"]):
         yield "decided", found["decided"]
     for slot in found["slots"]:
-        where = f"{slot['replica']}: " if slot["replica"] else ""
-        yield "state", f"{where}{slot['state'].replace('_', ' ')}: {slot['why']}"
+        prefix = f"{slot['replica']}: " if slot["replica"] else ""
+        yield "state", f"{prefix}{slot['state'].replace('_', ' ')}: {slot['why']}"
         if slot["hint"]:
             yield "hint", slot["hint"]
     if not found["managed"] and not found["slots"] and found["wanted"] == "auto":
         yield "state", "unmanaged: only an operator, autostart or autorestart starts it"
     yield "restarts", str(found["restarts"])
     managed = (
-        rule_words(found["rule"])
+        describe_rule(found["rule"])
         if found["managed"]
         else "none: its group is not in the rules file"
     )
@@ -144,7 +144,7 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
 
 
 def show_facts(console: Console, found: Sequence[Body]) -> None:
-    """Print an answer of `supvisors.get_process_facts`."""
+    """Print the result of `supvisors.get_process_facts`."""
     titles = (
         "PROCESS",
         "HOST",
@@ -165,7 +165,7 @@ def show_facts(console: Console, found: Sequence[Body]) -> None:
                 each["address"],
                 state_text(each, is_bad=not each["expected"]),
                 str(each["pid"] or ""),
-                _exit(each),
+                _describe_exit(each),
                 _run_time(each["run_time_ms"]),
                 str(each["restarts"]),
                 date_text(each["event_time_ms"]),
@@ -180,16 +180,16 @@ def show_facts(console: Console, found: Sequence[Body]) -> None:
 
 
 def _remarks(each: Body) -> Iterator[str]:
-    """Yield what holds for a process on all addresses."""
+    """Yield the notes that apply to a process on all hosts."""
     name = namespec(each["application_name"], each["process_name"])
     if each["decided"]:
         yield f"{name} is marked as FATAL: {each['decided']}"
     if each["wanted"] in ("stopped", "disabled"):
-        yield f"{name} is {_WANTED[each['wanted']]}"
+        yield f"{name} is {_INTENT_TEXTS[each['wanted']]}"
 
 
-def _exit(each: Body) -> str:
-    """Return how the last run ended; XML-RPC has '' for what there is not."""
+def _describe_exit(each: Body) -> str:
+    """Describe how the last run ended. Over XML-RPC, a missing value is '' instead of None."""
     if each["signal"] not in ("", None):
         return f"signal {each['signal']}"
     if each["exit_code"] not in ("", None):

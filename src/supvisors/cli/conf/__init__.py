@@ -1,1 +1,1 @@
-"""The configuration as `supvisors check` and other commands see it."""
+"""Reads, checks and edits Supervisor configurations, for `supvisors check` and other commands."""

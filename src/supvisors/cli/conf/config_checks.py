@@ -1,4 +1,4 @@
-"""Everything there is to say about a configuration."""
+"""Runs all checks of `supvisors check` on a parsed configuration."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.ports import examine_ports
 from supvisors.cli.conf.section import examine_section
 from supvisors.cli.conf.start_faults import start_faults
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.config import OPTIONS, ConfigProblem, Settings
 from supvisors.config.http import HTTP_OPTIONS
@@ -27,7 +27,7 @@ from supvisors.plugin.rpc import access
 
 RPC_SECTION: Final = f"rpcinterface:{SECTION}"
 FACTORY_LINE: Final = f"{FACTORY_OPTION} = {FACTORY}"
-#: Sections of Supervisor itself without a colon; they resemble ours.
+#: Supervisor's own sections without a colon. They are never reported as a misspelt `[supvisors]`.
 SUPERVISOR_SECTIONS: Final = {
     "supervisord",
     "supervisorctl",
@@ -35,39 +35,39 @@ SUPERVISOR_SECTIONS: Final = {
     "inet_http_server",
     "include",
 }
-#: From this likeness on a name is taken for a misspelt one (difflib's ratio).
-LIKENESS: Final = 0.75
-#: From so many addresses on an operator is told what the mesh costs, and where it ends.
-LARGE_SITE: Final = 150
+#: A section name at least this similar to `supvisors` (by difflib's ratio) is reported as misspelt.
+MISSPELLING_SIMILARITY_MIN: Final = 0.75
+#: A mesh with at least this many hosts gets a note about its cost and its size limit.
+LARGE_CLUSTER_HOSTS: Final = 150
 
 
 class Severity(StrEnum):
-    """How much a finding matters: a fault keeps supervisord or Supvisors from working."""
+    """How serious a finding is. An error prevents supervisord or Supvisors from working."""
 
-    FAULT = "fault"
+    ERROR = "fault"
     WARNING = "warning"
     INFO = "info"
 
     @property
     def label(self) -> str:
         """The word shown in text output. JSON output uses the value."""
-        return "error" if self is Severity.FAULT else self.value
+        return "error" if self is Severity.ERROR else self.value
 
 
 @dataclass(frozen=True)
 class Finding:
-    """One thing to say about a configuration."""
+    """One error, warning or note about a configuration."""
 
     severity: Severity
-    mistake: ConfigProblem
+    problem: ConfigProblem
 
 
 @dataclass(frozen=True)
 class ConfFindings:
-    """All that was found.
+    """The result of checking a configuration.
 
     Attributes:
-        settings: what `[supvisors]` says, None when it has a mistake.
+        settings: the parsed `[supvisors]` section, or None if it is invalid.
         interpreter: whether supervisord's Python can run Supvisors.
         failover_gaps: the programs that would not fail over. Their notes are among the findings.
     """
@@ -78,48 +78,51 @@ class ConfFindings:
     failover_gaps: tuple[FailoverGap, ...] = ()
 
     @property
-    def is_good(self) -> bool:
-        return all(finding.severity is not Severity.FAULT for finding in self.findings)
+    def is_valid(self) -> bool:
+        return all(finding.severity is not Severity.ERROR for finding in self.findings)
 
 
-def examine(reading: ConfReading) -> ConfFindings:
-    """Return all that there is to say about a configuration."""
-    faults = [
-        mistake for complaint in reading.complaints for mistake in as_problems(complaint, reading)
-    ]
-    warnings = [*_supervisors_warnings(reading), *_unreadable_files(reading)]
+def examine(reading: ParsedConf) -> ConfFindings:
+    """Check a configuration, and return its errors, warnings and notes, in that order."""
+    faults = [problem for error in reading.errors for problem in as_problems(error, reading)]
+    warnings = [*_supervisor_warnings(reading), *_unreadable_files(reading)]
     infos: list[ConfigProblem] = []
     settings = None
     gaps: list[FailoverGap] = []
     if reading.parser is not None:
-        told = {(fault.section, fault.option) for fault in faults}
-        faults += [new for new in _plugin_faults(reading) if (new.section, new.option) not in told]
-        warnings += [*_plugin_warnings(reading), *_open_servers(reading)]
+        reported = {(fault.section, fault.option) for fault in faults}
+        faults += [
+            new for new in _plugin_faults(reading) if (new.section, new.option) not in reported
+        ]
+        warnings += [*_plugin_warnings(reading), *_servers_without_password(reading)]
         warnings += _misspelt_sections(reading)
-        infos += _own_program(reading)
+        infos += _custom_agent_program_note(reading)
         section = examine_section(reading)
-        infos += _without_keys(reading) if section.lacks_keys else ()
+        infos += _missing_keys_note(reading) if section.lacks_keys else ()
         settings = section.settings
-        infos += [*_open_site(reading, settings), *_large_site(reading, settings)]
+        infos += [
+            *_unrestricted_cluster_note(reading, settings),
+            *_large_cluster_note(reading, settings),
+        ]
         if settings is not None and section.rules is not None:
             gaps = failover_gaps(reading, settings, section.rules)
         has_peers = settings is not None and len(settings.addresses) > 1
         port_faults, port_warnings = examine_ports(
             reading, section.event_port, settings.local if settings and has_peers else None
         )
-        door_faults, door_warnings = check_http_server(reading, settings)
-        faults += [*section.faults, *port_faults, *door_faults]
-        warnings += [*section.warnings, *port_warnings, *door_warnings]
+        http_faults, http_warnings = check_http_server(reading, settings)
+        faults += [*section.faults, *port_faults, *http_faults]
+        warnings += [*section.warnings, *port_warnings, *http_warnings]
     interpreter = check_interpreter(reading)
-    if interpreter.mistake is not None:
-        (warnings if interpreter.outcome is Outcome.UNKNOWN else faults).append(interpreter.mistake)
+    if interpreter.problem is not None:
+        (warnings if interpreter.outcome is Outcome.UNKNOWN else faults).append(interpreter.problem)
     if reading.parser is not None:
         faults += start_faults(reading, interpreter.interpreter)
     return ConfFindings(
         (
-            *(Finding(Severity.FAULT, mistake) for mistake in faults),
-            *(Finding(Severity.WARNING, mistake) for mistake in warnings),
-            *(Finding(Severity.INFO, mistake) for mistake in infos),
+            *(Finding(Severity.ERROR, problem) for problem in faults),
+            *(Finding(Severity.WARNING, problem) for problem in warnings),
+            *(Finding(Severity.INFO, problem) for problem in infos),
             *(Finding(Severity.INFO, gap.note) for gap in gaps),
         ),
         settings,
@@ -128,19 +131,19 @@ def examine(reading: ConfReading) -> ConfFindings:
     )
 
 
-# --- what Supervisor would pass over -------------------------------------------------------
+# --- problems that Supervisor ignores ------------------------------------------------------
 
 
-def _supervisors_warnings(reading: ConfReading) -> Iterator[ConfigProblem]:
-    for words in reading.warnings:
-        if words.startswith(f"{SECTION}: "):
-            continue  # the plugin's own, which is a fault here
-        if "No file matches via include" in words:
+def _supervisor_warnings(reading: ParsedConf) -> Iterator[ConfigProblem]:
+    for message in reading.warnings:
+        if message.startswith(f"{SECTION}: "):
+            continue  # the plugin's warnings are reported as errors by other checks
+        if "No file matches via include" in message:
             yield problem_at(
                 reading,
                 "include",
                 "files",
-                words.replace("No file matches via include", "no file matches"),
+                message.replace("No file matches via include", "no file matches"),
                 "Correct the pattern, or remove it",
                 value_of(reading, "include", "files"),
             )
@@ -150,13 +153,13 @@ def _supervisors_warnings(reading: ConfReading) -> Iterator[ConfigProblem]:
                 None,
                 "",
                 "",
-                words,
+                message,
                 "This does not prevent supervisord from starting",
                 "",
             )
 
 
-def _unreadable_files(reading: ConfReading) -> Iterator[ConfigProblem]:
+def _unreadable_files(reading: ParsedConf) -> Iterator[ConfigProblem]:
     for file in reading.files[1:]:
         if not (os.path.isfile(file) and os.access(file, os.R_OK)):
             problem = "this included file cannot be read, so Supervisor silently ignores it"
@@ -165,10 +168,10 @@ def _unreadable_files(reading: ConfReading) -> Iterator[ConfigProblem]:
             )
 
 
-# --- what the plugin needs -----------------------------------------------------------------
+# --- plugin requirements -------------------------------------------------------------------
 
 
-def _plugin_faults(reading: ConfReading) -> Iterator[ConfigProblem]:
+def _plugin_faults(reading: ParsedConf) -> Iterator[ConfigProblem]:
     if not reading.parser.has_section(RPC_SECTION):
         yield ConfigProblem(
             reading.file,
@@ -185,8 +188,8 @@ def _plugin_faults(reading: ConfReading) -> Iterator[ConfigProblem]:
             reading, RPC_SECTION, FACTORY_OPTION, problem, f"Use {FACTORY_LINE}", value
         )
     text = value_of(reading, RPC_SECTION, access.OPTION)
-    if problem := access.mistake_in(text):
-        hint = access.CURE[0].upper() + access.CURE[1:]
+    if problem := access.option_problem(text):
+        hint = access.HINT[0].upper() + access.HINT[1:]
         yield problem_at(reading, RPC_SECTION, access.OPTION, problem, hint, text)
     if not reading.server_count:
         yield ConfigProblem(
@@ -201,7 +204,7 @@ def _plugin_faults(reading: ConfReading) -> Iterator[ConfigProblem]:
         )
 
 
-def _plugin_warnings(reading: ConfReading) -> Iterator[ConfigProblem]:
+def _plugin_warnings(reading: ParsedConf) -> Iterator[ConfigProblem]:
     known = {option.name for option in (*OPTIONS, *HTTP_OPTIONS)}
     for section in reading.parser.sections():
         if section.startswith("rpcinterface:") and section != RPC_SECTION:
@@ -221,7 +224,7 @@ def _plugin_warnings(reading: ConfReading) -> Iterator[ConfigProblem]:
             )
 
 
-def _open_servers(reading: ConfReading) -> Iterator[ConfigProblem]:
+def _servers_without_password(reading: ParsedConf) -> Iterator[ConfigProblem]:
     for server in reading.servers:
         if server["family"] != socket.AF_UNIX and not server["username"]:
             yield problem_at(
@@ -236,17 +239,17 @@ def _open_servers(reading: ConfReading) -> Iterator[ConfigProblem]:
             )
 
 
-def _misspelt_sections(reading: ConfReading) -> Iterator[ConfigProblem]:
+def _misspelt_sections(reading: ParsedConf) -> Iterator[ConfigProblem]:
     for section in reading.parser.sections():
         if section == SECTION or section in SUPERVISOR_SECTIONS or ":" in section:
             continue
-        likeness = difflib.SequenceMatcher(None, section.lower(), SECTION).ratio()
-        if likeness >= LIKENESS:
+        similarity = difflib.SequenceMatcher(None, section.lower(), SECTION).ratio()
+        if similarity >= MISSPELLING_SIMILARITY_MIN:
             hint = f"If you meant [{SECTION}], correct the name"
             yield problem_at(reading, section, "", "this unknown section is ignored", hint)
 
 
-def _without_keys(reading: ConfReading) -> Iterator[ConfigProblem]:
+def _missing_keys_note(reading: ParsedConf) -> Iterator[ConfigProblem]:
     yield problem_at(
         reading,
         SECTION,
@@ -258,7 +261,9 @@ def _without_keys(reading: ConfReading) -> Iterator[ConfigProblem]:
     )
 
 
-def _open_site(reading: ConfReading, settings: Settings | None) -> Iterator[ConfigProblem]:
+def _unrestricted_cluster_note(
+    reading: ParsedConf, settings: Settings | None
+) -> Iterator[ConfigProblem]:
     if settings is not None and settings.is_open:
         yield problem_at(
             reading,
@@ -271,9 +276,13 @@ def _open_site(reading: ConfReading, settings: Settings | None) -> Iterator[Conf
         )
 
 
-def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[ConfigProblem]:
+def _large_cluster_note(reading: ParsedConf, settings: Settings | None) -> Iterator[ConfigProblem]:
     is_mesh = settings is not None and settings.topology is Topology.MESH
-    if settings is not None and is_mesh and (count := len(settings.addresses)) >= LARGE_SITE:
+    if (
+        settings is not None
+        and is_mesh
+        and (count := len(settings.addresses)) >= LARGE_CLUSTER_HOSTS
+    ):
         yield problem_at(
             reading,
             SECTION,
@@ -286,7 +295,7 @@ def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[Con
         )
 
 
-def _own_program(reading: ConfReading) -> Iterator[ConfigProblem]:
+def _custom_agent_program_note(reading: ParsedConf) -> Iterator[ConfigProblem]:
     if reading.has_own_program:
         yield problem_at(
             reading,

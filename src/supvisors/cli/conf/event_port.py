@@ -1,4 +1,4 @@
-"""Which event port is meant."""
+"""The command-line options and helpers that select the event port to connect to."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf import conf_file, supervisor_conf
+from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.supervisor_errors import as_problems
-from supvisors.cli.errors import CommandError
-from supvisors.client import Curve
+from supvisors.client import Curve, conf_file
+from supvisors.client.errors import CommandError
 from supvisors.config import OPTIONS, Option
 from supvisors.shared.plain_text import printable
 
@@ -44,19 +44,27 @@ SecondsOption = Annotated[
 ]
 
 
-def port_of(conf: str | None) -> int:
-    """Return the `event_port` of a configuration, its default where nothing is written."""
-    option = _option()
+def configured_event_port(conf: str | None) -> int:
+    """Return the `event_port` of a configuration, or the default port if it is not set.
+
+    Args:
+        conf: the value of `-c`, or None to search where supervisorctl searches. In that case, a
+            missing or unparsable file also gives the default port.
+
+    Raises:
+        CommandError: `conf` is missing or unparsable, or `event_port` is invalid.
+    """
+    option = _event_port_option()
     default = default_port()
     file = conf_file.find(conf) if conf is not None else conf_file.find_default()
     if file is None:
         return default
     reading = supervisor_conf.read(file)
     if reading.parser is None:
-        complaint = as_problems(reading.complaints[0], reading)[0]
+        problem = as_problems(reading.errors[0], reading)[0]
         if conf is not None:
-            raise CommandError(str(complaint))
-        tell(f"{complaint} Listening on the default port, {default}.")
+            raise CommandError(str(problem))
+        print_notice(f"{problem} Listening on the default port, {default}.")
         return default
     text = reading.collected.options.get(option.name, str(default))
     try:
@@ -66,8 +74,12 @@ def port_of(conf: str | None) -> int:
     return port
 
 
-def curve_of(server_key: str | None, file: str | None) -> Curve | None:
-    """Return the keys to listen with, None in the clear."""
+def curve_keys_of(server_key: str | None, file: str | None) -> Curve | None:
+    """Return the CURVE keys given by `--server-key` and `--key`, or None if neither is given.
+
+    Raises:
+        CommandError: only one of the options is given, or a key cannot be used.
+    """
     if server_key is None and file is None:
         return None
     if server_key is None or file is None:
@@ -99,15 +111,15 @@ def curve_of(server_key: str | None, file: str | None) -> Curve | None:
 
 
 def default_port() -> int:
-    """Return the event port where nothing is configured."""
-    port: int = _option().default
+    """Return the default value of `event_port`."""
+    port: int = _event_port_option().default
     return port
 
 
-def tell(text: str) -> None:
-    """Say something on standard error."""
+def print_notice(text: str) -> None:
+    """Print a message on standard error, with non-printable characters made visible."""
     print(printable(f"supvisors: {text}"), file=sys.stderr, flush=True)
 
 
-def _option() -> Option:
+def _event_port_option() -> Option:
     return next(option for option in OPTIONS if option.name == "event_port")

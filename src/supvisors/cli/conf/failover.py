@@ -13,7 +13,7 @@ from enum import StrEnum
 from typing import Final
 
 from supvisors.cli.conf.places import problem_at
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem, Settings
 from supvisors.model import (
     AddressMarker,
@@ -24,7 +24,7 @@ from supvisors.model import (
 )
 from supvisors.plugin.config_hook import SECTION
 from supvisors.rules import ClusterRules
-from supvisors.rules.book import ManagedApplication
+from supvisors.rules.cluster_rules import ManagedApplication
 from supvisors.rules.table import PERCENT_MAX
 
 _NAMES_SHOWN_MAX: Final = 10
@@ -72,12 +72,12 @@ class _Cause:
         names = ", ".join(namespecs[:_NAMES_SHOWN_MAX])
         if len(namespecs) > _NAMES_SHOWN_MAX:
             names += f" and {len(namespecs) - _NAMES_SHOWN_MAX} more"
-        verb = "would" if self.is_certain else "might"
-        return f"{names} {verb} not fail over, because {self.problem}"
+        likelihood = "would" if self.is_certain else "might"
+        return f"{names} {likelihood} not fail over, because {self.problem}"
 
 
 def failover_gaps(
-    reading: ConfReading, settings: Settings, rules: ClusterRules
+    reading: ParsedConf, settings: Settings, rules: ClusterRules
 ) -> list[FailoverGap]:
     """Return the reasons that concern the whole cluster, then those of each application."""
     hosts = None if settings.rule_names is None else [entry.name for entry in settings.addresses]
@@ -190,7 +190,7 @@ class _Application:
         self._has_autostart = has_autostart
         self._programs = {name: managed.program_of(name) for name in names}
         self._rules = {
-            name: managed.otherwise if program is None else program.rule
+            name: managed.default_process_rule if program is None else program.rule
             for name, program in self._programs.items()
         }
         self.services = {name: rule for name, rule in self._rules.items() if not rule.wait_exit}
@@ -200,7 +200,7 @@ class _Application:
         return [(rule, self._allowed_hosts(name)) for name, rule in self.services.items()]
 
     def gaps(self, file: str, capacity: _Capacity) -> Iterator[FailoverGap]:
-        """Yield one gap for each cause, located at the rule of its first program."""
+        """Yield one `FailoverGap` for each cause, located at the rule of its first program."""
         by_cause: dict[_Cause, list[str]] = {}
         for name in self.services:
             for cause in self._causes(name, capacity):

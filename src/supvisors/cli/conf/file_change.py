@@ -14,13 +14,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from supvisors.system.atomic_file import sync_directory
 
 #: supervisord and the agent may run as other users, and the files that we create hold no secrets.
 NEW_FILE_MODE: Final = 0o644
 _ANY_WRITE_BIT: Final = 0o222
-_AS_OWNER: Final = "run this command as the owner, or as root"
+_RUN_AS_OWNER_HINT: Final = "run this command as the owner, or as root"
 
 
 def content_of(file: str) -> bytes | None:
@@ -34,7 +34,7 @@ def content_of(file: str) -> bytes | None:
     except FileNotFoundError:
         return None
     except OSError as error:
-        raise CommandError(f"cannot read {file} ({error.strerror})", _AS_OWNER) from error
+        raise CommandError(f"cannot read {file} ({error.strerror})", _RUN_AS_OWNER_HINT) from error
 
 
 @dataclass(frozen=True)
@@ -52,10 +52,8 @@ class FileChange:
 
     def added_lines(self) -> list[str]:
         """Return the lines that the change adds."""
-        old, new = (
-            (content or b"").decode(errors="replace").splitlines()
-            for content in (self.before, self.after)
-        )
+        old = (self.before or b"").decode(errors="replace").splitlines()
+        new = (self.after or b"").decode(errors="replace").splitlines()
         steps = difflib.SequenceMatcher(None, old, new, autojunk=False).get_opcodes()
         return [
             line for kind, _, _, start, end in steps if kind != "equal" for line in new[start:end]
@@ -74,10 +72,10 @@ class FileChange:
         if self.before is not None and not os.stat(path).st_mode & _ANY_WRITE_BIT:
             fix = f"to allow the change, run 'chmod u+w {path}', then run this command again"
             raise CommandError(f"cannot write {self.file}, because it is read-only", fix)
-        for place in (directory, path) if self.before is not None else (directory,):
-            if not os.access(place, os.W_OK):
-                problem = f"cannot write {self.file}, because {place} is not writable for this user"
-                raise CommandError(problem, _AS_OWNER)
+        for entry in (directory, path) if self.before is not None else (directory,):
+            if not os.access(entry, os.W_OK):
+                problem = f"cannot write {self.file}, because {entry} is not writable for this user"
+                raise CommandError(problem, _RUN_AS_OWNER_HINT)
 
     def apply(self) -> None:
         """Make the change in one atomic step.
@@ -106,7 +104,8 @@ class FileChange:
             FileChange(self.file, self.after, self.before).apply()
 
 
-def _replace(path: str, content: bytes, model: str) -> None:
+def _replace(path: str, content: bytes, template: str) -> None:
+    """Replace a file atomically, with the owner and mode of `template` if that file exists."""
     directory, name = os.path.split(path)
     # The wildcards of [include] do not match a leading dot, so supervisord ignores a leftover.
     temporary = os.path.join(directory, f".{name}.new")
@@ -116,10 +115,10 @@ def _replace(path: str, content: bytes, model: str) -> None:
     try:
         with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
             descriptor = stream.fileno()
-            if os.path.exists(model):
-                old = os.stat(model)
+            if os.path.exists(template):
+                old = os.stat(template)
                 # By descriptor, because the owner of the directory could swap the name for a link.
-                shutil.copystat(model, f"/proc/self/fd/{descriptor}")
+                shutil.copystat(template, f"/proc/self/fd/{descriptor}")
                 os.fchown(descriptor, old.st_uid, old.st_gid)
             else:
                 os.fchmod(descriptor, NEW_FILE_MODE)

@@ -21,7 +21,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
-from supvisors.cli.conf import conf_file, supervisor_conf
+from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.interpreter import check_interpreter
 from supvisors.cli.conf.interpreter_search import (
@@ -29,16 +29,17 @@ from supvisors.cli.conf.interpreter_search import (
     find_interpreter,
     uses_file,
 )
-from supvisors.cli.conf.key_target import KeyTarget, tell
+from supvisors.cli.conf.key_target import KeyTarget, print_notice
 from supvisors.cli.conf.marked_block import EXAMPLE, MarkedBlock
 from supvisors.cli.conf.places import value_of
 from supvisors.cli.conf.ports import examine_ports
 from supvisors.cli.conf.section import settings_of
 from supvisors.cli.conf.start_faults import start_faults
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.cli.demo import example_app
-from supvisors.cli.errors import CommandError
+from supvisors.client import conf_file
+from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, ConfigProblem, locate_in_files
 from supvisors.config.addresslist import is_name
 from supvisors.config.settings import UNNAMED
@@ -123,10 +124,10 @@ class HostSetup:
             CommandError: it would exit on a start or reload, or that is unknown.
         """
         found = check_interpreter(self.reading)
-        if found.mistake is not None:
+        if found.problem is not None:
             raise CommandError(
                 "no file was changed, because the check of supervisord's Python installation "
-                f"failed: {found.mistake.problem}. {found.mistake.hint}. After that, run this "
+                f"failed: {found.problem.problem}. {found.problem.hint}. After that, run this "
                 "command again"
             )
         faults = list(start_faults(self._planned, found.interpreter))
@@ -142,15 +143,15 @@ class HostSetup:
             )
         return pid
 
-    def warn_of_taken_ports(self, event_port: int, local: AddressEntry) -> None:
+    def warn_of_ports_in_use(self, event_port: int, local: AddressEntry) -> None:
         """Print a warning for each port of the new agent that is in use."""
         if self.has_plugin:  # the running agent may be using them
             return
-        for taken in examine_ports(self.reading, event_port, local)[1]:
-            if taken.section == SECTION:
-                tell(
-                    f"{taken.problem}, but Supvisors needs that port. Hint: free it, or set "
-                    f"another {taken.option} in [{SECTION}]"
+        for warning in examine_ports(self.reading, event_port, local)[1]:
+            if warning.section == SECTION:
+                print_notice(
+                    f"{warning.problem}, but Supvisors needs that port. Hint: free it, or set "
+                    f"another {warning.option} in [{SECTION}]"
                 )
 
     def has_block(self, block: MarkedBlock) -> bool:
@@ -176,13 +177,13 @@ class HostSetup:
         return self.file_for(SECTION)
 
     def local_options(self, port: int) -> dict[str, str]:
-        """Return the options that concern only this host, unless they are already written.
+        """Return the options that concern only this host and are not configured yet.
 
         Args:
             port: the `internal_port` that the user chose, or 0.
         """
         options = {}
-        if port and not self.has_section:  # the default has the same distance
+        if port and not self.has_section:  # the default event_port is also internal_port + 1
             options["event_port"] = str(port + 1)
         if not self.reading.parser.has_option(SECTION, "state_dir"):
             options["state_dir"] = self._state_dir()
@@ -305,7 +306,7 @@ class HostSetup:
             return SYSTEM_DIRECTORY
         if default is not None:
             return default
-        if os.geteuid() == 0:  # only root can create a directory here, whoever will use it
+        if os.geteuid() == 0:  # only root can create a directory in the system location
             digest = hashlib.sha256(os.fsencode(self.file)).hexdigest()[:8]
             return f"{SYSTEM_DIRECTORY}-{digest}"
         raise CommandError(
@@ -323,11 +324,11 @@ class HostSetup:
 
     # --- validation ------------------------------------------------------------------------
 
-    def _read(self, added: bytes, problem: str = "") -> ConfReading:
+    def _read(self, added: bytes, problem: str = "") -> ParsedConf:
         text = (self._base if self.is_new else "") + added.decode()
         reading = supervisor_conf.read(self.file, added=text)
-        mistakes = [m for complaint in reading.complaints for m in as_problems(complaint, reading)]
-        _reject(mistakes, problem or "Supervisor could not load the new configuration")
+        problems = [m for error in reading.errors for m in as_problems(error, reading)]
+        _reject(problems, problem or "Supervisor could not load the new configuration")
         return reading
 
     def _check_agent_name(self) -> None:
@@ -342,7 +343,7 @@ class HostSetup:
                     "rename that section, then run this command again",
                 )
 
-    def _validate(self, reading: ConfReading, options: Mapping[str, str]) -> None:
+    def _validate(self, reading: ParsedConf, options: Mapping[str, str]) -> None:
         for server in () if self.reading.server_count else reading.servers:
             if _is_listening(server["file"]):
                 raise CommandError(
@@ -359,12 +360,12 @@ class HostSetup:
         if os.path.isdir(os.path.dirname(self.file)):  # otherwise it is created with the file
             _reject(faults, "supervisord could not start with the new configuration")
 
-    def _key_target(self, reading: ConfReading) -> KeyTarget:
+    def _key_target(self, reading: ParsedConf) -> KeyTarget:
         problem = "the agent could not start with the new configuration"
         try:
             settings, _ = settings_of(reading)
         except ConfigError as error:
-            _reject(error.mistakes, problem)
+            _reject(error.problems, problem)
             raise
         if settings.state_dir is None:
             raise CommandError(
@@ -373,24 +374,28 @@ class HostSetup:
             )
         settings = replace(settings, user=self._agent_user)  # root creates the keys for that user
         alone = replace(settings, addresses=(settings.local,), event_host=None)  # needs no keys yet
-        _reject(directory_check.examine(alone, locate_in_files(*reading.files)).faults, problem)
+        _reject(
+            directory_check.inspect_state_dir(alone, locate_in_files(*reading.files)).faults,
+            problem,
+        )
         return KeyTarget(settings, KeyStore(settings.state_dir or ""))
 
 
-def has_factory(reading: ConfReading, factory: str) -> bool:
+def has_factory(reading: ParsedConf, factory: str) -> bool:
     """Return whether an `[rpcinterface:NAME]` section loads this factory."""
     sections = (name for name in reading.parser.sections() if name.startswith("rpcinterface:"))
     return any(value_of(reading, name, FACTORY_OPTION) == factory for name in sections)
 
 
-def files_with(reading: ConfReading, block: MarkedBlock) -> list[str]:
+def files_with(reading: ParsedConf, block: MarkedBlock) -> list[str]:
     """Return the files of a configuration that have this block."""
     return [f for f in reading.files if os.path.isfile(f) and block.is_in(content_of(f))]
 
 
-def _reject(mistakes: Sequence[ConfigProblem], problem: str) -> None:
-    if mistakes:
-        raise CommandError(f"{problem}, so no file was changed: {' '.join(map(str, mistakes))}")
+def _reject(problems: Sequence[ConfigProblem], problem: str) -> None:
+    """Raise `CommandError` if there are any problems."""
+    if problems:
+        raise CommandError(f"{problem}, so no file was changed: {' '.join(map(str, problems))}")
 
 
 def _is_listening(path: str) -> bool:

@@ -1,6 +1,7 @@
-"""What is wrong with the options of the HTTP door and with the hooks.
+"""Checks the options of the HTTP server and of the notification hooks.
 
-Invariants: root reads the files with the rights of the agent's user, as the door will.
+When root runs the check, files are read with the permissions of the agent's user, because the HTTP
+server will run as that user.
 """
 
 from __future__ import annotations
@@ -10,8 +11,8 @@ from collections.abc import Iterator
 
 from supvisors.cli.conf.owner import acting_as, owner_of
 from supvisors.cli.conf.places import problem_at, value_of
-from supvisors.cli.conf.ports import port_taken
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.ports import port_in_use_warnings
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings
 from supvisors.config.table import HTTP_PREFIX
 from supvisors.plugin.config_hook import HOOK_PREFIX, SECTION
@@ -19,18 +20,18 @@ from supvisors.web import startup
 
 
 def check_http_server(
-    reading: ConfReading, settings: Settings | None
+    reading: ParsedConf, settings: Settings | None
 ) -> tuple[list[ConfigProblem], list[ConfigProblem]]:
-    """Return faults and warnings.
+    """Return the errors and the warnings about the HTTP options and the hook sections.
 
     Args:
-        settings: those of the agent, None when they have a mistake.
+        settings: the agent's settings, or None if they are invalid.
     """
     owner = owner_of(settings) if settings is not None and settings.user else None
     with acting_as(owner):
-        section, hooks = startup.read_sections(reading.door)
-    faults = [mistake for mistakes in hooks.broken.values() for mistake in mistakes]
-    warnings = list(_without_effect(reading, settings))
+        section, hooks = startup.read_sections(reading.http_sections)
+    faults = [problem for problems in hooks.broken.values() for problem in problems]
+    warnings = list(_ineffective_settings(reading, settings))
     try:
         http = startup.read_http(section)
         with acting_as(owner):
@@ -38,18 +39,22 @@ def check_http_server(
         if http.port is not None:
             startup.open_port(section, http).close()
     except ConfigError as error:
-        is_of_port = error.mistakes[0].option == "http_port"
-        number = getattr(error.__cause__, "errno", None) if is_of_port else None
-        if number == errno.EADDRINUSE:
-            warnings += port_taken(reading, SECTION, "http_port", http.host, http.port or 0)
-        elif number != errno.EACCES:  # supervisord may be run by another user
-            faults += error.mistakes
+        is_port_error = error.problems[0].option == "http_port"
+        error_number = getattr(error.__cause__, "errno", None) if is_port_error else None
+        if error_number == errno.EADDRINUSE:
+            warnings += port_in_use_warnings(
+                reading, SECTION, "http_port", http.host, http.port or 0
+            )
+        elif error_number != errno.EACCES:  # supervisord may be run by another user
+            faults += error.problems
     return faults, warnings
 
 
-def _without_effect(reading: ConfReading, settings: Settings | None) -> Iterator[ConfigProblem]:
+def _ineffective_settings(
+    reading: ParsedConf, settings: Settings | None
+) -> Iterator[ConfigProblem]:
     options = [name for name in reading.collected.options if name.startswith(HTTP_PREFIX)]
-    hooks = [name for name in reading.door if name != SECTION]
+    hooks = [name for name in reading.http_sections if name != SECTION]
     if "http_port" not in options:
         problem = "this has no effect because the Supvisors HTTP server is not enabled"
         hint = f"Set http_port in [{SECTION}]"

@@ -26,7 +26,7 @@ from supvisors.cli.conf.interpreter_search import (
     UnknownInterpreterError,
     find_interpreter,
 )
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.plugin.config_hook import TAP_VARIABLE
 from supvisors.shared import pid_table_files
@@ -35,7 +35,9 @@ from supvisors.shared.installation import classic_conflict, source_arguments
 TIMEOUT_S = 30
 SUPERVISOR_MIN: Final = (4, 2, 5)
 _AGENT_LIBRARIES: Final = ("lxml", "msgspec", "zmq")
-_DANGER: Final = "With Supvisors in its configuration, supervisord would exit on a start or reload"
+_EXIT_WARNING: Final = (
+    "With Supvisors in its configuration, supervisord would exit on a start or reload"
+)
 
 #: Runs with `-S` on any version of Python, and prints a `_Probe`. Python reads `.pth` files and
 #: looks for site directories only at start-up. So if the first argument is not 0, those that were
@@ -97,17 +99,17 @@ class InterpreterCheck:
 
     Attributes:
         interpreter: None if it was not found. Its `pid` shows whether supervisord is running.
-        mistake: the problem and its fix; None exactly if the outcome is `SUITABLE`.
+        problem: the problem and its fix; None exactly if the outcome is `SUITABLE`.
     """
 
     outcome: Outcome
     interpreter: Interpreter | None
-    mistake: ConfigProblem | None = None
+    problem: ConfigProblem | None = None
 
 
 @dataclass(frozen=True)
 class _Probe:
-    """What an interpreter reported. A field is '' if the imports failed before it was known.
+    """The output of `_PROBE`. A field is '' if the imports failed before it was known.
 
     Attributes:
         python, supervisor, supvisors: versions.
@@ -126,10 +128,10 @@ class _Probe:
 
 
 class _UnsuitableError(Exception):
-    """Has the problem and its fix as arguments."""
+    """The interpreter cannot run Supvisors. The arguments are the problem and its fix."""
 
 
-def check_interpreter(reading: ConfReading) -> InterpreterCheck:
+def check_interpreter(reading: ParsedConf) -> InterpreterCheck:
     """Check the interpreter of the running supervisord, or else of the installed one.
 
     The configuration does not have to contain Supvisors yet. This usually starts two short
@@ -138,8 +140,8 @@ def check_interpreter(reading: ConfReading) -> InterpreterCheck:
     interpreter = None
 
     def result(outcome: Outcome, problem: str, hint: str) -> InterpreterCheck:
-        mistake = ConfigProblem(reading.file, None, "", "", problem, hint, "")
-        return InterpreterCheck(outcome, interpreter, mistake)
+        config_problem = ConfigProblem(reading.file, None, "", "", problem, hint, "")
+        return InterpreterCheck(outcome, interpreter, config_problem)
 
     if conflict := classic_conflict():
         return result(Outcome.UNSUITABLE, *conflict)
@@ -248,7 +250,7 @@ def _probe(interpreter: Interpreter, since_s: float) -> _Probe:
         return _Probe(error=_failure(done))
 
 
-def _numbers(version: str) -> tuple[int, ...]:
+def _parse_version(version: str) -> tuple[int, ...]:
     return tuple(int(number) for number in re.findall(r"\d{1,9}", version))
 
 
@@ -268,7 +270,7 @@ def _install_hint(interpreter: Interpreter, probe: _Probe) -> str:
 
 
 def _require_supervisor(interpreter: Interpreter, probe: _Probe) -> None:
-    if probe.supervisor and _numbers(probe.supervisor) < SUPERVISOR_MIN:
+    if probe.supervisor and _parse_version(probe.supervisor) < SUPERVISOR_MIN:
         raise _UnsuitableError(
             f"{_subject(interpreter)} with Supervisor {probe.supervisor}, but Supvisors requires "
             f"{'.'.join(map(str, SUPERVISOR_MIN))} or later",
@@ -278,7 +280,7 @@ def _require_supervisor(interpreter: Interpreter, probe: _Probe) -> None:
 
 def _require_plugin(interpreter: Interpreter, probe: _Probe) -> None:
     subject = _subject(interpreter)
-    if probe.python and _numbers(probe.python) < (3, 11):
+    if probe.python and _parse_version(probe.python) < (3, 11):
         raise _UnsuitableError(
             f"{subject}, which is Python {probe.python}, but Supvisors requires 3.11 or later",
             "Install Supervisor and Supvisors for a newer Python, and use that supervisord",
@@ -300,7 +302,7 @@ def _require_plugin(interpreter: Interpreter, probe: _Probe) -> None:
     if probe.error or not probe.agent_python:
         module = "the Supvisors plugin" if probe.supervisor else "Supervisor"
         raise _UnsuitableError(
-            f"{subject}, which cannot import {module} ({probe.error}). {_DANGER}", hint
+            f"{subject}, which cannot import {module} ({probe.error}). {_EXIT_WARNING}", hint
         )
 
 

@@ -24,9 +24,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from supvisors.cli.conf.conf_file import search_paths
 from supvisors.cli.conf.owner import Owner
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.client.conf_file import search_paths
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
 from supvisors.shared.exposure import exposed
 from supvisors.shared.files import read_end
@@ -76,24 +76,26 @@ class Interpreter:
     started_s: float = 0
 
 
-def find_interpreter(reading: ConfReading) -> Interpreter:
+def find_interpreter(reading: ParsedConf) -> Interpreter:
     """Return the interpreter of the running supervisord, or else of the installed one.
 
     Raises:
-        UnknownInterpreterError: there is no supervisord, or its interpreter is not evident.
+        UnknownInterpreterError: there is no supervisord, or its interpreter cannot be determined.
     """
-    for pid in _own_first(_candidate_pids(reading), reading.file):
+    for pid in _users_of_file_first(_candidate_pids(reading), reading.file):
         with suppress(FileNotFoundError, ProcessLookupError):  # it has exited
             if _supervisord_arguments(pid) is not None and _shares_our_root(pid):
-                return _of_process(pid)
-    if interpreter := _of_systemd_unit(reading.file):
+                return _interpreter_of_process(pid)
+    if interpreter := _interpreter_of_systemd_unit(reading.file):
         return interpreter
     script = shutil.which("supervisord") or shutil.which(
         "supervisord", path=os.path.dirname(sys.executable)
     )
     if script is None:
         raise UnknownInterpreterError("supervisord is not running, and it is not on the PATH")
-    return _of_command([script], os.environ, f"the installed supervisord ({script})", None)
+    return _interpreter_of_command(
+        [script], os.environ, f"the installed supervisord ({script})", None
+    )
 
 
 # --- a running supervisord -----------------------------------------------------------------
@@ -117,8 +119,8 @@ def uses_file(pid: int, file: str) -> bool:
     return False
 
 
-def lost_file(pid: int) -> str:
-    """Return supervisord's `-c` if it is relative and no longer leads to a file, or else ''."""
+def missing_conf_path(pid: int) -> str:
+    """Return the path after supervisord's `-c` if it is relative and missing, or else ''."""
     given = _configuration_in(_supervisord_arguments(pid) or [])
     try:
         os.stat(f"/proc/{pid}/cwd/{given}")
@@ -138,13 +140,14 @@ def _default_files(pid: int) -> list[str]:
     """Return the places where a supervisord without `-c` looks for its configuration."""
     files = search_paths()
     with suppress(OSError, IndexError):
-        script = _split_flags(_read_words(pid, "cmdline")[1:])[1][0]
+        script = _split_flags(_read_proc_fields(pid, "cmdline")[1:])[1][0]
         prefix = os.path.dirname(os.path.dirname(script))
         files += [os.path.join(prefix, top, "supervisord.conf") for top in ("etc", "")]
     return files
 
 
-def _own_first(pids: Iterator[int], file: str) -> Iterator[int]:
+def _users_of_file_first(pids: Iterator[int], file: str) -> Iterator[int]:
+    """Yield the pids of the supervisords that use `file`, and then the other pids."""
     others = []
     for pid in pids:
         if uses_file(pid, file):
@@ -154,7 +157,7 @@ def _own_first(pids: Iterator[int], file: str) -> Iterator[int]:
     yield from others
 
 
-def _candidate_pids(reading: ConfReading) -> Iterator[int]:
+def _candidate_pids(reading: ParsedConf) -> Iterator[int]:
     with suppress(OSError, ValueError):
         yield int(read_end(reading.pidfile, 32))
     for path in (server["file"] for server in reading.servers if "file" in server):
@@ -173,14 +176,15 @@ def _candidate_pids(reading: ConfReading) -> Iterator[int]:
                 yield pid
 
 
-def _read_words(pid: int, name: str) -> list[str]:
+def _read_proc_fields(pid: int, name: str) -> list[str]:
+    """Return the NUL-separated fields of `/proc/PID/NAME`."""
     return os.fsdecode(Path(f"/proc/{pid}/{name}").read_bytes()).split("\0")[:-1]
 
 
 def _supervisord_arguments(pid: int) -> list[str] | None:
     """Return the arguments of a supervisord, or None if the process is something else."""
     try:
-        python, *words = _read_words(pid, "cmdline")
+        python, *words = _read_proc_fields(pid, "cmdline")
     except (OSError, ValueError):
         return None
     rest = _split_flags(words)[1]
@@ -217,24 +221,24 @@ def _shares_our_root(pid: int) -> bool:
 
 
 def _ids(pid: int) -> tuple[int, int, tuple[int, ...]]:
-    """Return user, group and further groups. The user is root only if all user IDs are 0."""
+    """Return the uid, gid and supplementary groups. The uid is 0 only if all user IDs are 0."""
     lines = os.fsdecode(Path(f"/proc/{pid}/status").read_bytes()).split("\n")
     fields = {name: value.split() for name, _, value in (line.partition(":") for line in lines)}
     uid = next((int(uid) for uid in fields["Uid"] if uid != "0"), 0)
     return uid, int(fields["Gid"][0]), tuple(map(int, fields["Groups"]))
 
 
-def _of_process(pid: int) -> Interpreter:
+def _interpreter_of_process(pid: int) -> Interpreter:
     description = f"the running supervisord (pid {pid})"
     started = start_time(pid)
-    words = _read_words(pid, "cmdline")
+    words = _read_proc_fields(pid, "cmdline")
     user = Owner(*_ids(pid))
     if os.geteuid() != 0 and user.uid not in (0, os.geteuid()):
         raise UnknownInterpreterError(f"{description} belongs to another user")
     if not words or started is None:
         raise ProcessLookupError
     try:
-        pairs = (word.partition("=") for word in _read_words(pid, "environ"))
+        pairs = (word.partition("=") for word in _read_proc_fields(pid, "environ"))
         environment = {name: value for name, _, value in pairs if name}
         directory = os.readlink(f"/proc/{pid}/cwd")
         path = _verified_path(pid, words[0], environment, directory)
@@ -245,7 +249,7 @@ def _of_process(pid: int) -> Interpreter:
         path = _locate(words[0], environment, directory)
         if path and exposed(path, {os.geteuid()}, to_groups=False):
             path = None
-    if (start_time(pid), _read_words(pid, "cmdline")) != (started, words):
+    if (start_time(pid), _read_proc_fields(pid, "cmdline")) != (started, words):
         raise ProcessLookupError  # the facts above may come from two different programs
     if path is None:
         raise UnknownInterpreterError(f"cannot confirm that {description} runs {words[0]}")
@@ -294,7 +298,7 @@ def _neutral_environment() -> dict[str, str]:
 # --- an installed supervisord --------------------------------------------------------------
 
 
-def _of_systemd_unit(file: str) -> Interpreter | None:
+def _interpreter_of_systemd_unit(file: str) -> Interpreter | None:
     """Return the interpreter of the service that uses this file, preferring an enabled one."""
     names = {
         path.name for top in UNIT_DIRECTORIES for path in Path(top).glob("*sup*visor*.service")
@@ -310,7 +314,7 @@ def _of_systemd_unit(file: str) -> Interpreter | None:
             environment = {"PATH": f"/usr/local/bin:{os.defpath}"} | {k: v for k, _, v in pairs}
             command[0] = command[0].lstrip("-+!:")
             user = _service_user(settings.get("User", [])[-1:], name)
-            return _of_command(command, environment, f"the supervisord of {name}", user)
+            return _interpreter_of_command(command, environment, f"the supervisord of {name}", user)
     return None
 
 
@@ -346,7 +350,7 @@ def _service_user(names: list[str], unit: str) -> Owner | None:
     return Owner(user.pw_uid, user.pw_gid, tuple(os.getgrouplist(user.pw_name, user.pw_gid)))
 
 
-def _of_command(
+def _interpreter_of_command(
     command: list[str], environment: Mapping[str, str], description: str, user: Owner | None
 ) -> Interpreter:
     """Return the interpreter of a command that starts with Python or with a Python script."""

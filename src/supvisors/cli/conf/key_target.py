@@ -1,4 +1,4 @@
-"""Which store of keys a command of `supvisors keys` means."""
+"""Finds the key store of the host that a command such as `supvisors keys` operates on."""
 
 from __future__ import annotations
 
@@ -7,17 +7,18 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from supvisors.cli.conf import conf_file, supervisor_conf
-from supvisors.cli.conf.owner import acting_as, make_for, owner_of
+from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.conf.owner import acting_as, create_directory_for, owner_of
 from supvisors.cli.conf.section import settings_of
-from supvisors.cli.errors import CommandError
+from supvisors.client import conf_file
+from supvisors.client.errors import CommandError
 from supvisors.config import ConfigError, Settings
 from supvisors.keys import KeysError, KeyStore
 
 
 @dataclass(frozen=True)
 class KeyTarget:
-    """What a configuration says of its keys."""
+    """The settings of a host, and the key store in its `state_dir`."""
 
     settings: Settings
     store: KeyStore
@@ -27,20 +28,20 @@ class KeyTarget:
         return [entry.name for entry in self.settings.addresses]
 
     @contextmanager
-    def open(self, *, makes: bool = False) -> Iterator[KeyStore]:
-        """Give the store, with the rights of the user to whom it belongs.
+    def open(self, *, create: bool = False) -> Iterator[KeyStore]:
+        """Yield the key store, with the permissions of the user who owns it.
 
         Args:
-            makes: `state_dir`, if need be.
+            create: if root runs the command, first create a missing `state_dir` for that user.
 
         Raises:
-            CommandError: with what is wrong with the keys.
+            CommandError: the directory cannot be created, or the block raised `KeysError`.
         """
         owner = owner_of(self.settings)
         directory = self.settings.state_dir
-        if makes and owner is not None and directory is not None:
+        if create and owner is not None and directory is not None:
             try:
-                make_for(owner, directory)
+                create_directory_for(owner, directory)
             except OSError as error:
                 problem = f"cannot create the directory {directory} ({error.strerror})"
                 raise CommandError(
@@ -50,33 +51,34 @@ class KeyTarget:
             yield self.store
 
 
-def settings_in(conf: str | None) -> tuple[str, Settings]:
-    """Return the path and the settings of the configuration that the user means.
+def load_settings(conf: str | None) -> tuple[str, Settings]:
+    """Return the path and the settings of `conf`, or of the default configuration file.
 
     Raises:
-        CommandError: it has a mistake.
+        CommandError: the file is missing or invalid.
     """
     reading = supervisor_conf.read(conf_file.find(conf))
     try:
         settings, _ = settings_of(reading)
     except ConfigError as error:
-        raise CommandError(" ".join(map(str, error.mistakes))) from error
+        raise CommandError(" ".join(map(str, error.problems))) from error
     return reading.file, settings
 
 
-def key_target_of(conf: str | None, kept: str = "keys") -> KeyTarget:
-    """Return the settings and the store of the configuration that the user means.
+def key_target_of(conf: str | None, subject: str = "keys") -> KeyTarget:
+    """Return the settings and the key store of `conf`, or of the default configuration file.
 
     Args:
-        kept: the things in `state_dir` that the command is about.
+        subject: names the data that the command stores in `state_dir`, for the error message.
 
     Raises:
-        CommandError: it has a mistake, or no `state_dir`.
+        CommandError: the configuration is missing or invalid, or has no `state_dir`.
     """
-    file, settings = settings_in(conf)
+    file, settings = load_settings(conf)
     if settings.state_dir is None:
         raise CommandError(
-            f"{file}: [supvisors] state_dir is none, so there is no directory to store {kept} in",
+            f"{file}: [supvisors] state_dir is none, so there is no directory to store "
+            f"{subject} in",
             "set it to an absolute path, for example: state_dir = %(here)s/state",
         )
     return KeyTarget(settings, KeyStore(settings.state_dir))
@@ -84,13 +86,13 @@ def key_target_of(conf: str | None, kept: str = "keys") -> KeyTarget:
 
 @contextmanager
 def as_command_error() -> Iterator[None]:
-    """Tell what is wrong with the keys as a command does."""
+    """Convert a `KeysError` raised in the block into a `CommandError`."""
     try:
         yield
     except KeysError as error:
         raise CommandError(str(error)) from error
 
 
-def tell(text: str) -> None:
-    """Say what to do next, beside the output."""
+def print_notice(text: str) -> None:
+    """Print a message on standard error, so that it does not mix with the command's output."""
     print(f"supvisors: {text}", file=sys.stderr)

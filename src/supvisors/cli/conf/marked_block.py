@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,9 @@ class MarkedBlock:
                 "lines, and it would lose its section when they are removed",
                 "delete it, or write a section header such as [supvisors] above it",
             )
-        return before + b"\n" * bool(after and before and not before.endswith(b"\n")) + after
+        if before and after and not before.endswith(b"\n"):
+            before += b"\n"
+        return before + after
 
 
 INIT: Final = MarkedBlock(

@@ -1,7 +1,8 @@
-"""Working as the user to whom `state_dir` belongs, when root runs a command.
+"""Lets a command that root runs act as the user who owns `state_dir`.
 
-Invariants: that user may replace any of their files, between any two calls. So root makes
-names where only root may, and all else is done with that user's rights.
+That user can replace any of their files between two system calls, for example with a symbolic
+link. Root therefore creates entries only in directories that only root can write to, and does
+everything else with that user's permissions.
 """
 
 from __future__ import annotations
@@ -16,12 +17,12 @@ from typing import Final
 from supvisors.config import Settings
 from supvisors.shared.exposure import exposed
 
-_DIRECTORY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+_OPEN_DIRECTORY_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 @dataclass(frozen=True)
 class Owner:
-    """A user with their groups, as numbers."""
+    """The numeric user ID, group ID and supplementary groups of a user."""
 
     uid: int
     gid: int
@@ -29,7 +30,12 @@ class Owner:
 
 
 def owner_of(settings: Settings) -> Owner | None:
-    """Return the agent's user, None when it is ourselves or we are not root."""
+    """Return the agent's user, or None if there is no need or no permission to switch to it.
+
+    The agent's user is given by the `user` option, or else is the owner of `state_dir`. The result
+    is
+    None unless this process runs as root and the agent does not.
+    """
     if os.geteuid() != 0:
         return None
     if settings.user is not None:
@@ -51,7 +57,7 @@ def owner_of(settings: Settings) -> Owner | None:
 
 @contextmanager
 def acting_as(owner: Owner | None) -> Iterator[None]:
-    """Have the rights of a user and no others; with None stay who we are."""
+    """Run the block with the effective user and groups of `owner`. With None, change nothing."""
     if owner is None:
         yield
         return
@@ -69,31 +75,32 @@ def acting_as(owner: Owner | None) -> Iterator[None]:
         os.setgroups(groups)
 
 
-def make_for(owner: Owner, directory: str) -> None:
-    """Make a directory for the user where only root may; those above it stay root's.
+def create_directory_for(owner: Owner, directory: str) -> None:
+    """Create a directory for `owner` in a location that only root can write to.
 
-    Nothing is done when it is there, nor where the user can make it alone.
+    Missing parent directories are created too, and belong to root. Nothing is done if the directory
+    exists, or if another user can write to the location.
 
     Raises:
-        OSError: it cannot be made.
+        OSError: the directory cannot be created.
     """
-    above = directory
+    ancestor = directory
     missing = list[str]()
-    while not os.path.lexists(above):
-        above, name = os.path.split(above)
+    while not os.path.lexists(ancestor):
+        ancestor, name = os.path.split(ancestor)
         missing.append(name)
-    if not missing or exposed(os.path.join(above, missing[-1]), ()) is not None:
+    if not missing or exposed(os.path.join(ancestor, missing[-1]), ()) is not None:
         return
-    place = os.open(above, _DIRECTORY & ~os.O_NOFOLLOW)
+    parent_fd = os.open(ancestor, _OPEN_DIRECTORY_FLAGS & ~os.O_NOFOLLOW)
     try:
         while missing:
             name = missing.pop()
-            os.mkdir(name, 0o700, dir_fd=place)
-            inner = os.open(name, _DIRECTORY, dir_fd=place)
-            os.close(place)
-            place = inner
+            os.mkdir(name, 0o700, dir_fd=parent_fd)
+            child_fd = os.open(name, _OPEN_DIRECTORY_FLAGS, dir_fd=parent_fd)
+            os.close(parent_fd)
+            parent_fd = child_fd
             if missing:
-                os.fchmod(place, 0o755)  # the user has to come through
-        os.fchown(place, owner.uid, owner.gid)
+                os.fchmod(parent_fd, 0o755)  # the owner must be able to traverse the parents
+        os.fchown(parent_fd, owner.uid, owner.gid)
     finally:
-        os.close(place)
+        os.close(parent_fd)

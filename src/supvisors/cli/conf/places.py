@@ -1,21 +1,21 @@
-"""Where a finding about a configuration is written."""
+"""Looks up the value and the location of an option in a parsed configuration."""
 
 from __future__ import annotations
 
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem, locate_in_files
 
 
 def problem_at(
-    reading: ConfReading, section: str, option: str, problem: str, hint: str, value: str = ""
+    reading: ParsedConf, section: str, option: str, problem: str, hint: str, value: str = ""
 ) -> ConfigProblem:
-    """Return a mistake at the place where an option, or a section without one, is written."""
+    """Return a problem located at the line of `option`, or of the section if `option` is ''."""
     file, line = locate_in_files(*reading.files, section=section)(option)
     return ConfigProblem(file, line, option, value, problem, hint, section)
 
 
-def value_of(reading: ConfReading, section: str, option: str) -> str:
-    """Return what is written, '' for nothing."""
+def value_of(reading: ParsedConf, section: str, option: str) -> str:
+    """Return the unexpanded value of an option, or '' if it is not set."""
     if reading.parser is None or not reading.parser.has_option(section, option):
         return ""
     return str(reading.parser.get(section, option))

@@ -1,7 +1,7 @@
-"""Whether the ports and sockets of a configuration can be opened.
+"""Checks whether the ports and sockets of a configuration can be opened.
 
-Invariants: each port is tried as its server would open it, and let go at once. This very
-supervisord and its agent may hold their own ports and sockets.
+Each port is bound in the same way as its server would bind it, and is released at once. A port that
+is in use by this configuration's own supervisord or agent is not reported.
 """
 
 from __future__ import annotations
@@ -16,41 +16,44 @@ from pathlib import Path
 from typing import Any, Final
 
 from supvisors.cli.conf.places import problem_at, value_of
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import BUS_PORT_OFFSETS, EVENT_HOST, AddressEntry, ConfigProblem
 from supvisors.shared.files import read_end
 from supvisors.shared.liveness_probe import listening
 
-#: Supervisor binds a name that is longer by its process id, and moves it.
+#: Supervisor first binds the socket's path with its pid appended, so the limit leaves room for
+#: that.
 SOCKET_NAME_BYTES_MAX: Final = 107 - len(".4194304")
-#: State of a socket that listens, in /proc/net/tcp.
-_LISTENS: Final = "0A"
-#: Of what a pid file has.
+#: The state of a listening socket in /proc/net/tcp.
+_TCP_LISTEN_STATE: Final = "0A"
+#: The number of bytes that are read from a pid file.
 PID_BYTES_MAX: Final = 20
 
 
 def examine_ports(
-    reading: ConfReading, event_port: int | None, local: AddressEntry | None = None
+    reading: ParsedConf, event_port: int | None, local: AddressEntry | None = None
 ) -> tuple[list[ConfigProblem], list[ConfigProblem]]:
-    """Return faults and warnings: what can never be opened, and what is taken at this moment.
+    """Return errors for ports that can never be opened, and warnings for ports now in use.
 
     Args:
-        event_port: None when it is not known.
-        local: the entry of this host, None when it is not known or has no peers.
+        event_port: the configured event port, or None if it is unknown.
+        local: the address entry of this host, or None if it is unknown or has no peers.
     """
     faults: list[ConfigProblem] = []
     warnings: list[ConfigProblem] = []
     for server in reading.servers:
         if server["family"] == socket.AF_UNIX:
-            faults += _socket_file(reading, server)
+            faults += _socket_file_errors(reading, server)
             continue
         section = server["section"]
         value = f"{server['host']}:{server['port']}"
-        error = _error_of(server["host"], server["port"])
+        error = _bind_error(server["host"], server["port"])
         if error is None or error.errno == errno.EACCES:
             continue  # supervisord may be run by another user
         if error.errno == errno.EADDRINUSE:
-            warnings += port_taken(reading, section, "port", server["host"], server["port"])
+            warnings += port_in_use_warnings(
+                reading, section, "port", server["host"], server["port"]
+            )
         else:
             problem = (
                 "supervisord will not start because it cannot listen on this address "
@@ -59,30 +62,32 @@ def examine_ports(
             hint = "Use an IPv4 address of this host, for example: port = 127.0.0.1:9001"
             faults.append(problem_at(reading, section, "port", problem, hint, value))
     if event_port is not None:
-        error = _error_of(EVENT_HOST, event_port)
+        error = _bind_error(EVENT_HOST, event_port)
         if error is not None and error.errno == errno.EADDRINUSE:
-            warnings += port_taken(reading, "supvisors", "event_port", EVENT_HOST, event_port)
-    return faults, [*warnings, *(_peers_ports(reading, local) if local is not None else ())]
+            warnings += port_in_use_warnings(
+                reading, "supvisors", "event_port", EVENT_HOST, event_port
+            )
+    return faults, [*warnings, *(_bus_port_warnings(reading, local) if local is not None else ())]
 
 
-def _peers_ports(reading: ConfReading, local: AddressEntry) -> Iterator[ConfigProblem]:
-    """Yield a warning about each port that peers use and that is taken."""
+def _bus_port_warnings(reading: ParsedConf, local: AddressEntry) -> Iterator[ConfigProblem]:
+    """Yield a warning for each port for connections from other hosts that is in use."""
     assert local.port is not None, f"settings leave {local} without a port"
     host = "127.0.0.1" if local.host == "localhost" else local.host
     try:
         ipaddress.ip_address(host)
-    except ValueError:  # a name: all addresses of this host are listened at
+    except ValueError:  # for a host name, the agent listens on all interfaces
         host = "*"
     for port in (local.port + offset for offset in BUS_PORT_OFFSETS):
         try:
             listening(host, port).close()
         except OSError as error:
             if error.errno == errno.EADDRINUSE:
-                yield from port_taken(reading, "supvisors", "internal_port", host, port)
+                yield from port_in_use_warnings(reading, "supvisors", "internal_port", host, port)
 
 
-def _error_of(host: str, port: int) -> OSError | None:
-    """Return why a port cannot be opened, None when it can."""
+def _bind_error(host: str, port: int) -> OSError | None:
+    """Try to bind a port, and return the error, or None on success."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
@@ -92,7 +97,7 @@ def _error_of(host: str, port: int) -> OSError | None:
     return None
 
 
-def _socket_file(reading: ConfReading, server: Mapping[str, Any]) -> Iterator[ConfigProblem]:
+def _socket_file_errors(reading: ParsedConf, server: Mapping[str, Any]) -> Iterator[ConfigProblem]:
     file = server["file"]
     directory = os.path.dirname(file)
     if not os.path.isdir(directory):
@@ -108,19 +113,19 @@ def _socket_file(reading: ConfReading, server: Mapping[str, Any]) -> Iterator[Co
     yield problem_at(reading, server["section"], "file", problem, hint, file)
 
 
-def port_taken(
-    reading: ConfReading, section: str, option: str, host: str, port: int
+def port_in_use_warnings(
+    reading: ParsedConf, section: str, option: str, host: str, port: int
 ) -> Iterator[ConfigProblem]:
-    """Yield a warning about a port that is in use, unless it is as it should be."""
-    where = f"{host}:{port}"
-    is_own = _is_own(reading.pidfile, port)
+    """Yield a warning for a port in use, unless this supervisord or a child of it is using it."""
+    endpoint = f"{host}:{port}"
+    is_own = _is_held_by_supervisord(reading.pidfile, port)
     if is_own is None:
         problem = (
-            f"{where} is currently in use, and you lack the permission to see by which process"
+            f"{endpoint} is currently in use, and you lack the permission to see by which process"
         )
         hint = "Choose another port, unless the port is in use by this supervisord itself"
     elif not is_own:
-        problem = f"another process is listening on {where}"
+        problem = f"another process is listening on {endpoint}"
         hint = (
             f"Choose another port, or stop that process (find it with 'ss -ltnp sport = :{port}')"
         )
@@ -131,46 +136,45 @@ def port_taken(
 
 def is_held_by_another(pid: int, host: str, port: int) -> bool:
     """Return True only if a port is certainly in use, and not by this process."""
-    error = _error_of(host, port)
+    error = _bind_error(host, port)
     if error is None or error.errno != errno.EADDRINUSE:
         return False
     with suppress(PermissionError):
-        listeners = set(_listening(port))
+        listeners = set(_listening_sockets(port))
         return bool(listeners) and listeners.isdisjoint(_open_files(str(pid)))
     return False
 
 
-def _is_own(pidfile: str, port: int) -> bool | None:
-    """Tell whether the supervisord of a pid file, or a child of it, listens on a port.
+def _is_held_by_supervisord(pidfile: str, port: int) -> bool | None:
+    """Return whether the supervisord in `pidfile`, or one of its children, listens on a port.
 
-    Returns:
-        None when this user may not know.
+    Return None if this user lacks the permission to find out.
     """
-    listening = set(_listening(port))
+    listening = set(_listening_sockets(port))
     try:
         supervisord = str(int(read_end(pidfile, PID_BYTES_MAX)))
         children = Path(f"/proc/{supervisord}/task/{supervisord}/children").read_text().split()
         return any(not listening.isdisjoint(_open_files(pid)) for pid in (supervisord, *children))
     except PermissionError:
         return None
-    except (OSError, ValueError):  # it does not run
+    except (OSError, ValueError):  # supervisord is not running
         return False
 
 
-def _listening(port: int) -> Iterator[str]:
-    """Yield the sockets that listen on a port, as the links of descriptors name them."""
+def _listening_sockets(port: int) -> Iterator[str]:
+    """Yield `socket:[INODE]`, as in `/proc/PID/fd`, for each socket that listens on a port."""
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
         for line in Path(table).read_text().splitlines()[1:]:
             columns = line.split()
             local = columns[1]
             state = columns[3]
             inode = columns[9]
-            if state == _LISTENS and int(local.rpartition(":")[2], 16) == port:
+            if state == _TCP_LISTEN_STATE and int(local.rpartition(":")[2], 16) == port:
                 yield f"socket:[{inode}]"
 
 
 def _open_files(pid: str) -> Iterator[str]:
-    """Yield what the descriptors of a process stand for, as far as it lives."""
+    """Yield the link targets of a process's file descriptors, or nothing if it has exited."""
     with suppress(FileNotFoundError):
         for descriptor in Path(f"/proc/{pid}/fd").iterdir():
             with suppress(FileNotFoundError):  # closed meanwhile

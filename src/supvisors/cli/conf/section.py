@@ -1,6 +1,7 @@
-"""What is wrong in `[supvisors]`, and in the files that it names.
+"""Checks the `[supvisors]` section, and the files and directories that it refers to.
 
-Invariants: a mistake in one option hides none in another one, nor in the rules file.
+An invalid option does not hide errors in other options or in the rules file, so that one run
+reports all of them.
 """
 
 from __future__ import annotations
@@ -14,17 +15,17 @@ from typing import Final
 
 from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.self_fence import self_fence_errors
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
 from supvisors.plugin.config_hook import SECTION, user_problem
-from supvisors.rules import ClusterRules, against, load_rules
+from supvisors.rules import ClusterRules, lint_rules, load_rules
 from supvisors.shared.releases import stable_path
 from supvisors.shared.state_dir import other_owner
 from supvisors.storage import directory_check
 from supvisors.storage.credentials import nats_problems
 from supvisors.storage.roster_file import (
-    first_roster,
-    overruled,
+    ignored_address_warnings,
+    initial_roster,
     saved_directors,
     saved_roster,
     with_directors,
@@ -33,19 +34,19 @@ from supvisors.storage.roster_file import (
 from supvisors.system.file_limit import hard_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts
 
-#: What the entries of an `address_list` are called, as far as a wrong one says it.
-_NAMES: Final = re.compile(r"(?:^|,)\s*<?([\w.-]+)")
+#: Extracts the host names from an `address_list`, even if it is invalid.
+_HOST_NAMES: Final = re.compile(r"(?:^|,)\s*<?([\w.-]+)")
 
 
 @dataclass(frozen=True, slots=True)
 class SectionFindings:
-    """What was found.
+    """The result of checking the `[supvisors]` section.
 
     Attributes:
-        settings: None when there is a mistake.
-        event_port: None when that is the mistake.
-        lacks_keys: agents talk to each other without keys.
-        rules: None when there is no rules file, or it has a mistake.
+        settings: None if any option is invalid.
+        event_port: None if that option is invalid.
+        lacks_keys: the agents communicate without keys.
+        rules: None if there is no rules file, or if it is invalid.
     """
 
     settings: Settings | None
@@ -58,10 +59,10 @@ class SectionFindings:
 
 @dataclass(frozen=True, slots=True)
 class RulesFindings:
-    """What was found in a rules file, whose lines faults and warnings name.
+    """The result of checking a rules file.
 
     Attributes:
-        rules: None when there is a mistake.
+        rules: None if there are errors.
     """
 
     rules: ClusterRules | None
@@ -69,124 +70,144 @@ class RulesFindings:
     warnings: tuple[ConfigProblem, ...]
 
 
-def examine_section(reading: ConfReading) -> SectionFindings:
-    """Return all that there is to say, whatever is wrong."""
+def examine_section(reading: ParsedConf) -> SectionFindings:
+    """Check the `[supvisors]` section, `state_dir`, the log file and the rules file."""
     faults: list[ConfigProblem] = []
-    wrong: set[str] = set()
+    invalid: set[str] = set()
     settings: Settings | None = None
     try:
-        settings, told_besides = settings_of(reading)
-        sound: Settings | None = settings
+        settings, warnings = settings_of(reading)
+        usable: Settings | None = settings
     except ConfigError as error:
-        faults += error.mistakes
-        told_besides = error.warnings
-        sound, wrong = _sound_part(reading, error)
-    if sound is None:
-        return SectionFindings(None, None, tuple(faults), told_besides)
+        faults += error.problems
+        warnings = error.warnings
+        usable, invalid = _settings_without_invalid_options(reading, error)
+    if usable is None:
+        return SectionFindings(None, None, tuple(faults), warnings)
     where = locate_in_files(*reading.files)
-    state_dir = directory_check.examine(sound, where)
+    state_dir = directory_check.inspect_state_dir(usable, where)
     log_faults = (
-        *_missing_log_directory(reading, sound),
-        *directory_check.examine_logfile(sound, where),
+        *_missing_log_directory(reading, usable),
+        *directory_check.check_logfile(usable, where),
     )
-    ruled = RulesFindings(None, (), ())
-    if sound.rules_file is not None:
-        ruled = _ruled(sound.rules_file, reading, _names(reading, sound, wrong), settings)
-    # a supervisord that runs as root raises the hard limit to its `minfds`
+    rules_findings = RulesFindings(None, (), ())
+    if usable.rules_file is not None:
+        rules_findings = _check_rules_file(
+            usable.rules_file, reading, _host_names(reading, usable, invalid), settings
+        )
+    # A supervisord that runs as root raises the hard limit of open files to `minfds`.
     limit = max(hard_limit(), reading.minfds)
     has_keys = state_dir.keys is not None or bool(state_dir.faults)
-    count = len(sound.known)
-    uses_nats = bool(sound.servers)
+    count = len(usable.known)
+    uses_nats = bool(usable.servers)
     faults += too_many_addresses(count, limit, where, has_keys=has_keys, uses_nats=uses_nats)
-    faults += nats_problems(sound, where) if uses_nats else ()
+    faults += nats_problems(usable, where) if uses_nats else ()
     return SectionFindings(
         settings,
-        None if "event_port" in wrong else sound.event_port,
-        (*faults, *log_faults, *state_dir.faults, *_other_owner(reading, sound), *ruled.faults),
-        (*told_besides, *state_dir.warnings, *_moving_state_dir(reading, sound), *ruled.warnings),
+        None if "event_port" in invalid else usable.event_port,
+        (
+            *faults,
+            *log_faults,
+            *state_dir.faults,
+            *_other_owner(reading, usable),
+            *rules_findings.faults,
+        ),
+        (
+            *warnings,
+            *state_dir.warnings,
+            *_moving_state_dir(reading, usable),
+            *rules_findings.warnings,
+        ),
         count > 1 and not has_keys and not uses_nats,
-        ruled.rules,
+        rules_findings.rules,
     )
 
 
-def examine_rules(file: str, reading: ConfReading | None) -> RulesFindings:
-    """Return all that there is to say of a rules file.
+def examine_rules(file: str, reading: ParsedConf | None) -> RulesFindings:
+    """Check a rules file.
 
     Args:
-        reading: the configuration whose addresses and programs it has to fit, None to look at the
-            file alone.
+        reading: the configuration whose hosts and programs the rules must match, or None to check
+            only the file itself.
     """
     if reading is None or reading.parser is None:
-        return _ruled(file, None, None)
-    wrong: set[str] = set()
+        return _check_rules_file(file, None, None)
+    invalid: set[str] = set()
     settings: Settings | None = None
     try:
         settings = settings_of(reading)[0]
-        sound: Settings | None = settings
+        usable: Settings | None = settings
     except ConfigError as error:
-        sound, wrong = _sound_part(reading, error)
-    names = _names(reading, sound, wrong) if sound is not None else None
-    return _ruled(file, reading, names, settings)
+        usable, invalid = _settings_without_invalid_options(reading, error)
+    names = _host_names(reading, usable, invalid) if usable is not None else None
+    return _check_rules_file(file, reading, names, settings)
 
 
-def _names(reading: ConfReading, sound: Settings, wrong: Set[str]) -> list[str] | None:
-    """Return the names of the addresses, as far as a wrong `address_list` says them."""
-    if "address_list" in wrong:
-        return _NAMES.findall(reading.collected.options["address_list"])
-    return sound.rule_names
+def _host_names(reading: ParsedConf, usable: Settings, invalid: Set[str]) -> list[str] | None:
+    """Return the host names that rules may use. An invalid `address_list` is parsed leniently."""
+    if "address_list" in invalid:
+        return _HOST_NAMES.findall(reading.collected.options["address_list"])
+    return usable.rule_names
 
 
-def settings_of(reading: ConfReading) -> tuple[Settings, tuple[ConfigProblem, ...]]:
-    """Return the settings of a configuration, and what the operator should be warned of.
+def settings_of(reading: ParsedConf) -> tuple[Settings, tuple[ConfigProblem, ...]]:
+    """Return the settings of a configuration, and the warnings about them.
 
     Raises:
-        ConfigError: with every mistake.
+        ConfigError: some options are invalid. The exception lists all of them.
     """
     return _parse(reading, frozenset())
 
 
-def _parse(reading: ConfReading, left_out: Set[str]) -> tuple[Settings, tuple[ConfigProblem, ...]]:
-    """Return the settings, with the defaults of some options."""
+def _parse(reading: ParsedConf, left_out: Set[str]) -> tuple[Settings, tuple[ConfigProblem, ...]]:
+    """Return the settings and warnings, using the defaults for the options in `left_out`."""
     collected = reading.collected
     problems = dict(collected.problems)
-    # As root, since whoever checks a file need not be who runs supervisord.
+    # Assume that supervisord runs as root, because another user may be running this check.
     problem = user_problem(collected.options.get("user", "").strip(), "root")
     if problem:
         problems.setdefault("user", problem)
     where = locate_in_files(*reading.files)
     settings, warnings = parse_settings(
-        {name: value for name, value in collected.in_force.items() if name not in left_out},
+        {name: value for name, value in collected.effective.items() if name not in left_out},
         {name: why for name, why in problems.items() if name not in left_out},
         where=where,
         identifier=reading.identifier,
         host=host_facts(),
     )
     settings = with_directors(settings, saved_directors(settings))
-    roster = first_roster(settings, saved_roster(settings))
-    return with_roster(settings, roster), (*warnings, *overruled(settings, roster, where))
+    roster = initial_roster(settings, saved_roster(settings))
+    return with_roster(settings, roster), (
+        *warnings,
+        *ignored_address_warnings(settings, roster, where),
+    )
 
 
-def _sound_part(reading: ConfReading, error: ConfigError) -> tuple[Settings | None, set[str]]:
-    """Return the settings without their mistakes, and the options that have some.
+def _settings_without_invalid_options(
+    reading: ParsedConf, error: ConfigError
+) -> tuple[Settings | None, set[str]]:
+    """Return settings with defaults for the invalid options, and the names of those options.
 
-    The other findings are then reported in the same round.
+    This lets the remaining checks run despite the errors. The settings are None if the defaults do
+    not
+    make the configuration valid.
     """
-    wrong: set[str] = set()
-    while new := {mistake.option for mistake in error.mistakes} - wrong:
-        wrong |= new
+    invalid: set[str] = set()
+    while new := {problem.option for problem in error.problems} - invalid:
+        invalid |= new
         try:
-            return _parse(reading, wrong)[0], wrong
+            return _parse(reading, invalid)[0], invalid
         except ConfigError as further:
             error = further
-    return None, wrong
+    return None, invalid
 
 
-def _other_owner(reading: ConfReading, settings: Settings) -> Iterator[ConfigProblem]:
+def _other_owner(reading: ParsedConf, settings: Settings) -> Iterator[ConfigProblem]:
     if settings.state_dir and (found := other_owner(settings.state_dir, reading.instance)):
         yield problem_at(reading, SECTION, "state_dir", *found, settings.state_dir)
 
 
-def _moving_state_dir(reading: ConfReading, settings: Settings) -> Iterator[ConfigProblem]:
+def _moving_state_dir(reading: ParsedConf, settings: Settings) -> Iterator[ConfigProblem]:
     """Yield a warning if moving a symbolic link would give the agent an empty `state_dir`."""
     if settings.state_dir is None:
         return
@@ -208,42 +229,42 @@ def _moving_state_dir(reading: ConfReading, settings: Settings) -> Iterator[Conf
         yield problem_at(reading, SECTION, "state_dir", problem, fix, settings.state_dir)
 
 
-def _missing_log_directory(reading: ConfReading, settings: Settings) -> Iterator[ConfigProblem]:
+def _missing_log_directory(reading: ParsedConf, settings: Settings) -> Iterator[ConfigProblem]:
     if settings.logfile and not os.path.isdir(os.path.dirname(settings.logfile)):
         problem = f"the directory {os.path.dirname(settings.logfile)} does not exist"
         hint = "Create the directory, or correct the path"
         yield problem_at(reading, SECTION, "logfile", problem, hint, settings.logfile)
 
 
-def _ruled(
+def _check_rules_file(
     file: str,
-    reading: ConfReading | None,
+    reading: ParsedConf | None,
     names: Sequence[str] | None,
     settings: Settings | None = None,
 ) -> RulesFindings:
-    """Return what a rules file says, and what is wrong there.
+    """Load and check a rules file.
 
     Args:
-        names: of the addresses, None when they are not known.
+        names: the host names, or None if they are unknown.
         settings: None if they are unknown or invalid.
     """
     where = locate_in_files(*(reading.files if reading is not None else ()))
     try:
         rules, warnings = load_rules(file, names, where)
     except ConfigError as error:
-        return RulesFindings(None, error.mistakes, error.warnings)
+        return RulesFindings(None, error.problems, error.warnings)
     if reading is None:
         return RulesFindings(rules, (), warnings)
-    missed = against(rules, reading.processes, len(names) if names is not None else sys.maxsize)
+    mismatches = lint_rules(
+        rules, reading.processes, len(names) if names is not None else sys.maxsize
+    )
     errors = self_fence_errors(rules, settings) if settings is not None else ()
     errors += tuple(_autostarted_without_lease(reading, rules))
-    warnings = (*warnings, *missed, *_autostarted(reading, rules))
+    warnings = (*warnings, *mismatches, *_autostarted(reading, rules))
     return RulesFindings(None if errors else rules, errors, warnings)
 
 
-def _autostarted_without_lease(
-    reading: ConfReading, rules: ClusterRules
-) -> Iterator[ConfigProblem]:
+def _autostarted_without_lease(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
     for (section, group), names in reading.autostarted.items():
         if any(rules.process(group, name).self_fence for name in names):
             value = value_of(reading, section, "autostart")
@@ -255,7 +276,7 @@ def _autostarted_without_lease(
             yield problem_at(reading, section, option, problem, "Set autostart = false", value)
 
 
-def _autostarted(reading: ConfReading, rules: ClusterRules) -> Iterator[ConfigProblem]:
+def _autostarted(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
     for section, group in reading.autostarted:
         if rules.is_managed(group):
             value = value_of(reading, section, "autostart")

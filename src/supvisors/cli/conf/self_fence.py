@@ -19,7 +19,7 @@ MASTER_LEASE_S: Final = 10
 def self_fence_min_s(settings: Settings) -> int:
     """Return the time of two changes of master, which a lease must outlast."""
     detection_s = settings.tick_period_s * settings.inactivity_ticks
-    if settings.topology is Topology.HUB:
+    if settings.topology is Topology.NATS:
         detection_s = max(detection_s, MASTER_LEASE_S)
     return 2 * (detection_s + ELECTION_TICKS * settings.tick_period_s)
 
@@ -36,7 +36,7 @@ def self_fence_errors(rules: ClusterRules, settings: Settings) -> tuple[ConfigPr
                 "options, so an election could stop the program"
             )
             fix = f"Use at least {min_s}, or lower tick_period or inactivity_ticks"
-            found.refuse(line, path, problem, fix, str(seconds))
+            found.add_error(line, path, problem, fix, str(seconds))
     count = len(settings.directors or settings.addresses)
     # A star always needs a majority, and in NATS mode the servers provide it.
     if elements and settings.topology is Topology.MESH and 2 * settings.quorum <= count:
@@ -46,8 +46,8 @@ def self_fence_errors(rules: ClusterRules, settings: Settings) -> tuple[ConfigPr
             "partition can have a master"
         )
         fix = f"Set quorum = {count // 2 + 1} in [supvisors], preferably with 3 or more directors"
-        found.refuse(line, path, problem, fix, str(seconds))
-    return tuple(found.mistakes)
+        found.add_error(line, path, problem, fix, str(seconds))
+    return tuple(found.problems)
 
 
 def _elements(rules: ClusterRules) -> Iterator[tuple[int, str, int]]:

@@ -10,20 +10,20 @@ from contextlib import suppress
 
 from supervisor.datatypes import name_to_uid
 
-from supvisors.cli.conf.interpreter_search import Interpreter, lost_file, user_of, uses_file
+from supvisors.cli.conf.interpreter_search import Interpreter, missing_conf_path, user_of, uses_file
 from supvisors.cli.conf.owner import Owner, acting_as
 from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.ports import is_held_by_another
-from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES
 
 
-def start_faults(reading: ConfReading, interpreter: Interpreter | None) -> Iterator[ConfigProblem]:
-    """Yield the faults that depend on supervisord's user, directory, environment and ports."""
+def start_faults(reading: ParsedConf, interpreter: Interpreter | None) -> Iterator[ConfigProblem]:
+    """Yield the errors that depend on supervisord's user, directory, environment and ports."""
     if interpreter is None:
         return
-    if interpreter.pid and (given := lost_file(interpreter.pid)):
+    if interpreter.pid and (given := missing_conf_path(interpreter.pid)):
         yield ConfigProblem(
             reading.file,
             None,
@@ -55,10 +55,11 @@ def start_faults(reading: ConfReading, interpreter: Interpreter | None) -> Itera
             yield problem_at(reading, section, "port", problem, "Choose another port", value)
 
 
-def _missing_variables(reading: ConfReading, interpreter: Interpreter) -> Iterator[ConfigProblem]:
-    """Yield a fault for each use of a variable that this shell has, but supervisord has not."""
+def _missing_variables(reading: ParsedConf, interpreter: Interpreter) -> Iterator[ConfigProblem]:
+    """Yield an error for each use of a variable that is set here, but not for supervisord."""
     defined = re.findall(r"(\w+)\s*=", value_of(reading, "supervisord", "environment"))
-    # Where supervisord's environment cannot be read, ours stands in, without Python's variables.
+    # Skip Python's variables: if supervisord's environment is unreadable, `interpreter.environment`
+    # is our own environment without them.
     missing = {name for name in os.environ if not name.startswith(INTERPRETER_VARIABLES)}
     missing -= {*interpreter.environment, *defined}
     for section in reading.parser.sections():
@@ -72,8 +73,8 @@ def _missing_variables(reading: ConfReading, interpreter: Interpreter) -> Iterat
                 yield problem_at(reading, section, option, problem, hint, value)
 
 
-def _configured_user(reading: ConfReading) -> Owner | None:
-    """Return the user of `[supervisord]`, which it becomes before it opens any socket."""
+def _configured_user(reading: ParsedConf) -> Owner | None:
+    """Return the `user` of `[supervisord]`. supervisord switches to it before opening sockets."""
     with suppress(ValueError, KeyError):  # not set, or reported by Supervisor's parser
         user = pwd.getpwuid(name_to_uid(reading.parser.saneget("supervisord", "user", "")))
         return Owner(user.pw_uid, user.pw_gid, tuple(os.getgrouplist(user.pw_name, user.pw_gid)))

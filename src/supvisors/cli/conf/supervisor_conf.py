@@ -1,8 +1,8 @@
-"""Read a supervisord.conf as supervisord would, without starting anything.
+"""Reads a supervisord.conf in the same way as supervisord, without starting anything.
 
-Invariants: reading goes on behind a fault as far as that can be done, so that one `check`
-shows them all. It starts no program and opens no port; it imports what `[rpcinterface:…]`
-and `[ctlplugin:…]` sections name, as supervisord and supervisorctl do.
+Reading continues after an error wherever possible, so that one `supvisors check` shows all errors.
+No program is started and no port is opened. However, the modules named in `[rpcinterface:…]` and
+`[ctlplugin:…]` sections are imported, as supervisord and supervisorctl import them.
 """
 
 from __future__ import annotations
@@ -43,12 +43,12 @@ _PROGRAMS = ("program:", "group:", "eventlistener:", "fcgi-program:")
 
 
 @dataclass(frozen=True)
-class SupervisorComplaint:
-    """What Supervisor says of a configuration.
+class SupervisorError:
+    """An exception that Supervisor raised while it read a configuration.
 
     Attributes:
-        sections: how the names of the sections begin of which one is meant.
-        error: what it raised.
+        sections: the name prefixes of the sections that may have caused the exception.
+        error: the exception.
     """
 
     sections: tuple[str, ...]
@@ -56,28 +56,29 @@ class SupervisorComplaint:
 
 
 @dataclass(frozen=True)
-class ConfReading:
+class ParsedConf:
     """A configuration as supervisord would read it.
 
     Attributes:
-        files: the main file and those it includes, in the order of reading.
-        parser: Supervisor's, None when a line of the files cannot be read at all.
-        collected: the options of `[supvisors]`.
-        door: the options that the HTTP door reads, by section.
-        processes: names of the processes by the name of their group, ours left out.
-        autostarted: names of the processes that supervisord starts by itself, by section and group.
-        server_count: number of HTTP servers.
-        servers: those that could be made out, as Supervisor keeps them.
-        pidfile: where a supervisord that runs says its process id.
-        minfds: the open files that supervisord insists on, 0 when that option is no number.
-        has_own_program: whether the user wrote a `[program:supvisors]`.
-        warnings: what Supervisor would only log.
+        files: the main file and the included files, in the order in which they are read.
+        parser: Supervisor's config parser, or None if a file has a syntax error.
+        collected: the expanded options of `[supvisors]`.
+        http_sections: the options of the Supvisors HTTP server and its hooks, by section.
+        processes: the process names by group name, without Supvisors' own programs.
+        autostarted: the names of the processes with `autostart`, by section and group.
+        server_count: the number of `[unix_http_server]` and `[inet_http_server]` sections.
+        servers: Supervisor's settings for those servers; empty if a section is invalid.
+        pidfile: the path of supervisord's pid file.
+        minfds: the number of file descriptors that supervisord requires, or 0 if it is invalid.
+        has_own_program: whether the user wrote a `[program:supvisors]` section.
+        errors: the errors that Supervisor raised.
+        warnings: the problems that Supervisor only logs.
     """
 
     files: tuple[str, ...]
     parser: Any
     collected: ExpandedOptions
-    door: dict[str, dict[str, Any]]
+    http_sections: dict[str, dict[str, Any]]
     identifier: str
     processes: dict[str, tuple[str, ...]]
     autostarted: dict[tuple[str, str], tuple[str, ...]]
@@ -86,7 +87,7 @@ class ConfReading:
     pidfile: str
     minfds: int
     has_own_program: bool
-    complaints: tuple[SupervisorComplaint, ...]
+    errors: tuple[SupervisorError, ...]
     warnings: tuple[str, ...]
 
     @property
@@ -100,7 +101,7 @@ class ConfReading:
         return configured(self.file, self.pidfile, self.servers, has_fixed_addresses=is_fixed)
 
 
-def read(file: str, *, added: str = "") -> ConfReading:
+def read(file: str, *, added: str = "") -> ParsedConf:
     """Read a configuration and all that it includes.
 
     Args:
@@ -111,11 +112,11 @@ def read(file: str, *, added: str = "") -> ConfReading:
     with strict_expansion(supervisor.options):
         reader.read()
     minfds = reader.option("minfds", "1024")
-    reading = ConfReading(
+    reading = ParsedConf(
         files=reader.files(),
         parser=reader.parser,
         collected=reader.collected(),
-        door=reader.door(),
+        http_sections=reader.http_sections(),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
         autostarted=reader.autostarted,
@@ -124,13 +125,13 @@ def read(file: str, *, added: str = "") -> ConfReading:
         pidfile=normalize_path(reader.option("pidfile", "supervisord.pid")),
         minfds=int(minfds) if minfds.isdecimal() else 0,
         has_own_program=reader.has_own_program,
-        complaints=tuple(reader.complaints),
+        errors=tuple(reader.errors),
         warnings=tuple(reader.parse_warnings),
     )
     return _with_running_state_dir(reading, reader.option("user", ""))
 
 
-def _with_running_state_dir(reading: ConfReading, supervisord_user: str) -> ConfReading:
+def _with_running_state_dir(reading: ParsedConf, supervisord_user: str) -> ParsedConf:
     """Use the `state_dir` of the running supervisord, unless the option has been edited since.
 
     The same text can mean another directory here, because the user, the environment and the path to
@@ -156,8 +157,8 @@ def _with_running_state_dir(reading: ConfReading, supervisord_user: str) -> Conf
     return reading
 
 
-class _OneSection:
-    """A parser that shows one section, so that a fault in it hides none in the others."""
+class _SingleSectionParser:
+    """A view of a parser that lists one section, so that each section can fail separately."""
 
     def __init__(self, parser: Any, section: str) -> None:
         self._parser = parser
@@ -171,16 +172,17 @@ class _OneSection:
 
 
 class _Reader(ServerOptions):  # type: ignore[misc]
-    """Supervisor's own reader, which goes on where the original would stop."""
+    """Supervisor's configuration reader, changed to record errors and continue."""
 
     def __init__(self, file: str, added: str) -> None:
-        # else Supervisor looks for one by writing, and finds none where every disk is full
+        # Supervisor would search for a temporary directory by writing to it, which fails if all
+        # disks are full.
         tempfile.tempdir = temporary_directory()
         super().__init__()
         self.configfile = file
         self._added = added
         self.parser: Any = None
-        self.complaints: list[SupervisorComplaint] = []
+        self.errors: list[SupervisorError] = []
         self.autostarted: dict[tuple[str, str], tuple[str, ...]] = {}
         self.server_count = 0
         self.servers: list[Mapping[str, Any]] = []
@@ -189,20 +191,20 @@ class _Reader(ServerOptions):  # type: ignore[misc]
     def read(self) -> None:
         self._attempt(("supervisord", "include"), self.process_config_file, False)
         if self.parser is None:
-            self._go_on()
+            self._read_remaining_sections()
 
     def files(self) -> tuple[str, ...]:
         included = (_INCLUDED.fullmatch(info) for info in self.parse_infos)
         return (self.configfile, *(match[1] for match in included if match))
 
     def option(self, name: str, default: str) -> str:
-        """Return an option of `[supervisord]`, whatever else is wrong there."""
+        """Return an expanded option of `[supervisord]`, even if other options are invalid."""
         if self.parser is None or not self.parser.has_section("supervisord"):
             return default
         names = {**self.environ_expansions, "here": self.here}
         try:
             return expand(self.parser.get("supervisord", name, fallback=default), names, name)
-        except ValueError:  # complained of already
+        except ValueError:  # already recorded as an error
             return default
 
     def collected(self) -> ExpandedOptions:
@@ -210,7 +212,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
             return ExpandedOptions(file=self.configfile)
         return collect(self.parser, self.configfile, self.here, self.environ_expansions)
 
-    def door(self) -> dict[str, dict[str, Any]]:
+    def http_sections(self) -> dict[str, dict[str, Any]]:
         if self.parser is None:
             return {}
         return collect_http_options(
@@ -225,7 +227,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
             if f"program:{group.name}" not in (PROGRAM_SECTION, HTTP_SECTION)
         }
 
-    def _go_on(self) -> None:
+    def _read_remaining_sections(self) -> None:
         """Read the other sections although Supervisor stopped at `[supervisord]`."""
         parser = UnhosedConfigParser()
         parser.expansions = self.environ_expansions
@@ -234,13 +236,13 @@ class _Reader(ServerOptions):  # type: ignore[misc]
                 parser.read(file)
                 parser.expand_here(os.path.abspath(os.path.dirname(file)))
         except (configparser.Error, ValueError):
-            return  # the line that cannot be read was complained of already
+            return  # the syntax error is already recorded
         self.get_plugins(parser, "supervisor.rpcinterface_factory", "rpcinterface:")
         groups = self.process_groups_from_parser(parser)
         self.configroot.supervisord.process_group_configs = groups
         self.server_configs_from_parser(parser)
 
-    # --- what Supervisor calls while it reads ----------------------------------------------
+    # --- overrides of Supervisor's methods -------------------------------------------------
 
     def read_config(self, fp: Any) -> Any:
         is_new = self._added and not os.path.exists(fp)
@@ -258,7 +260,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         ):
             for section in parser.sections():
                 if section.startswith(prefix):
-                    one = _OneSection(parser, section)
+                    one = _SingleSectionParser(parser, section)
                     found = self._attempt((section,), original, one, key, prefix)
                     factories += found if prefix == section_prefix else []
         return factories
@@ -281,9 +283,9 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         return self.servers
 
     def _attempt(self, sections: tuple[str, ...], call: Callable[..., Any], *args: Any) -> Any:
-        """Return what `call` gives, or nothing but a complaint about `sections`."""
+        """Return `call(*args)`. If it raises, record an error for `sections` and return []."""
         try:
             return call(*args)
-        except Exception as error:  # noqa: BLE001 - it, and each plugin, raises what it likes
-            self.complaints.append(SupervisorComplaint(sections, error))
+        except Exception as error:  # noqa: BLE001 - Supervisor and plugins can raise anything
+            self.errors.append(SupervisorError(sections, error))
             return []

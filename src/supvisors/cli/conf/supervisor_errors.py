@@ -1,7 +1,8 @@
-"""What Supervisor says of a configuration, in the words of a mistake with its cure.
+"""Converts Supervisor's configuration errors into problems with a location and a hint.
 
-Supervisor's errors are sentences. Most repeat the wrong value, and some name the section, so
-the option is found by looking for that value; where that fails, the sentence stands alone.
+Supervisor's errors are plain text. Most of them repeat the invalid value, and some name the
+section, so the option is found by searching for that value. If the search fails, the message is
+reported without an option.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import re
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
-from supvisors.cli.conf.supervisor_conf import ConfReading, SupervisorComplaint
+from supvisors.cli.conf.supervisor_conf import ParsedConf, SupervisorError
 from supvisors.config import ConfigProblem, locate_in_files
 from supvisors.plugin.config_hook import FACTORY
 from supvisors.shared.expansion import ExpansionError, expand, without_environment
@@ -25,20 +26,21 @@ CTL_LINE: Final = f"{CTL_OPTION} = supvisors.supervisorctl:make_supvisors_contro
 
 @dataclass(frozen=True)
 class Hint:
-    """What to do about words of Supervisor.
+    """The fix to suggest for one kind of error message from Supervisor.
 
     Attributes:
-        words: pattern of the words.
-        option: which option it is about, '' where the words or the value tell.
+        pattern: a regular expression that matches the message.
+        text: the suggested fix.
+        option: the option at fault, or '' if it must be derived from the message.
     """
 
-    words: str
+    pattern: str
     text: str
     option: str = ""
 
 
-#: The first one that fits holds.
-CURES: Final = (
+#: The first matching entry applies. The last one matches every message.
+HINTS: Final = (
     Hint(r"supvisors.* cannot be resolved within \[ctl", f"Use {CTL_LINE}", CTL_OPTION),
     Hint(f"does not specify a {CTL_OPTION}", f"Add {CTL_LINE}, or remove the section", CTL_OPTION),
     Hint("supvisors.* cannot be resolved", f"Use {FACTORY_OPTION} = {FACTORY}", FACTORY_OPTION),
@@ -87,26 +89,28 @@ _SECRET_OPTIONS = ("environment", "password")
 _Error = TypeVar("_Error", bound=Exception)
 
 
-def as_problems(complaint: SupervisorComplaint, reading: ConfReading) -> list[ConfigProblem]:
-    """Return a complaint of Supervisor as lines for the operator, mostly one."""
-    parsing = _cause(complaint.error, configparser.ParsingError)
+def as_problems(raised: SupervisorError, reading: ParsedConf) -> list[ConfigProblem]:
+    """Convert an error from Supervisor into one problem, or into one for each unparsable line."""
+    parsing = _cause(raised.error, configparser.ParsingError)
     if parsing is not None:
         return _unreadable_lines(parsing)
-    if (expansion := _cause(complaint.error, ExpansionError)) is not None:
-        words = expansion.problem
+    if (expansion := _cause(raised.error, ExpansionError)) is not None:
+        message = expansion.problem
         fix = expansion.fix
-        section, option = _unexpanded_option(expansion, complaint, reading)
+        section, option = _unexpanded_option(expansion, raised, reading)
     else:
-        words = without_environment(" ".join(map(str, complaint.error.args)))
-        hint = next(hint for hint in CURES if re.search(hint.words, words))
+        message = without_environment(" ".join(map(str, raised.error.args)))
+        hint = next(hint for hint in HINTS if re.search(hint.pattern, message))
         fix = hint.text
-        section, option = _blamed(words, hint, _sections(words, complaint, reading), reading)
+        section, option = _find_option(
+            message, hint, _candidate_sections(message, raised, reading), reading
+        )
     where = locate_in_files(*reading.files, section=section)
     file, line = where(option)
     if line is None:
-        file, line = where("")  # the option is missing there
+        file, line = where("")  # the option is not set, so point at the section
     value = "" if option in _SECRET_OPTIONS else dict(_items(section, reading)).get(option, "")
-    return [ConfigProblem(file, line, option, value, words.rstrip(" ."), fix, section)]
+    return [ConfigProblem(file, line, option, value, message.rstrip(" ."), fix, section)]
 
 
 def _cause(error: BaseException | None, kind: type[_Error]) -> _Error | None:
@@ -117,10 +121,10 @@ def _cause(error: BaseException | None, kind: type[_Error]) -> _Error | None:
 
 
 def _unexpanded_option(
-    error: ExpansionError, complaint: SupervisorComplaint, reading: ConfReading
+    error: ExpansionError, raised: SupervisorError, reading: ParsedConf
 ) -> tuple[str, str]:
     """Return the section and the option that failed to expand; the section may be ''."""
-    for section in _sections("", complaint, reading):
+    for section in _candidate_sections("", raised, reading):
         for option in reading.parser.options(section):
             if error.option in (option, f"{section}.{option}"):
                 return section, option
@@ -154,47 +158,49 @@ def _as_written(line: str) -> str:
         return line.strip()
 
 
-def _sections(words: str, complaint: SupervisorComplaint, reading: ConfReading) -> list[str]:
-    """Return the sections that a complaint may be about: those it names, if it does."""
+def _candidate_sections(message: str, raised: SupervisorError, reading: ParsedConf) -> list[str]:
+    """Return the sections that may have caused an error, preferring those the message names."""
     if reading.parser is None:
         return []
-    named = [match["section"] for match in _BRACKETED.finditer(words)]
-    known = [name for name in reading.parser.sections() if name.startswith(complaint.sections)]
+    named = [match["section"] for match in _BRACKETED.finditer(message)]
+    known = [name for name in reading.parser.sections() if name.startswith(raised.sections)]
     return [name for name in known if name in named] or known
 
 
-def _blamed(words: str, hint: Hint, sections: list[str], reading: ConfReading) -> tuple[str, str]:
-    """Return section and option that the words are about, '' for what they do not tell."""
+def _find_option(
+    message: str, hint: Hint, sections: list[str], reading: ParsedConf
+) -> tuple[str, str]:
+    """Return the section and the option that a message refers to. Each is '' if it is unknown."""
     option = hint.option
     if len(sections) == 1 and option:
         return sections[0], option
-    for is_meant in (_is_value, _is_name):
+    for mentions in (_mentions_value, _mentions_name):
         for section in sections:
             for name, value in _items(section, reading):
-                if is_meant(words, name, value):
+                if mentions(message, name, value):
                     return section, name
-    quoted = [section for section in sections if _is_quoted(words, section.partition(":")[2])]
+    quoted = [section for section in sections if _is_quoted(message, section.partition(":")[2])]
     left = quoted or sections
     return (left[0] if len(left) == 1 else ""), option
 
 
-def _is_value(words: str, _name: str, value: str) -> bool:
-    """Tell whether the words repeat a value, in quotes where they quote anything."""
-    if _QUOTED.search(words):
-        return any(_is_quoted(words, value.lower().removesuffix(unit)) for unit in _UNITS)
-    return bool(value) and bool(re.search(rf"(^|[\s(]){re.escape(value)}($|[\s)])", words))
+def _mentions_value(message: str, _name: str, value: str) -> bool:
+    """Return whether the message contains the value, in quotes if the message has any quotes."""
+    if _QUOTED.search(message):
+        return any(_is_quoted(message, value.lower().removesuffix(unit)) for unit in _UNITS)
+    return bool(value) and bool(re.search(rf"(^|[\s(]){re.escape(value)}($|[\s)])", message))
 
 
-def _is_quoted(words: str, text: str) -> bool:
-    return any(match[2].strip().lower() == text.lower() for match in _QUOTED.finditer(words))
+def _is_quoted(message: str, text: str) -> bool:
+    return any(match[2].strip().lower() == text.lower() for match in _QUOTED.finditer(message))
 
 
-def _is_name(words: str, name: str, _value: str) -> bool:
-    return bool(re.search(rf"\b{re.escape(name)}\b", words))
+def _mentions_name(message: str, name: str, _value: str) -> bool:
+    return bool(re.search(rf"\b{re.escape(name)}\b", message))
 
 
-def _items(section: str, reading: ConfReading) -> list[tuple[str, str]]:
-    """Return the options of a section with their values, expanded where that can be done."""
+def _items(section: str, reading: ParsedConf) -> list[tuple[str, str]]:
+    """Return the options of a section and their values, expanded where possible."""
     if reading.parser is None or not reading.parser.has_section(section):
         return []
     names = {**reading.parser.expansions, "here": os.path.abspath(os.path.dirname(reading.file))}

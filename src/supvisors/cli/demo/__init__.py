@@ -1,1 +1,1 @@
-"""`supvisors demo`: real hosts on one machine."""
+"""`supvisors demo`: a temporary cluster of real hosts on one machine."""

@@ -1,12 +1,13 @@
-"""`supvisors demo`: real hosts with sample programs, what is done to them, and a page or events.
+"""The `supvisors demo` command.
 
-Invariants: a signal or the end of its time ends it at once, whatever is under way.
+It starts real hosts with sample programs and runs the tour on them. The user follows the tour in
+the web UI or, with `--no-page`, as printed events. A signal or the `--seconds` limit stops the demo
+at once, even in the middle of a step.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import importlib.util
 import os
 import shutil
@@ -14,44 +15,32 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Coroutine, Sequence
 from functools import partial
 from typing import Annotated, Any, Final
-from xmlrpc.client import Fault
 
 import typer
-import zmq
+import zmq.asyncio
 from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.commands.http_server import open_link
-from supvisors.cli.demo.hosts import (
-    NAMES,
-    TRIO,
-    SupervisordHost,
-    directors_of,
-    furnish_station,
-    hosts,
-)
-from supvisors.cli.demo.script import DemoScript, steps_for
+from supvisors.cli.demo.hosts import NAMES, TRIO, SupervisordHost, directors_of, hosts
 from supvisors.cli.demo.servers import PROGRAM, find_server
-from supvisors.cli.demo.shop import add_token, furnish_shop
-from supvisors.cli.demo.tour import COLLEAGUE, DemoTour
-from supvisors.cli.errors import CommandError, complain, until_reader_leaves
+from supvisors.cli.demo.shop import add_token, configure_shop
+from supvisors.cli.demo.tour import DEMO_USER, STEP_TIMEOUT_S, DemoTour
+from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.cli.show.show import clock_text, show
 from supvisors.client.commands import Commands
+from supvisors.client.errors import CommandError
 from supvisors.shared.installation import extra_hint, pip_command
 from supvisors.storage import credentials
 from supvisors.web.startup import LIBRARIES
 
-ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-#: How long the first host may take until its agent is heard.
-START_TIMEOUT_S: Final = 30.0
-#: The demo starts and stops its worker in turn, this often.
-WORKER_PERIOD_S: Final = 3.0
-POLL_MS: Final = 100
+STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+POLL_S: Final = 0.1
 
 
 def demo(
@@ -67,7 +56,9 @@ def demo(
     seconds: Annotated[
         float | None, typer.Option(min=1, help="Exit after S seconds.", metavar="S")
     ] = None,
-    opens: Annotated[bool, typer.Option("--open", help="Open the web UI in a browser.")] = False,
+    open_browser: Annotated[
+        bool, typer.Option("--open", help="Open the web UI in a browser.")
+    ] = False,
     pause: Annotated[
         float,
         typer.Option(min=0, metavar="S", help="Seconds to pause between the steps of the demo."),
@@ -85,37 +76,39 @@ def demo(
     watch the demo stop a program, kill a host so that its database moves to another host, and
     resolve a conflict caused by a program that runs twice.
 
-    With --no-page, the demo prints all events while it kills one host and freezes another.
+    With --no-page, the demo runs the same steps and prints all events instead.
 
     The demo uses only a temporary directory and loopback addresses. Press Ctrl-C to end it.
     """
-    if opens and no_page:
+    if open_browser and no_page:
         raise typer.BadParameter("--open cannot be combined with --no-page")
-    server = _server() if cluster else None
+    server = _require_nats_server() if cluster else None
     count = addresses or (len(NAMES) if cluster else TRIO)
     if not no_page and not all(map(importlib.util.find_spec, LIBRARIES)):
-        complain(
+        print_error(
             "the demo runs without the web UI because the packages of the HTTP server are not "
             f"installed. Hint: {extra_hint('http')}"
         )
         no_page = True
     console = EventConsole()
     deadline = time.monotonic() + seconds if seconds else float("inf")
-    with interruptible(*ENDING_SIGNALS) as interrupt, until_reader_leaves():
-        with hosts(count, furnish_station if no_page else furnish_shop, server) as running:
+    with interruptible(*STOP_SIGNALS) as interrupt, suppress_broken_pipe():
+        with hosts(count, partial(configure_shop, has_web_ui=not no_page), server) as running:
             if cluster:
-                _introduce_hub(console, NAMES[:count])
+                _print_nats_roles(console, NAMES[:count])
             if no_page:
-                _introduce(console, running)
-                _run(console, running, interrupt, deadline)
+                jobs = [
+                    _tour_in_terminal(console, running, pause),
+                    _print_events(console, running[0].event_port),
+                ]
             else:
-                scenes = _show_page(console, running, pause, opens)
-                asyncio.run(_attend(scenes, running, interrupt, deadline))
+                jobs = [_tour_in_web_ui(console, running, pause, open_browser)]
+            asyncio.run(_run_until_stopped(jobs, running, interrupt, deadline))
         console.print("The demo has ended. All its processes and files have been removed.")
 
 
-def _server() -> str:
-    """Return the program of the servers, or raise a CommandError with what a cluster lacks."""
+def _require_nats_server() -> str:
+    """Return the path of `nats-server`; raise `CommandError` if it or its client is missing."""
     if not all(map(importlib.util.find_spec, credentials.LIBRARIES)):
         problem = "--cluster requires the NATS client packages, which are not installed"
         raise CommandError(problem, extra_hint("nats"))
@@ -126,7 +119,7 @@ def _server() -> str:
     return server
 
 
-def _introduce_hub(console: Console, names: Sequence[str]) -> None:
+def _print_nats_roles(console: Console, names: Sequence[str]) -> None:
     directors = directors_of(names)
     members = ", ".join(names[len(directors) :])
     console.print(
@@ -135,23 +128,16 @@ def _introduce_hub(console: Console, names: Sequence[str]) -> None:
     )
 
 
-async def _show_page(
-    console: Console, running: Sequence[SupervisordHost], pause_s: float, opens: bool
+async def _tour_in_web_ui(
+    console: Console, running: Sequence[SupervisordHost], pause_s: float, open_browser: bool
 ) -> None:
     first = running[0]
-    names = ", ".join(host.name for host in running)
-    console.print(
-        f"[bold]Supvisors demo[/bold]: the hosts {names} each run a supervisord and a Supvisors "
-        "agent."
-    )
+    _print_title(console, running)
     url = f"http://127.0.0.1:{first.http_port}"
     link = f"{url}/#token={add_token(running, 'visitor')}"
-    async with Commands(url, token=add_token(running, COLLEAGUE)) as site:
-        tour = DemoTour(running, site, partial(_tell, console), pause_s)
-        try:
-            await tour.until(bool)  # a link that is pressed at once has to work
-        except TimeoutError:
-            _check(running, is_heard=False)
+    async with Commands(url, token=add_token(running, DEMO_USER)) as client:
+        tour = DemoTour(running, client, partial(_announce, console), pause_s, has_web_ui=True)
+        await _wait_for_agent(tour, running)  # the link must work as soon as it is printed
         console.print(
             f"Open the web UI with this sign-in link:\n\n  {link}\n\n"
             "Look at 'Problems' first: office:printer cannot start. Click a process name to\n"
@@ -161,113 +147,98 @@ async def _show_page(
             "Ctrl-C ends the demo.\n",
             soft_wrap=True,
         )
-        if opens:  # some browsers return only when they are closed
+        if open_browser:  # some browsers return only when they are closed
             threading.Thread(target=open_link, args=[link], daemon=True).start()
-        await tour.play()
+        await tour.run()
 
 
-async def _attend(
-    scenes: Coroutine[Any, Any, None],
-    running: Sequence[SupervisordHost],
-    interrupt: Interrupt,
-    deadline: float,
+async def _tour_in_terminal(
+    console: Console, running: Sequence[SupervisordHost], pause_s: float
 ) -> None:
-    """Play the scenes, and stay until the demo is ended, or the visitor shuts the site down."""
-    task = asyncio.create_task(scenes)
-    while time.monotonic() < deadline and not interrupt.asked and not running[0].was_shut_down():
-        await asyncio.sleep(POLL_MS / 1000)
-        if task.done():
-            task.result()
-        if running[0].has_ended() and not running[0].was_shut_down():
-            _check(running, is_heard=True)
-
-
-def _tell(console: Console, sentence: str) -> None:
-    console.print(Text(f"{clock_text()}  >>>>>>>>>>>  {sentence}", "bold cyan"))
-
-
-def _introduce(console: Console, running: Sequence[SupervisordHost]) -> None:
     first = running[0]
-    names = ", ".join(host.name for host in running)
-    others = " on every host" if len(running) > 1 else ""
-    probe = f", probe runs on {running[1].name}" if len(running) > 1 else ""
+    _print_title(console, running)
     console.print(
-        f"[bold]Supvisors demo[/bold]: the hosts {names} each run a supervisord and a Supvisors "
-        "agent, with two applications.\n"
-        f"  station   camera runs{others}, radio crashes now and then\n"
-        f"  survey    loader exits as expected, worker is started and stopped{probe}\n"
         f"Live events from {first.name} follow. In a second terminal, try:\n"
         f"  {_command()} events --port {first.event_port}\n"
         f"  {_command()} status -c {first.configuration}\n"
         "Ctrl-C ends the demo.\n"
     )
+    async with Commands(first.configuration) as client:
+        tour = DemoTour(running, client, partial(_announce, console), pause_s, has_web_ui=False)
+        await _wait_for_agent(tour, running)
+        await tour.run()
+
+
+async def _print_events(console: Console, port: int) -> None:
+    """Print every event that is published on a local port, until the task is cancelled."""
+    with zmq.asyncio.Context() as context, context.socket(zmq.SUB) as events:
+        events.setsockopt(zmq.RECONNECT_IVL, 20)
+        events.setsockopt(zmq.LINGER, 0)
+        events.subscribe(b"")
+        events.connect(f"tcp://127.0.0.1:{port}")
+        while True:
+            show(console, await events.recv_multipart())
+
+
+async def _run_until_stopped(
+    jobs: Sequence[Coroutine[Any, Any, None]],
+    running: Sequence[SupervisordHost],
+    interrupt: Interrupt,
+    deadline: float,
+) -> None:
+    """Run the jobs, and return on a signal, at the deadline, or when the cluster is shut down.
+
+    Raises:
+        CommandError: the supervisord of the first host exited unexpectedly.
+    """
+    first = running[0]
+    tasks = [asyncio.create_task(job) for job in jobs]
+    while time.monotonic() < deadline and not interrupt.is_set and not first.was_shut_down():
+        await asyncio.sleep(POLL_S)
+        # Retrieve all exceptions before raising one, or asyncio logs the others at exit.
+        errors = [error for task in tasks if task.done() and (error := task.exception())]
+        if errors:
+            raise errors[0]
+        if first.has_exited() and not first.was_shut_down():
+            raise _host_failure(running)
+
+
+async def _wait_for_agent(tour: DemoTour, running: Sequence[SupervisordHost]) -> None:
+    try:
+        await tour.wait_until(bool)
+    except TimeoutError:
+        raise _host_failure(running) from None
+
+
+def _announce(console: Console, sentence: str) -> None:
+    console.print(Text(f"{clock_text()}  >>>>>>>>>>>  {sentence}", "bold cyan"))
+
+
+def _print_title(console: Console, running: Sequence[SupervisordHost]) -> None:
+    names = ", ".join(host.name for host in running)
+    console.print(
+        f"[bold]Supvisors demo[/bold]: the hosts {names} each run a supervisord and a Supvisors "
+        "agent."
+    )
 
 
 def _command() -> str:
-    """Return how to call us from a shell: by the path that we were called by, if we must."""
+    """Return the command to type in a shell: `supvisors`, or its path if it is not on PATH."""
     is_script = os.path.basename(sys.argv[0]) == "supvisors"
     return sys.argv[0] if is_script and shutil.which("supvisors") is None else "supvisors"
 
 
-def _run(
-    console: Console, running: Sequence[SupervisordHost], interrupt: Interrupt, deadline: float
-) -> None:
-    now = time.monotonic()
-    tell = partial(_tell, console)
-    plan = DemoScript(steps_for(running), [host.name for host in running], tell, now)
-    next_turn = now + WORKER_PERIOD_S
-    heard_by = now + START_TIMEOUT_S
-    with _subscribed(running[0].event_port) as events:
-        while now < deadline and not interrupt.asked:
-            if events.poll(POLL_MS):
-                heard_by = float("inf")
-                body = show(console, events.recv_multipart())
-                if body is not None:
-                    plan.hear(body)
-            now = time.monotonic()
-            plan.advance(now)
-            if now > next_turn:
-                next_turn = now + WORKER_PERIOD_S
-                _turn_worker(running[0])
-            _check(running, is_heard=now < heard_by)
-
-
-@contextlib.contextmanager
-def _subscribed(port: int) -> Iterator[zmq.Socket[bytes]]:
-    context = zmq.Context()
-    events = context.socket(zmq.SUB)
-    events.setsockopt(zmq.RECONNECT_IVL, 20)
-    events.setsockopt(zmq.LINGER, 0)
-    events.subscribe(b"")
-    events.connect(f"tcp://127.0.0.1:{port}")
-    try:
-        yield events
-    finally:
-        events.close()
-        context.term()
-
-
-def _turn_worker(host: SupervisordHost) -> None:
-    supervisor = host.supervisor
-    with contextlib.suppress(OSError, Fault):  # it is still starting
-        stopped = supervisor.getProcessInfo("survey:worker")["pid"] == 0
-        call: Callable[..., Any] = supervisor.startProcess if stopped else supervisor.stopProcess
-        call("survey:worker", False)
-
-
-def _check(running: Sequence[SupervisordHost], is_heard: bool) -> None:
-    """Raise a CommandError when a supervisord has ended by itself, or the first is not heard."""
-    ended = next((host for host in running if host.has_ended()), None)
-    if ended is None and is_heard:
-        return
-    if ended is not None:
-        raise CommandError(
-            f"the supervisord of the demo host {ended.name} exited unexpectedly; its last log "
-            f"line was: {ended.last_words()}"
+def _host_failure(running: Sequence[SupervisordHost]) -> CommandError:
+    """Return the error for a supervisord that exited, or else for an unresponsive first agent."""
+    exited = next((host for host in running if host.has_exited()), None)
+    if exited is not None:
+        return CommandError(
+            f"the supervisord of the demo host {exited.name} exited unexpectedly; its last log "
+            f"line was: {exited.last_log_line()}"
         )
     first = running[0]
-    raise CommandError(
-        f"the agent of {first.name} did not respond within {START_TIMEOUT_S:.0f} s, because this "
+    return CommandError(
+        f"the agent of {first.name} did not respond within {STEP_TIMEOUT_S:.0f} s, because this "
         "machine is overloaded or the agent cannot start. Try again with '--addresses 1'. The "
-        f"last log line of its supervisord was: {first.last_words()}"
+        f"last log line of its supervisord was: {first.last_log_line()}"
     )

@@ -1,6 +1,6 @@
-"""NATS servers of one's own on this machine, for the demo.
+"""Runs local NATS servers for the demo and for tests.
 
-Invariants: every server is ended by its process id.
+Servers are always stopped by PID, so other NATS servers on the machine are not affected.
 """
 
 from __future__ import annotations
@@ -23,17 +23,18 @@ PROGRAM: Final = "nats-server"
 
 
 def find_server() -> str | None:
-    """Return the program: the one on the path, else the one beside this Python; None without."""
+    """Return the path of `nats-server` on PATH or next to the interpreter, or None."""
     return shutil.which(PROGRAM) or shutil.which(PROGRAM, path=os.path.dirname(sys.executable))
 
 
 @dataclass(frozen=True, slots=True)
-class ServerPlace:
-    """Where one server listens.
+class ServerEndpoint:
+    """The address and ports of one server.
 
     Attributes:
-        port, route_port: for agents, and for the other servers.
-        prefix: the words before its command, such as those of a network namespace.
+        port: the port for clients.
+        route_port: the port for the other servers.
+        prefix: a command that wraps the server's command, such as `ip netns exec NAME`.
     """
 
     port: int
@@ -43,43 +44,43 @@ class ServerPlace:
 
 
 class NatsServers:
-    """Some servers that are one cluster, with JetStream on file.
+    """A cluster of NATS servers with file-based JetStream storage.
 
     Args:
-        directory: for their configurations, logs and streams; it is made.
-        program: path of `nats-server`.
+        directory: holds their configurations, logs and streams. It is created if necessary.
+        program: the path of `nats-server`.
 
     Attributes:
-        names: the `server_name` of each place, which also names its files in `directory`.
-        tls: by the name of a server, its `tls` block for clients and for the other servers.
+        names: the `server_name` of each server, which also names its files in `directory`.
+        tls: by server name, the `tls` block for connections from clients and other servers.
     """
 
-    def __init__(self, directory: Path, places: Sequence[ServerPlace], program: str) -> None:
+    def __init__(self, directory: Path, places: Sequence[ServerEndpoint], program: str) -> None:
         self.directory = directory
         self.places = list(places)
         self.names = [f"n{index}" for index in range(len(places))]
         self.tls: dict[str, str] = {}
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self._program = program
-        self._more = ""
+        self._extra_lines = ""
         directory.mkdir(parents=True, exist_ok=True)
         self.configure("")
 
     @property
     def urls(self) -> list[str]:
-        """The servers, as the option `cluster` names them."""
+        """The URLs of the servers, in the format of the `cluster` option."""
         scheme = "tls" if self.tls else "nats"
         return [f"{scheme}://{place.host}:{place.port}" for place in self.places]
 
-    def configure(self, more: str | None = None, *, has_jetstream: bool = True) -> None:
-        """Write the configurations; running servers take them at SIGHUP.
+    def configure(self, extra_lines: str | None = None, *, has_jetstream: bool = True) -> None:
+        """Write the configuration files. Running servers apply them on `reload`.
 
         Args:
-            more: further lines for all, such as the output of `supvisors keys nats`. None keeps
-                the lines of the previous call.
+            extra_lines: text for every server, such as the output of `supvisors keys nats`. None
+                keeps the text of the previous call.
         """
-        if more is not None:
-            self._more = more
+        if extra_lines is not None:
+            self._extra_lines = extra_lines
         routes = [f"nats://{place.host}:{place.route_port}" for place in self.places]
         for index, (name, place) in enumerate(zip(self.names, self.places, strict=True)):
             store = json.dumps(str(self.directory / name))
@@ -87,37 +88,38 @@ class NatsServers:
             others = json.dumps(routes[:index] + routes[index + 1 :])
             tls = self.tls.get(name, "")
             lines = [f"server_name: {name}", f'listen: "{place.host}:{place.port}"', tls]
-            lines += [f"jetstream {{ store_dir: {store} }}"] * has_jetstream
+            if has_jetstream:
+                lines.append(f"jetstream {{ store_dir: {store} }}")
             if len(routes) > 1:
                 lines += [f"cluster {{ name: sv, listen: {listen}, routes: {others}", tls, "}"]
-            (self.directory / f"{name}.conf").write_text("\n".join([*lines, self._more]))
+            (self.directory / f"{name}.conf").write_text("\n".join([*lines, self._extra_lines]))
 
     def seed_of(self, name: str) -> Path:
-        """Return the file for `cluster_credentials` of a host; the first call makes it."""
+        """Return the seed file for a host's `cluster_credentials`, creating it on first use."""
         path = self.directory / f"{name}.nk"
         if not path.exists():
             path.touch(0o600)
             path.write_bytes(new_seed())
         return path
 
-    def users(self, site: str, names: Sequence[str], directors: Sequence[str]) -> str:
-        """Return the lines by which `configure` admits these hosts and one user of each role.
+    def users(self, cluster_name: str, names: Sequence[str], directors: Sequence[str]) -> str:
+        """Return the lines for `configure` that authorize these hosts and one user per role.
 
-        The seed of such a user is `seed_of(role)`.
+        The seed file of such a user is `seed_of(role)`.
         """
         keys = {name: public_nkey(self.seed_of(name).read_bytes()) for name in names}
         role_users = [
             RoleUser(role, role, public_nkey(self.seed_of(role).read_bytes())) for role in Role
         ]
-        return account(site, keys, directors, role_users)
+        return account(cluster_name, keys, directors, role_users)
 
     def reload(self) -> None:
-        """Have the servers read their configurations; one that is still starting ends by it."""
+        """Send SIGHUP to reload the configurations. This terminates a server that is starting."""
         for process in self.processes.values():
             process.send_signal(signal.SIGHUP)
 
     def start(self, *indexes: int) -> None:
-        """Start some servers, or all; nothing waits for them, as no agent does."""
+        """Start the given servers, or all, without waiting until they accept connections."""
         for index in indexes or range(len(self.places)):
             conf = self.directory / f"{self.names[index]}.conf"
             with open(conf.with_suffix(".log"), "ab") as log:
@@ -130,7 +132,7 @@ class NatsServers:
                 )
 
     def kill(self, *indexes: int) -> None:
-        """End some servers at once, or all."""
+        """Kill the given servers, or all."""
         for index in indexes or list(self.processes):
             process = self.processes.pop(index)
             process.kill()

@@ -1,6 +1,6 @@
-"""The site that the demo shows on its page: programs, rules, doors and tokens.
+"""The sample applications of the demo, with their rules and access tokens.
 
-Invariants: every host knows every program, and the rules decide where each one runs.
+Every program is configured on every host, and the rules decide where it runs.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from supvisors.cli.demo.hosts import SupervisordHost
 from supvisors.storage.tokens import TokenStore, new_token
 
 
-def _chatter(line: str) -> str:
+def _log_loop(line: str) -> str:
+    """Return a shell loop that prints `line` every second, with `$n` as a counter."""
     return f'n=0; while :; do n=$((n + 1)); echo "$(date +%T) {line}"; sleep 1; done'
 
 
@@ -22,15 +23,15 @@ def _chatter(line: str) -> str:
 SCRIPTS: Final = {
     "shop": {
         "loader": "echo loading the price list; sleep 1; echo 1204 prices loaded",
-        "database": f"echo ready for connections; {_chatter('checkpoint $n written')}",
-        "web_1": _chatter("GET /basket/$n 200"),
-        "web_2": _chatter("GET /article/$n 200"),
+        "database": f"echo ready for connections; {_log_loop('checkpoint $n written')}",
+        "web_1": _log_loop("GET /basket/$n 200"),
+        "web_2": _log_loop("GET /article/$n 200"),
     },
     "office": {
-        "reports": _chatter("report $n is ready"),
+        "reports": _log_loop("report $n is ready"),
         "printer": "echo opening tray 1; echo 'tray 1: out of paper' >&2; exit 3",
     },
-    "station": {"camera": _chatter("frame $n")},
+    "station": {"camera": _log_loop("frame $n")},
 }
 
 RULES: Final = """\
@@ -77,12 +78,17 @@ RULES: Final = """\
 """
 
 
-def furnish_shop(host: SupervisordHost, names: Sequence[str]) -> str:
-    """Write the rules of a host; return the end of its configuration."""
+def configure_shop(host: SupervisordHost, names: Sequence[str], *, has_web_ui: bool) -> str:
+    """Write the rules file of a host, and return its further options and program sections.
+
+    Args:
+        names: the names of all hosts.
+        has_web_ui: enable the HTTP server.
+    """
     rules = RULES.format(database=", ".join([*names[1:], names[0]]), printer=names[0])
     (host.directory / "rules.xml").write_text(rules)
-    lines = [
-        f"http_port = {host.http_port}",
+    lines = [f"http_port = {host.http_port}"] if has_web_ui else []
+    lines += [
         "rules_file = %(here)s/rules.xml",
         "state_dir = %(here)s/state",
         "synchro_timeout = 60",
@@ -98,7 +104,7 @@ def furnish_shop(host: SupervisordHost, names: Sequence[str]) -> str:
 
 
 def add_token(hosts: Sequence[SupervisordHost], name: str) -> str:
-    """Return a new token of an administrator, which the doors of all hosts take."""
+    """Create an administrator token that is valid on all hosts, and return it."""
     token, record = new_token(name, Role.ADMIN, 0)
     for host in hosts:
         TokenStore(str(host.directory / "state")).add(record)

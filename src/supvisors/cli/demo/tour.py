@@ -1,7 +1,7 @@
-"""The things that the demo does while somebody looks at its page.
+"""The steps of the demo: a manual stop, a failover and a conflict.
 
-Invariants: the visitor may give any order meanwhile. A scene that fails by that is left out in
-words, and never ends the demo.
+The user may send any command to the cluster during the tour. If that makes a step fail, the tour
+reports the failure and continues with the next step.
 """
 
 from __future__ import annotations
@@ -15,109 +15,136 @@ from xmlrpc.client import Fault
 
 from supvisors.api.results import StatusBody
 from supvisors.cli.demo.hosts import SupervisordHost
-from supvisors.cli.demo.script import STEP_TIMEOUT_S
 from supvisors.client.commands import CommandFailed, Commands
 
-#: The name under which the demo gives its orders.
-COLLEAGUE: Final = "ann"
+#: The name of the token with which the demo sends its commands to the HTTP server.
+DEMO_USER: Final = "ann"
 POLL_S: Final = 0.2
-#: The first scene waits so many pauses for a browser.
-PAUSES_FOR_A_VISITOR: Final = 10
+#: How long the tour waits for the cluster to reach an expected state.
+STEP_TIMEOUT_S: Final = 60.0
+#: How long the first step waits for a browser, as a multiple of the pause between steps.
+BROWSER_WAIT_PAUSES: Final = 10
 
 
-def _places(status: StatusBody, name: str) -> list[str]:
+def _running_hosts(status: StatusBody, name: str) -> list[str]:
     running = (each for each in status["processes"] if each["statename"] == "RUNNING")
     return next((each["addresses"] for each in running if each["process_name"] == name), [])
 
 
-def _has_visitor(host: SupervisordHost) -> bool:
-    with contextlib.closing(HTTPConnection("127.0.0.1", host.http_port, timeout=5)) as door:
-        door.request("GET", "/metrics")
-        return b'readers{kind="websocket"} 0' not in door.getresponse().read()
+def _has_browser(host: SupervisordHost) -> bool:
+    """Return whether the web UI of a host is open in a browser."""
+    with contextlib.closing(HTTPConnection("127.0.0.1", host.http_port, timeout=5)) as connection:
+        connection.request("GET", "/metrics")
+        return b'readers{kind="websocket"} 0' not in connection.getresponse().read()
 
 
-def _is_calm(status: StatusBody) -> bool:
+def _is_stable(status: StatusBody) -> bool:
+    """Return whether the cluster is in OPERATION, all hosts run, and no plan is in progress."""
     states = {each["statename"] for each in (status["supvisors"], *status["addresses"])}
     return states == {"OPERATION", "RUNNING"} and not status["plans"]
 
 
 class DemoTour:
-    """The scenes.
+    """Runs the steps of the demo and describes each one to the user.
 
     Args:
-        site: the door of the first host, which is left alone.
-        tell: takes a sentence for the visitor.
-        pause_s: the time to look, before each thing that is done.
+        client: a client of the first host. The tour never kills that host.
+        announce: prints a sentence for the user.
+        pause_s: the pause before each step.
+        has_web_ui: the user watches in the web UI, so the descriptions include where to look.
     """
 
     def __init__(
         self,
         hosts: Sequence[SupervisordHost],
-        site: Commands,
-        tell: Callable[[str], None],
+        client: Commands,
+        announce: Callable[[str], None],
         pause_s: float,
+        *,
+        has_web_ui: bool,
     ) -> None:
         self._hosts = hosts
-        self._site = site
-        self._tell = tell
+        self._client = client
+        self._announce = announce
         self._pause_s = pause_s
+        self._has_web_ui = has_web_ui
+        # Without the HTTP server there is no token, and therefore no user name.
+        self._actor = f"the user {DEMO_USER}" if has_web_ui else "the demo"
 
-    async def until(self, holds: Callable[[StatusBody], object]) -> StatusBody:
-        """Return the first status of which something holds; raise `TimeoutError`."""
+    async def wait_until(self, condition: Callable[[StatusBody], object]) -> StatusBody:
+        """Poll the cluster's status until it meets a condition, and return it.
+
+        Raises:
+            TimeoutError: the condition was not met within `STEP_TIMEOUT_S`.
+        """
         async with asyncio.timeout(STEP_TIMEOUT_S):
             while True:
-                with contextlib.suppress(CommandFailed):  # the door starts, or restarts
-                    if holds(status := await self._site.get_status()):
+                with contextlib.suppress(CommandFailed):  # the server is still starting
+                    if condition(status := await self._client.get_status()):
                         return status
                 await asyncio.sleep(POLL_S)
 
-    async def play(self) -> None:
-        """Play each scene once."""
-        with contextlib.suppress(OSError):  # nobody comes: the timeline will have it all
-            async with asyncio.timeout(PAUSES_FOR_A_VISITOR * self._pause_s):
-                while not await asyncio.to_thread(_has_visitor, self._hosts[0]):
-                    await asyncio.sleep(1)
-        scenes = [self._stop, self._failover, self._conflict]
-        for scene in scenes if len(self._hosts) > 1 else scenes[:1]:
+    async def run(self) -> None:
+        """Run each step once. With a single host, run only the first step."""
+        if self._has_web_ui:
+            await self._wait_for_browser()
+        steps = [self._stop, self._failover, self._conflict]
+        for step in steps if len(self._hosts) > 1 else steps[:1]:
             try:
-                await self.until(_is_calm)
+                await self.wait_until(_is_stable)
                 await asyncio.sleep(self._pause_s)
-                await scene(await self.until(_is_calm))
+                await step(await self.wait_until(_is_stable))
             except (CommandFailed, Fault, OSError) as error:
                 why = str(error) or "the cluster did not reach the expected state in time"
-                self._tell(f"the demo skips a step: {why}")
-        self._tell(
-            "all demo steps are done; the hosts keep running, so try the buttons in the web UI"
+                self._announce(f"the demo skips a step: {why}")
+        ending = (
+            ", so try the buttons in the web UI" if self._has_web_ui else " until you press Ctrl-C"
         )
+        self._announce(f"all demo steps are done; the hosts keep running{ending}")
+
+    async def _wait_for_browser(self) -> None:
+        # `TimeoutError` is an `OSError`. A user who comes later finds all steps in the timeline.
+        with contextlib.suppress(OSError):
+            async with asyncio.timeout(BROWSER_WAIT_PAUSES * self._pause_s):
+                while not await asyncio.to_thread(_has_browser, self._hosts[0]):
+                    await asyncio.sleep(1)
+
+    def _describe(self, action: str, web_ui_hint: str) -> None:
+        self._announce(f"{action}: {web_ui_hint}" if self._has_web_ui else action)
 
     async def _stop(self, _status: StatusBody) -> None:
-        await self._site.stop_process("office:reports")
-        self._tell(f"the user {COLLEAGUE} has stopped office:reports: click it under Processes")
+        await self._client.stop_process("office:reports")
+        self._describe(f"{self._actor} has stopped office:reports", "click it under Processes")
 
     async def _failover(self, status: StatusBody) -> None:
-        homes = _places(status, "database")
-        lost = next((host for host in self._hosts[1:] if host.name in homes), self._hosts[1])
-        self._tell(f"the demo kills {lost.name} and all its programs: look at the Overview")
+        database_hosts = _running_hosts(status, "database")
+        lost = next(
+            (host for host in self._hosts[1:] if host.name in database_hosts), self._hosts[1]
+        )
+        self._describe(f"the demo kills {lost.name} and all its programs", "look at the Overview")
         lost.kill()
-        with contextlib.suppress(TimeoutError):  # it may have been stopped; the host returns anyway
-            status = await self.until(lambda now: set(_places(now, "database")) - {lost.name})
-            where = ", ".join(_places(status, "database"))
-            self._tell(f"shop:database now runs on {where}: click it to see why")
+        # The user may have stopped the database. The host is restarted in any case.
+        with contextlib.suppress(TimeoutError):
+            status = await self.wait_until(
+                lambda now: set(_running_hosts(now, "database")) - {lost.name}
+            )
+            where = ", ".join(_running_hosts(status, "database"))
+            self._describe(f"shop:database now runs on {where}", "click it to see why")
         await asyncio.sleep(2 * self._pause_s)
-        self._tell(f"the demo brings {lost.name} back")
+        self._announce(f"the demo brings {lost.name} back")
         lost.start()
 
     async def _conflict(self, status: StatusBody) -> None:
-        other = min(self._hosts, key=lambda host: host.name in _places(status, "web_1"))
+        other = min(self._hosts, key=lambda host: host.name in _running_hosts(status, "web_1"))
         await asyncio.to_thread(other.supervisor.startProcess, "shop:web_1")
-        await self.until(lambda now: now["supvisors"]["statename"] == "CONCILIATION")
-        self._tell(
-            f"a second copy of shop:web_1 was started manually on {other.name}: look at Conflicts"
+        await self.wait_until(lambda now: now["supvisors"]["statename"] == "CONCILIATION")
+        self._describe(
+            f"a second copy of shop:web_1 was started manually on {other.name}", "look at Conflicts"
         )
         await asyncio.sleep(2 * self._pause_s)
-        await self._site.conciliate(strategy="INFANTICIDE")
-        await self.until(_is_calm)
-        self._tell(
-            f"the user {COLLEAGUE} has resolved the conflict by keeping the oldest copy: look at "
-            "the Timeline"
+        await self._client.conciliate(strategy="INFANTICIDE")
+        await self.wait_until(_is_stable)
+        self._describe(
+            f"{self._actor} has resolved the conflict by keeping the oldest copy",
+            "look at the Timeline",
         )

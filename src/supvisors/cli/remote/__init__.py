@@ -1,1 +1,1 @@
-"""Asking the agent of a host, and waiting for what it does."""
+"""Helpers for commands that call the agent of a host and wait for the result."""

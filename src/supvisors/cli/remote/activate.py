@@ -10,10 +10,10 @@ from typing import Any, Final
 
 from supervisor.states import ProcessStates
 
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
 from supvisors.cli.remote.own_agent import AGENT
-from supvisors.cli.remote.server import Server
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 
 #: A reload waits for every program to stop, and the agent then waits for the other hosts.
 READY_TIMEOUT_S: Final = 120.0
@@ -24,7 +24,7 @@ RELOAD_WARNING: Final = (
 
 
 def is_agent_running(file: str) -> bool:
-    """Return whether the agent of a configuration answers."""
+    """Return whether the agent of a configuration file responds."""
     try:
         server.call(file, "get_api_version")
     except CommandError:
@@ -36,11 +36,11 @@ def activation_step(file: str, pid: int) -> str:
     """Return the instruction that makes supervisord load a changed configuration.
 
     Args:
-        pid: that of the running supervisord, or 0.
+        pid: the PID of the running supervisord, or 0 if it is not running.
     """
     if not pid:
         return f"start supervisord, with its service or with 'supervisord -c {file}'."
-    if not _answers(server.find_server(file), pid):
+    if not _is_reachable(server.find_server(file), pid):
         return f"reload supervisord with 'kill -HUP {pid}'. {RELOAD_WARNING}"
     return f"run 'supervisorctl -c {file} reload'. {RELOAD_WARNING}"
 
@@ -51,8 +51,8 @@ def reload_and_wait(file: str, pid: int, is_ready: Callable[[Any], bool]) -> Any
     Raises:
         CommandError: supervisord cannot be reloaded, or the agent is not ready in time.
     """
-    where = server.find_server(file)
-    _reload(where, pid)
+    supervisord = server.find_server(file)
+    _reload(supervisord, pid)
     print("Reloading supervisord and waiting for Supvisors...", flush=True)
     deadline_s = time.monotonic() + READY_TIMEOUT_S
     while True:
@@ -60,8 +60,8 @@ def reload_and_wait(file: str, pid: int, is_ready: Callable[[Any], bool]) -> Any
         agent_state = None
         try:
             # This fails until the reload is complete, so the previous agent is never asked.
-            agent_state = server.ask(where, "supervisor.getProcessInfo", AGENT)["state"]
-            status = server.ask(where, "get_status")
+            agent_state = server.ask(supervisord, "supervisor.getProcessInfo", AGENT)["state"]
+            status = server.ask(supervisord, "get_status")
         except CommandError as error:
             if agent_state == ProcessStates.FATAL:
                 problem = "supervisord was reloaded, but the agent cannot start"
@@ -80,9 +80,9 @@ def reload_and_wait(file: str, pid: int, is_ready: Callable[[Any], bool]) -> Any
             )
 
 
-def _reload(where: Server, pid: int) -> None:
-    if _answers(where, pid):
-        server.ask(where, "supervisor.restart")
+def _reload(supervisord: Server, pid: int) -> None:
+    if _is_reachable(supervisord, pid):
+        server.ask(supervisord, "supervisor.restart")
         return
     try:
         os.kill(pid, signal.SIGHUP)
@@ -91,9 +91,9 @@ def _reload(where: Server, pid: int) -> None:
         raise CommandError(f"{problem} ({error.strerror})", "restart it as root") from error
 
 
-def _answers(where: Server, pid: int) -> bool:
+def _is_reachable(supervisord: Server, pid: int) -> bool:
     """Return False if supervisord has no HTTP server yet, or `serverurl` leads to another one."""
     try:
-        return bool(server.ask(where, "supervisor.getPID") == pid)
+        return bool(server.ask(supervisord, "supervisor.getPID") == pid)
     except CommandError:
         return False

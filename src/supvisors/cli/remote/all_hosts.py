@@ -1,6 +1,7 @@
-"""Asking every host the same, and telling hosts with equal answers together.
+"""Calls a method on every host, and groups the hosts that return the same result.
 
-Invariants: every host has an answer or a reason; few questions are under way at a time.
+Each host ends up with either a result or an error message. The number of concurrent calls is
+limited.
 """
 
 from __future__ import annotations
@@ -10,29 +11,30 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import unknown_name
-from supvisors.cli.remote.server import Server
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 from supvisors.shared.plain_text import printable
 
-#: A director lets so many requests of one member wait.
-AT_A_TIME: Final = 16
-#: Hosts that a line names, where they have no problem.
+#: The maximum number of concurrent calls. A director queues this many requests for one member.
+CONCURRENT_CALLS_MAX: Final = 16
+#: The maximum number of host names on a line. Hosts that failed are always all listed.
 NAMES_MAX: Final = 8
-#: Above what an agent gives a check.
+#: The timeout of a call. It is longer than the agent's own timeout for a configuration check.
 TIMEOUT_S: Final = 45.0
 
 _Key = TypeVar("_Key", bound=Hashable)
 
 
 @dataclass
-class HostAnswers:
-    """The answers to one question, by address.
+class HostResponses:
+    """The outcome of one call on several hosts.
 
     Attributes:
-        problems: why there is no answer.
-        absent: the hosts that are switched off on purpose, and were not asked.
+        results: by host, the result of the call.
+        problems: by host, the error message if the call failed.
+        absent: the hosts that were skipped because they are marked as absent.
     """
 
     results: dict[str, Any] = field(default_factory=dict)
@@ -43,36 +45,42 @@ class HostAnswers:
         return {"hosts": self.results, "problems": self.problems, "absent": self.absent}
 
 
-def ask_all(
-    where: Server, method: str, only: Sequence[str] = (), without: Sequence[str] = ()
-) -> HostAnswers:
-    """Call a method for each address, or for those that are named.
+def call_all_hosts(
+    supervisord: Server, method: str, only: Sequence[str] = (), without: Sequence[str] = ()
+) -> HostResponses:
+    """Call a method for each host, with the host's name as its parameter.
+
+    Args:
+        only: the hosts to call, even if they are marked as absent. Empty means all hosts.
+        without: the hosts to leave out.
 
     Raises:
-        CommandError: the addresses cannot be listed, or a name is none of them.
+        CommandError: the hosts cannot be listed, or a host name is unknown.
     """
     states = {
-        a["address_name"]: a["statename"] for a in server.ask(where, "get_all_addresses_info")
+        a["address_name"]: a["statename"] for a in server.ask(supervisord, "get_all_addresses_info")
     }
     if unknown := [name for name in (*only, *without) if name not in states]:
         raise unknown_name("host", unknown[0], list(states))
     chosen = [name for name in states if name in (only or states) and name not in without]
-    answers = HostAnswers()
+    responses = HostResponses()
     if not only and any(states[name] != "RUNNING" for name in chosen):
-        absent = server.ask(where, "get_status")["absent"]
-        answers.absent = [name for name in chosen if name in absent]
+        absent = server.ask(supervisord, "get_status")["absent"]
+        responses.absent = [name for name in chosen if name in absent]
         chosen = [name for name in chosen if name not in absent]
-    outcomes = for_each(chosen, lambda name: server.ask(where, method, name, timeout_s=TIMEOUT_S))
+    outcomes = for_each(
+        chosen, lambda name: server.ask(supervisord, method, name, timeout_s=TIMEOUT_S)
+    )
     for name, outcome in outcomes.items():
         if isinstance(outcome, CommandError):
-            answers.problems[name] = str(outcome)
+            responses.problems[name] = str(outcome)
         else:
-            answers.results[name] = outcome
-    return answers
+            responses.results[name] = outcome
+    return responses
 
 
 def for_each(hosts: Sequence[str], ask: Callable[[str], Any]) -> dict[str, Any]:
-    """Return for each host the result of a function, or its `CommandError`."""
+    """Call a function for each host concurrently; return its result or `CommandError` by host."""
 
     def outcome(name: str) -> Any:
         try:
@@ -80,15 +88,15 @@ def for_each(hosts: Sequence[str], ask: Callable[[str], Any]) -> dict[str, Any]:
         except CommandError as error:
             return error
 
-    pool = ThreadPoolExecutor(AT_A_TIME)
+    pool = ThreadPoolExecutor(CONCURRENT_CALLS_MAX)
     try:
         return dict(zip(hosts, pool.map(outcome, hosts), strict=True))
     finally:
-        pool.shutdown(wait=False, cancel_futures=True)  # Ctrl-C asks no further host
+        pool.shutdown(wait=False, cancel_futures=True)  # after Ctrl-C, start no more calls
 
 
 def grouped(keys: Mapping[str, _Key]) -> dict[_Key, list[str]]:
-    """Return the hosts that have each key, the largest group first."""
+    """Group the hosts by their value in `keys`, with the largest group first."""
     groups: dict[_Key, list[str]] = {}
     for name, key in keys.items():
         groups.setdefault(key, []).append(name)
@@ -96,30 +104,30 @@ def grouped(keys: Mapping[str, _Key]) -> dict[_Key, list[str]]:
 
 
 def names(hosts: Sequence[str]) -> str:
-    """Return the names of hosts; of many, the first ones and a number."""
+    """Join host names with commas, abbreviating after `NAMES_MAX` names."""
     more = len(hosts) - NAMES_MAX
     return ", ".join(hosts[:NAMES_MAX]) + (f" and {more} more" if more > 0 else "")
 
 
 def print_grouped(lines: Mapping[str, Iterable[str]]) -> None:
-    """Print the lines of each host below its name, once for all hosts that have the same."""
-    for said, hosts in grouped({name: tuple(each) for name, each in lines.items()}).items():
+    """Print each host's lines below its name. Hosts with identical lines share one entry."""
+    for output, hosts in grouped({name: tuple(each) for name, each in lines.items()}).items():
         print(printable(f"{names(hosts)}:"))
-        for line in said:
+        for line in output:
             print(printable(f"  {line}"))
 
 
-def print_missing(answers: HostAnswers) -> None:
-    """Print all hosts without an answer, and why."""
+def print_missing(responses: HostResponses) -> None:
+    """Print the hosts that failed or were skipped, with the reason."""
     reasons = {
-        name: f"it{why.removeprefix(name)}" if why.startswith(f"{name} ") else why
-        for name, why in answers.problems.items()
+        name: f"it{reason.removeprefix(name)}" if reason.startswith(f"{name} ") else reason
+        for name, reason in responses.problems.items()
     }
-    for why, hosts in grouped(reasons).items():
-        print(printable(f"{', '.join(hosts)}:"), printable(f"  failed: {why}"), sep="\n")
-    if answers.absent:
+    for reason, hosts in grouped(reasons).items():
+        print(printable(f"{', '.join(hosts)}:"), printable(f"  failed: {reason}"), sep="\n")
+    if responses.absent:
         print(
-            printable(f"{names(answers.absent)}:"),
+            printable(f"{names(responses.absent)}:"),
             "  skipped, because the host is marked as absent",
             sep="\n",
         )

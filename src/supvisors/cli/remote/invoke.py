@@ -1,57 +1,147 @@
-"""Ordering something, and what is said of its outcome.
+"""Sends a command to the agent, shows its progress, and prints the result.
 
-Invariants: a command that did what it was asked for prints one line, or one JSON object; one
-that did not ends by `CommandError`.
+A successful command prints one line or one JSON object. A failed one raises `CommandError`.
+
+Progress is only informative, so errors while polling it are ignored. On a terminal it is a single
+line that disappears at the end; otherwise each change is printed on its own line. Ctrl-C stops the
+waiting, but the operation continues.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
-from typing import Final
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from concurrent import futures
+from contextlib import contextmanager
+from typing import Any, Final
 
-from supvisors.cli.errors import until_reader_leaves
+from rich.console import Console
+from rich.text import Text
+
+from supvisors.cli.commands.plans import plan_line
+from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.progress import Concerns, carry_out
-from supvisors.cli.remote.server import Server
-from supvisors.cli.show.tables import open_console
+from supvisors.cli.show.tables import Body, open_console
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import WAIT_TIMEOUT_S, Server
 
-#: Words that show how far an order is. A plan is the master's; stops of processes, and starts on
-#: this very host, need none.
+#: The subcommands that show the progress of an operation. Only the master runs plans. Stopping a
+#: process, or starting one on the local host, needs no plan and is visible only in the status.
 PLANS: Final = "plans"
 STATUS: Final = "status"
+#: How often the plans are polled.
+POLL_PERIOD_S: Final = 0.3
+#: The timeout of one poll. It is short, so that a poll does not delay the command's exit.
+POLL_TIMEOUT_S: Final = 2.0
+
+#: Returns whether a plan belongs to the command that is being waited for.
+PlanFilter = Callable[[Body], bool]
 
 
-def order(
-    where: Server,
+def send_command(
+    supervisord: Server,
     method: str,
     params: Sequence[object],
     *,
-    concerns: Concerns,
+    plan_filter: PlanFilter,
     wait: bool,
     as_json: bool,
 ) -> object:
     """Call a method whose last parameter is `wait`, show its progress, and return its result.
 
     Args:
-        params: without `wait`.
-        concerns: tells whether a plan is part of it.
+        params: the parameters before `wait`.
+        plan_filter: selects the plans whose progress is shown.
 
     Raises:
-        CommandError: it failed.
+        CommandError: the call failed, or the user pressed Ctrl-C.
     """
     if not wait:
-        return server.ask(where, method, *params, False)
+        return server.ask(supervisord, method, *params, False)
     console = None if as_json else open_console()
-    return carry_out(where, method, [*params, True], console, concerns)
+    return call_with_progress(supervisord, method, [*params, True], console, plan_filter)
 
 
 def requested(what: str, shown_by: str = PLANS) -> str:
-    """Return the message of a command that does not wait, such as for `start of web`."""
+    """Return the message for `--no-wait`, where `what` is a phrase such as `start of web`."""
     return f"the {what} was requested; 'supvisors {shown_by}' shows the progress"
 
 
-def confirm(method: str, result: object, text: str, as_json: bool) -> None:
-    """Say that a command was done."""
-    with until_reader_leaves():
+def print_result(method: str, result: object, text: str, as_json: bool) -> None:
+    """Print the result of a successful command, either as `text` or as JSON."""
+    with suppress_broken_pipe():
         print(json.dumps({"command": method, "result": result}) if as_json else text)
+
+
+def call_with_progress(
+    supervisord: Server,
+    method: str,
+    params: Sequence[object],
+    console: Console | None,
+    plan_filter: PlanFilter,
+) -> Any:
+    """Call a method that blocks until the operation is complete, and return its result.
+
+    Args:
+        console: where to show the progress, or None to show nothing.
+        plan_filter: selects the plans whose progress is shown.
+
+    Raises:
+        CommandError: the call failed, or the user pressed Ctrl-C.
+    """
+    response: futures.Future[Any] = futures.Future()
+    # A daemon thread, so that the program can exit on Ctrl-C before the response arrives.
+    threading.Thread(
+        target=_call_into, args=(response, supervisord, method, params), name=method, daemon=True
+    ).start()
+    try:
+        with _progress_display(console) as show:
+            while not futures.wait([response], POLL_PERIOD_S).done:
+                if console is not None:
+                    show(_poll_progress(supervisord, plan_filter))
+    except KeyboardInterrupt:
+        hint = "'supvisors plans' shows the progress"
+        raise CommandError("stopped waiting, but the operation continues", hint) from None
+    return response.result()
+
+
+def _call_into(
+    response: futures.Future[Any], supervisord: Server, method: str, params: Sequence[object]
+) -> None:
+    try:
+        response.set_result(server.ask(supervisord, method, *params, timeout_s=WAIT_TIMEOUT_S))
+    except Exception as error:  # noqa: BLE001 - raised again by `Future.result`
+        response.set_exception(error)
+
+
+def _poll_progress(supervisord: Server, plan_filter: PlanFilter) -> list[str]:
+    try:
+        plans = server.ask(supervisord, "get_plans", timeout_s=POLL_TIMEOUT_S)
+    except CommandError:
+        return []  # a lasting problem also fails the main call
+    return [plan_line(plan) for plan in plans if plan_filter(plan)]
+
+
+@contextmanager
+def _progress_display(console: Console | None) -> Iterator[Callable[[list[str]], None]]:
+    """Yield a function that displays the current progress lines."""
+    if console is None or not console.is_terminal:
+        yield _ProgressPrinter(console)
+        return
+    with console.status("") as status:
+        yield lambda lines: status.update(Text("; ".join(lines)))
+
+
+class _ProgressPrinter:
+    """Prints the progress lines that are new since the previous call."""
+
+    def __init__(self, console: Console | None) -> None:
+        self._console = console
+        self._previous: list[str] = []
+
+    def __call__(self, lines: list[str]) -> None:
+        for line in lines:
+            if line not in self._previous and self._console is not None:
+                self._console.print(Text(line))
+        self._previous = lines

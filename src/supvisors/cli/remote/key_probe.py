@@ -1,6 +1,6 @@
-"""Whether the agents of other hosts let a key in.
+"""Checks whether the agents of other hosts accept a key, by attempting a CURVE handshake.
 
-Invariants: it ends after `LOOK_S`, even if agents are silent.
+The check returns after `PROBE_TIMEOUT_S` at the latest, even if some agents do not respond.
 """
 
 from __future__ import annotations
@@ -19,30 +19,31 @@ from typing import Any, Final
 
 import zmq
 
-#: An agent looks at its keys once a second: so one that refuses is asked again until then.
-LOOK_S: Final = 4.0
-AGAIN_S: Final = 0.3
+#: An agent reloads its keys once a second, so a rejected handshake is retried until this timeout.
+PROBE_TIMEOUT_S: Final = 4.0
+RETRY_DELAY_S: Final = 0.3
 POLL_MS: Final = 50
 
 _EVENTS: Final = zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_HANDSHAKE_FAILED_AUTH
 
 
 class KeyProbeResult(Enum):
-    """What becomes of a call."""
+    """The result of checking one agent."""
 
-    KNOWS = auto()
-    REFUSES = auto()
-    SILENT = auto()
-    STRANGER = auto()
+    ACCEPTED = auto()
+    REJECTED = auto()
+    NO_RESPONSE = auto()
+    #: The agent's public key is not stored on this host, so no handshake is possible.
+    NO_PEER_KEY = auto()
 
 
 @dataclass(frozen=True, slots=True)
 class KeyProbeTarget:
-    """An agent that is asked.
+    """An agent to check.
 
     Attributes:
         port: its `internal_port`.
-        keys: its public keys: any of them may be in force there.
+        keys: its known public keys. Any one of them may be the active key.
     """
 
     name: str
@@ -51,28 +52,29 @@ class KeyProbeTarget:
     keys: tuple[str, ...]
 
 
-class _Call:
-    """One peer, called as one of its keys."""
+class _Handshake:
+    """A connection attempt to one peer that expects one of the peer's public keys."""
 
     def __init__(
         self, context: zmq.Context[Any], name: str, url: str, key: str, pair: tuple[str, str]
     ) -> None:
         self.name = name
-        self.again_s = 0.0
+        self.retry_at_s = 0.0
         self._context = context
         self._url = url
         self._keys = key.encode(), *(half.encode() for half in pair)
         self._open()
 
     def _open(self) -> None:
-        self._socket: zmq.Socket[Any] = self._context.socket(zmq.SUB)  # it subscribes to nothing
+        self._socket: zmq.Socket[Any] = self._context.socket(zmq.SUB)  # with no subscriptions
         self._socket.setsockopt(zmq.LINGER, 0)
         self._socket.setsockopt(zmq.IPV6, int(socket.has_dualstack_ipv6()))
         server, public, secret = self._keys
         self._socket.curve_serverkey = server
         self._socket.curve_publickey = public
         self._socket.curve_secretkey = secret
-        # pyzmq names it by a descriptor, and the name of the last one may not be free yet
+        # By default, pyzmq names the endpoint after the socket's file descriptor. The previous
+        # socket may have had the same descriptor, and its endpoint may still be in use.
         endpoint = f"inproc://supvisors.probe.{secrets.token_hex(8)}"
         self._monitor = self._socket.get_monitor_socket(_EVENTS, endpoint)
         self._socket.connect(self._url)
@@ -82,63 +84,60 @@ class _Call:
         self._monitor.close(linger=0)
         self._socket.close()
 
-    def answer(self) -> KeyProbeResult | None:
-        """Return what was answered since, None for nothing; after a refusal, call again."""
-        if self.again_s and time.monotonic() > self.again_s:
-            self.again_s = 0.0
+    def poll_result(self) -> KeyProbeResult | None:
+        """Return the result of a completed handshake, or None. Reconnect after a rejection."""
+        if self.retry_at_s and time.monotonic() > self.retry_at_s:
+            self.retry_at_s = 0.0
             self.close()
             self._open()
         if not self._monitor.poll(0):
             return None
         (event,) = struct.unpack("=H", self._monitor.recv_multipart()[0][:2])
         if event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
-            return KeyProbeResult.KNOWS
-        self.again_s = time.monotonic() + AGAIN_S
-        return KeyProbeResult.REFUSES
+            return KeyProbeResult.ACCEPTED
+        self.retry_at_s = time.monotonic() + RETRY_DELAY_S
+        return KeyProbeResult.REJECTED
 
 
-def ask(peers: Sequence[KeyProbeTarget], pair: tuple[str, str]) -> dict[str, KeyProbeResult]:
-    """Return name -> the answer of that agent to a caller with this public and secret key."""
-    answers = {
-        peer.name: KeyProbeResult.SILENT if peer.keys else KeyProbeResult.STRANGER for peer in peers
+def probe_key(peers: Sequence[KeyProbeTarget], pair: tuple[str, str]) -> dict[str, KeyProbeResult]:
+    """Try a (public, secret) key pair on each peer, and return the results by peer name."""
+    results = {
+        peer.name: KeyProbeResult.NO_RESPONSE if peer.keys else KeyProbeResult.NO_PEER_KEY
+        for peer in peers
     }
-    found: queue.SimpleQueue[tuple[KeyProbeTarget, str]] = queue.SimpleQueue()
+    resolved: queue.SimpleQueue[tuple[KeyProbeTarget, str]] = queue.SimpleQueue()
     for peer in peers:
-        # daemons, so that nobody waits for a name server longer than for an agent
-        threading.Thread(target=_look_up, args=(peer, found), daemon=True).start()
-    ends_s = time.monotonic() + LOOK_S
-    with _calls() as (context, calls):
-        while time.monotonic() < ends_s:
-            if not {KeyProbeResult.SILENT, KeyProbeResult.REFUSES} & set(answers.values()):
+        # Daemon threads, so that a slow DNS lookup cannot delay the exit beyond the timeout.
+        threading.Thread(target=_resolve, args=(peer, resolved), daemon=True).start()
+    deadline_s = time.monotonic() + PROBE_TIMEOUT_S
+    with _handshakes() as (context, handshakes):
+        while time.monotonic() < deadline_s:
+            if not {KeyProbeResult.NO_RESPONSE, KeyProbeResult.REJECTED} & set(results.values()):
                 break
             with suppress(queue.Empty):
-                peer, url = found.get(timeout=POLL_MS / 1000)
-                calls += (_Call(context, peer.name, url, key, pair) for key in peer.keys)
-            for call in calls:
-                if answers[call.name] is not KeyProbeResult.KNOWS:
-                    answers[call.name] = call.answer() or answers[call.name]
-    return answers
+                peer, url = resolved.get(timeout=POLL_MS / 1000)
+                handshakes += (_Handshake(context, peer.name, url, key, pair) for key in peer.keys)
+            for handshake in handshakes:
+                if results[handshake.name] is not KeyProbeResult.ACCEPTED:
+                    results[handshake.name] = handshake.poll_result() or results[handshake.name]
+    return results
 
 
 @contextmanager
-def _calls() -> Iterator[tuple[zmq.Context[Any], list[_Call]]]:
-    calls: list[_Call] = []
+def _handshakes() -> Iterator[tuple[zmq.Context[Any], list[_Handshake]]]:
+    handshakes: list[_Handshake] = []
     with zmq.Context() as context:
         context.set(zmq.MAX_SOCKETS, 8192)
         try:
-            yield context, calls
+            yield context, handshakes
         finally:
-            for call in calls:
-                call.close()
+            for handshake in handshakes:
+                handshake.close()
 
 
-def _look_up(peer: KeyProbeTarget, found: queue.SimpleQueue[tuple[KeyProbeTarget, str]]) -> None:
+def _resolve(peer: KeyProbeTarget, resolved: queue.SimpleQueue[tuple[KeyProbeTarget, str]]) -> None:
     with suppress(OSError, UnicodeError):
         info = socket.getaddrinfo(peer.host, peer.port, type=socket.SOCK_STREAM)
         host = info[0][4][0]
-        found.put(
-            (
-                peer,
-                f"tcp://[{host}]:{peer.port}" if ":" in str(host) else f"tcp://{host}:{peer.port}",
-            )
-        )
+        url = f"tcp://[{host}]:{peer.port}" if ":" in str(host) else f"tcp://{host}:{peer.port}"
+        resolved.put((peer, url))

@@ -1,6 +1,6 @@
-"""Names on the command line: of processes, applications and addresses.
+"""Matches, validates and completes the names of processes, applications and hosts.
 
-Invariants: completion is quick or silent: whatever goes wrong, there is just nothing to choose.
+Shell completion never prints an error. If the agent is slow or unavailable, it offers no names.
 """
 
 from __future__ import annotations
@@ -13,18 +13,18 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 
 #: The most names that an error message lists.
 KNOWN_MAX: Final = 8
-#: How long a user waits for a completion.
+#: How long shell completion waits for the agent.
 COMPLETION_TIMEOUT_S: Final = 1.0
-#: Set by `rejoin_colons`: what stands before the part of a word that bash completes.
+#: Set by `rejoin_colons` to the part of the current argument up to its last colon.
 _PREFIX_VARIABLE: Final = "_SUPVISORS_COMPLETE_PREFIX"
 
 
 def is_process(name: str) -> bool:
-    """Tell whether a process is meant, or a whole group of them, and not an application."""
+    """Return whether a name is a namespec (`group:name` or `group:*`), not an application."""
     return ":" in name
 
 
@@ -35,26 +35,26 @@ def as_namespec(name: str) -> str:
 
 
 def namespec_of(body: Mapping[str, Any]) -> str:
-    """Return `group:name` of a process; `supvisors.model` would take long to load for that."""
+    """Return `group:name` of a process status, without the slow import of `supvisors.model`."""
     return f"{body['application_name']}:{body['process_name']}"
 
 
-def concerns(name: str, namespec: str) -> bool:
-    """Tell whether a process is one of those that a name means."""
+def matches_name(name: str, namespec: str) -> bool:
+    """Return whether a process is the named one, or belongs to the named group."""
     group, _, process = name.partition(":")
     return namespec == name or (process in ("", "*") and namespec.startswith(f"{group}:"))
 
 
-def is_named(name: str, texts: Iterable[str]) -> bool:
-    """Tell whether a name stands in one of the texts, and not as a part of a longer one."""
+def is_mentioned(name: str, texts: Iterable[str]) -> bool:
+    """Return whether a name occurs in one of the texts, other than as part of a longer name."""
     pattern = re.compile(rf"(?<![\w.:-]){re.escape(name)}(?!\.?[\w-])")
     return any(pattern.search(text) for text in texts)
 
 
-def plan_concerns(name: str, plan: Mapping[str, Any]) -> bool:
-    """Tell whether a plan is about what a name means."""
+def plan_involves(name: str, plan: Mapping[str, Any]) -> bool:
+    """Return whether a plan involves the named application, group or process."""
     names = [*plan["active"], *plan["waiting"]]
-    return plan["application_name"] == name or any(concerns(name, each) for each in names)
+    return plan["application_name"] == name or any(matches_name(name, each) for each in names)
 
 
 def check_names(
@@ -86,7 +86,7 @@ def check_names(
 def _check_program(status: Mapping[str, Any], name: str, kind: str, others: list[str]) -> None:
     groups = [body["application_name"] for body in status["applications"]]
     processes = _processes(status)
-    if name in others or name in groups or any(concerns(name, each) for each in processes):
+    if name in others or name in groups or any(matches_name(name, each) for each in processes):
         return
     if is_process(name):
         is_group = as_namespec(name).endswith(":*")
@@ -116,19 +116,20 @@ def unknown_name(
 
 
 def rejoin_colons(environment: dict[str, str] | os._Environ[str]) -> None:
-    """Let bash complete names with colons.
+    """Adjust bash's completion variables so that names with colons can be completed.
 
-    It takes a colon for the end of a word, and completes only what follows. So the words that
-    it names are joined again, and of the last one only the part after the colon is completed.
+    Bash splits arguments at colons and completes only the text after the last one. This function
+    joins the pieces again. For the current argument, it keeps the text after the last colon in
+    `COMP_WORDS` and stores the rest in `_PREFIX_VARIABLE`.
     """
     words = environment.get("COMP_WORDS", "").split("\n")
     current = int(environment.get("COMP_CWORD") or 0)
     if current >= len(words):
-        return  # not as bash gives them
+        return  # the variables were not set by bash
     joined: list[str] = []
     for number, word in enumerate(words[: current + 1]):
-        follows = number > 0 and words[number - 1] == ":"
-        if joined and (word == ":" or follows) and len(joined) > 1:
+        follows_colon = number > 0 and words[number - 1] == ":"
+        if joined and (word == ":" or follows_colon) and len(joined) > 1:
             joined[-1] += word
         else:
             joined.append(word)
@@ -141,51 +142,51 @@ def rejoin_colons(environment: dict[str, str] | os._Environ[str]) -> None:
 
 
 def complete_address(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Return the addresses that begin so."""
-    found = _status(ctx).get("addresses", ())
-    return _fitting((body["address_name"] for body in found), incomplete)
+    """Return the host names that start with `incomplete`."""
+    status = _status(ctx).get("addresses", ())
+    return _completions((body["address_name"] for body in status), incomplete)
 
 
 def complete_name(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Return the applications and processes that begin so."""
-    found = _status(ctx)
-    applications = [body["application_name"] for body in found.get("applications", ())]
-    return _fitting([*applications, *_processes(found)], incomplete)
+    """Return the application and process names that start with `incomplete`."""
+    status = _status(ctx)
+    applications = [body["application_name"] for body in status.get("applications", ())]
+    return _completions([*applications, *_processes(status)], incomplete)
 
 
 def complete_any(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Return the addresses, applications and processes that begin so."""
-    found = _status(ctx)
-    names = [body["address_name"] for body in found.get("addresses", ())]
-    names += [body["application_name"] for body in found.get("applications", ())]
-    return _fitting([*names, *_processes(found)], incomplete)
+    """Return the host, application and process names that start with `incomplete`."""
+    status = _status(ctx)
+    names = [body["address_name"] for body in status.get("addresses", ())]
+    names += [body["application_name"] for body in status.get("applications", ())]
+    return _completions([*names, *_processes(status)], incomplete)
 
 
-def _processes(found: Mapping[str, Any]) -> list[str]:
-    return [namespec_of(body) for body in found.get("processes", ())]
+def _processes(status: Mapping[str, Any]) -> list[str]:
+    return [namespec_of(body) for body in status.get("processes", ())]
 
 
-def _fitting(names: Iterable[str], incomplete: str) -> list[str]:
+def _completions(names: Iterable[str], incomplete: str) -> list[str]:
     prefix = os.environ.get(_PREFIX_VARIABLE, "")
-    wanted = prefix + incomplete
-    return [name.removeprefix(prefix) for name in names if name.startswith(wanted)]
+    typed = prefix + incomplete
+    return [name.removeprefix(prefix) for name in names if name.startswith(typed)]
 
 
 def _status(ctx: typer.Context) -> Mapping[str, Any]:
     from supvisors.cli.remote import server
 
     try:
-        found: Mapping[str, Any] = server.ask(
+        status: Mapping[str, Any] = server.ask(
             server.find_server(ctx.params.get("conf")),
             "get_status",
             timeout_s=COMPLETION_TIMEOUT_S,
         )
     except CommandError:
         return {}
-    return found
+    return status
 
 
-# --- what several commands take ------------------------------------------------------------
+# --- arguments and options shared by several commands --------------------------------------
 
 NAME_HELP: Final = "A program, an application, a process ('group:name') or a group ('group:*')."
 NameArgument = Annotated[

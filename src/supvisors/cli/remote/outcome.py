@@ -11,10 +11,10 @@ import time
 from collections.abc import Collection, Iterator
 from typing import Any, Final
 
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import namespec_of
-from supvisors.cli.remote.server import WAIT_TIMEOUT_S, Server
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import WAIT_TIMEOUT_S, Server
 
 POLL_S: Final = 0.2
 #: How long the local agent's view may lag behind the host that responded.
@@ -26,7 +26,13 @@ Facts = list[dict[str, Any]]
 
 
 def await_running(
-    where: Server, namespec: str, names: Collection[str], *, host: str, wait: bool, is_started: bool
+    supervisord: Server,
+    namespec: str,
+    names: Collection[str],
+    *,
+    host: str,
+    wait: bool,
+    is_started: bool,
 ) -> Facts:
     """Return the facts of some processes once they are running.
 
@@ -40,7 +46,7 @@ def await_running(
         CommandError: a process is not running, or did not start in time.
     """
     seen_starting: set[tuple[str, str]] = set()
-    for everything, is_settled in _polls(where, namespec):
+    for everything, is_settled in _polls(supervisord, namespec):
         facts = [
             each
             for each in everything
@@ -62,7 +68,7 @@ def await_running(
     raise AssertionError("the polls end with an error")
 
 
-def await_stopped(where: Server, namespec: str, *, wait: bool, host: str = "") -> Facts:
+def await_stopped(supervisord: Server, namespec: str, *, wait: bool, host: str = "") -> Facts:
     """Return the facts of some processes once they are stopped, or stopping if `wait` is false.
 
     Args:
@@ -71,7 +77,7 @@ def await_stopped(where: Server, namespec: str, *, wait: bool, host: str = "") -
     Raises:
         CommandError: a process is still running, or did not stop in time.
     """
-    for everything, is_settled in _polls(where, namespec):
+    for everything, is_settled in _polls(supervisord, namespec):
         facts = [each for each in everything if host in ("", each["address"])]
         running = [each for each in facts if each["statename"] in (*_STARTING, "RUNNING")]
         if running and is_settled:
@@ -81,13 +87,13 @@ def await_stopped(where: Server, namespec: str, *, wait: bool, host: str = "") -
     raise AssertionError("the polls end with an error")
 
 
-def _polls(where: Server, namespec: str) -> Iterator[tuple[Facts, bool]]:
+def _polls(supervisord: Server, namespec: str) -> Iterator[tuple[Facts, bool]]:
     """Yield the facts repeatedly, and whether they have been unchanged for `LAG_S`."""
     deadline_s = time.monotonic() + WAIT_TIMEOUT_S
     changed_s = 0.0
     previous = None
     while (now_s := time.monotonic()) < deadline_s:
-        facts = server.ask(where, "get_process_facts", namespec)
+        facts = server.ask(supervisord, "get_process_facts", namespec)
         states = list(map(_state, facts))
         if states != previous:
             previous = states

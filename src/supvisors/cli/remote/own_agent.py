@@ -1,7 +1,7 @@
-"""Starting and stopping the agent itself, which is a program of its supervisord like any other.
+"""Starts and stops the local agent, which is an ordinary program of its supervisord.
 
-Invariants: supervisord is asked, since an agent that ends cannot say what became of it, and one
-that is down cannot be asked to start. Nobody stops the agents of all hosts with one word.
+These requests go directly to supervisord, because an agent can neither report its own exit nor
+start itself. They affect only the local host, so a single command cannot stop all agents.
 """
 
 from __future__ import annotations
@@ -13,70 +13,75 @@ from typing import Any, Final, Literal
 
 from supervisor.states import RUNNING_STATES, ProcessStates
 
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import as_namespec
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import WAIT_TIMEOUT_S
 
 AGENT: Final = "supvisors:supvisors"
 RpcAction = Literal["start", "stop", "restart"]
-Ask = Callable[..., Any]
-_DONE: Final = {"start": "started", "stop": "stopped", "restart": "restarted"}
+RpcCall = Callable[..., Any]
+_PARTICIPLES: Final = {"start": "started", "stop": "stopped", "restart": "restarted"}
 
 
-#: How long an agent may take to serve, and how often that is asked.
-SERVES_S: Final = 30.0
-LOOK_PERIOD_S: Final = 0.1
+#: How long a started agent may take to respond, and how often it is polled.
+START_TIMEOUT_S: Final = 30.0
+POLL_PERIOD_S: Final = 0.1
 
 
 def is_own_agent(name: str) -> bool:
-    """Tell whether a name of processes means the agent."""
+    """Return whether a process or group name refers to the agent."""
     return as_namespec(name) in (AGENT, "supvisors:*")
 
 
-def carry_out(verb: RpcAction, conf: str | None, *, wait: bool, as_json: bool) -> None:
-    """Start or stop the agent of this host.
+def control_agent(action: RpcAction, conf: str | None, *, wait: bool, as_json: bool) -> None:
+    """Start, stop or restart the agent of this host, and print the result.
 
     Raises:
-        CommandError: it failed.
+        CommandError: supervisord rejected the request, or the agent failed to start.
     """
-    ask = partial(server.ask, server.find_server(conf), timeout_s=server.WAIT_TIMEOUT_S)
+    ask = partial(server.ask, server.find_server(conf), timeout_s=WAIT_TIMEOUT_S)
     while (state := ask("supervisor.getProcessInfo", AGENT)["state"]) == ProcessStates.STOPPING:
-        time.sleep(LOOK_PERIOD_S)  # supervisord kills it after stopwaitsecs
-    runs = state in RUNNING_STATES
+        time.sleep(POLL_PERIOD_S)  # supervisord kills it after stopwaitsecs
+    was_running = state in RUNNING_STATES
     # A start during BACKOFF retries at once.
-    is_running = verb == "start" and runs and state != ProcessStates.BACKOFF
-    if runs and not is_running:
-        ask("supervisor.stopProcess", AGENT, wait or verb == "restart")
-    if verb != "stop" and not is_running:
+    is_already_started = action == "start" and was_running and state != ProcessStates.BACKOFF
+    if was_running and not is_already_started:
+        ask("supervisor.stopProcess", AGENT, wait or action == "restart")
+    if action != "stop" and not is_already_started:
         ask("supervisor.startProcess", AGENT, False)
-    if verb != "stop" and wait:
-        _wait_served(ask)
-    text = f"the agent of this host is {_DONE[verb]}"
-    if is_running or (verb == "stop" and not runs):
-        text = f"the agent of this host is already {'running' if runs else 'stopped'}"
+    if action != "stop" and wait:
+        _wait_until_ready(ask)
+    text = f"the agent of this host is {_PARTICIPLES[action]}"
+    if is_already_started or (action == "stop" and not was_running):
+        text = f"the agent of this host is already {'running' if was_running else 'stopped'}"
     elif not wait:
         text = f"{text.replace(' is ', ' is being ')}; see 'supervisorctl status supvisors'"
-    elif verb == "stop":
+    elif action == "stop":
         text += f", until 'supvisors start {AGENT}'; the other programs keep running"
-    confirm(f"{verb}_process", True, text, as_json)
+    print_result(f"{action}_process", True, text, as_json)
 
 
-def _wait_served(ask: Ask) -> None:
-    """Return when the agent answers.
+def _wait_until_ready(ask: RpcCall) -> None:
+    """Wait until the agent responds.
 
     Raises:
-        CommandError: it does not, with the words of its refusal if it refused its options.
+        CommandError: the agent failed to start or timed out. If its options are invalid, the
+            message includes the configuration error.
     """
-    ends_s = time.monotonic() + SERVES_S
+    deadline_s = time.monotonic() + START_TIMEOUT_S
     while True:
         try:
             ask("get_api_version")
         except CommandError as error:
             state = ask("supervisor.getProcessInfo", AGENT)["state"]
-            if state in (ProcessStates.FATAL, ProcessStates.STOPPED) or time.monotonic() > ends_s:
+            if (
+                state in (ProcessStates.FATAL, ProcessStates.STOPPED)
+                or time.monotonic() > deadline_s
+            ):
                 problem = f"the agent of this host failed to start: {error}"
                 raise CommandError(problem) from error
         else:
             return
-        time.sleep(LOOK_PERIOD_S)
+        time.sleep(POLL_PERIOD_S)

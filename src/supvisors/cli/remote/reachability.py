@@ -1,7 +1,7 @@
-"""Why nobody is heard at an event port.
+"""Diagnoses why a command receives nothing from an event port.
 
-Invariants: the words name the one thing that is wrong, and what to do; no command waits longer
-for them than `LOOK_S`.
+Each diagnosis names one cause and how to fix it. A command waits at most `DIAGNOSIS_TIMEOUT_S` for
+the diagnosis.
 """
 
 from __future__ import annotations
@@ -16,29 +16,30 @@ from typing import Final
 
 import zmq
 
-from supvisors.cli.conf.event_port import tell
+from supvisors.cli.conf.event_port import print_notice
 from supvisors.cli.errors import FAILURE, SUCCESS
 from supvisors.client import Curve
 from supvisors.config import EVENT_HOST
 
-#: After this long without any message the user is told what may be the matter.
+#: The diagnosis starts after this long without a message.
 HINT_DELAY_S: Final = 3.0
-#: How long a host may take to accept a connection, and then for the handshake.
-CONNECT_S: Final = 2.0
-HANDSHAKE_S: Final = 2.0
-#: How long a command waits for all that at its end, names that are looked up included.
-LOOK_S: Final = 6.0
+#: The timeouts for the TCP connection and for the ZeroMQ handshake.
+CONNECT_TIMEOUT_S: Final = 2.0
+HANDSHAKE_TIMEOUT_S: Final = 2.0
+#: How long an exiting command waits for the diagnosis, including DNS lookups.
+DIAGNOSIS_TIMEOUT_S: Final = 6.0
 
-# What a publisher says first (ZMTP 3.0, RFC 23, section "Greeting"): a signature of ten bytes, its
-# version and its mechanism. The names of commands are in the clear whatever that is. One that sees
-# first that our mechanism is another one does not come to naming its own, and is asked again.
+# A publisher first sends a greeting: a ten-byte signature, its version and its security mechanism
+# (ZMTP 3.0, RFC 23, section "Greeting"). Command names are never encrypted. A publisher that sees a
+# different mechanism from the client may disconnect before it has sent its own; `_greeting_of` then
+# reads the greeting on a new connection.
 _GREETING: Final = re.compile(rb"\xff.{8}\x7f(..(?P<mechanism>[A-Z]+))?", re.DOTALL)
 _WELCOME: Final = b"\x07WELCOME"
 _READY: Final = b"\x05READY"
-#: What a client says until a publisher names its mechanism: the signature and a version.
-_FIRST_WORDS: Final = b"\xff" + b"\0" * 7 + b"\x01\x7f\x03"
+#: The start of a client's greeting, without the mechanism: the signature and the major version.
+_PARTIAL_GREETING: Final = b"\xff" + b"\0" * 7 + b"\x01\x7f\x03"
 _GREETING_BYTES: Final = 64
-_CUT: Final = (
+_TOO_MANY_CONNECTIONS: Final = (
     "keeps closing the connection, because it already has too many connections from your user, "
     "host or key. Hint: close some of them. 'supvisors status' on that host shows which client has "
     "the most"
@@ -46,93 +47,93 @@ _CUT: Final = (
 
 
 class EventPortProbe:
-    """Whether a command hears somebody, and what it says when it does not.
+    """Tracks whether a command has reached the event port, and prints the reason if it has not.
 
     Attributes:
-        is_there: somebody was heard.
+        is_reachable: set by the command once it has reached the publisher.
     """
 
     def __init__(self, host: str, port: int, curve: Curve | None) -> None:
-        self.is_there = False
-        self._where = (host, port, curve)
-        self._looking: threading.Thread | None = None
-        self._why = ""
+        self.is_reachable = False
+        self._target = (host, port, curve)
+        self._thread: threading.Thread | None = None
+        self._diagnosis = ""
 
-    def was_cut(self) -> None:
-        """Tell that connections end again and again, though they were let in."""
-        host, port, _ = self._where
-        self._why = f"{_place(host, port)} {_CUT}"
-        tell(self._why)
+    def report_disconnects(self) -> None:
+        """Report that the publisher repeatedly closes the connection after accepting it."""
+        host, port, _ = self._target
+        self._diagnosis = f"{_format_endpoint(host, port)} {_TOO_MANY_CONNECTIONS}"
+        print_notice(self._diagnosis)
 
-    def look(self) -> None:
-        """Find out why nobody is heard, and tell it as soon as that is known."""
-        # a daemon, so that nobody waits for a name server longer than they want
-        self._looking = threading.Thread(target=self._look, name="look", daemon=True)
-        self._looking.start()
+    def diagnose(self) -> None:
+        """Start the diagnosis in a thread, which prints the result as soon as it has one."""
+        # A daemon thread, so that a slow DNS lookup cannot delay the exit.
+        self._thread = threading.Thread(target=self._diagnose, name="diagnose", daemon=True)
+        self._thread.start()
 
-    def _look(self) -> None:
-        self._why = why_unreachable(*self._where)
-        if self._why and not self.is_there:
-            tell(self._why)
+    def _diagnose(self) -> None:
+        self._diagnosis = why_unreachable(*self._target)
+        if self._diagnosis and not self.is_reachable:
+            print_notice(self._diagnosis)
 
-    def status(self, *, was_asked_to_end: bool) -> int:
-        """Return how the command ends: badly when it heard nobody, which is told by then.
+    def status(self, *, was_interrupted: bool) -> int:
+        """Return the command's exit status: a failure if the event port was unreachable.
 
         Args:
-            was_asked_to_end: the user wants no more of it, so nothing is waited for.
+            was_interrupted: the user interrupted the command, so do not wait for a diagnosis.
         """
-        if self.is_there:
+        if self.is_reachable:
             return SUCCESS
-        if not (was_asked_to_end or self._why):
-            if self._looking is None:
-                self.look()
-            assert self._looking is not None
-            self._looking.join(LOOK_S)
-            if self._looking.is_alive():
+        if not (was_interrupted or self._diagnosis):
+            if self._thread is None:
+                self.diagnose()
+            assert self._thread is not None
+            self._thread.join(DIAGNOSIS_TIMEOUT_S)
+            if self._thread.is_alive():
                 return FAILURE
-        return FAILURE if self._why else SUCCESS
+        return FAILURE if self._diagnosis else SUCCESS
 
 
 def why_unreachable(host: str, port: int, curve: Curve | None) -> str:
-    """Return why a client hears nobody, and what to do; '' when it would be let in."""
-    where = _place(host, port)
+    """Return why a client cannot use an event port, with a hint, or '' if it can."""
+    endpoint = _format_endpoint(host, port)
     try:
-        there = socket.create_connection((host, port), CONNECT_S)
+        publisher = socket.create_connection((host, port), CONNECT_TIMEOUT_S)
     except (socket.gaierror, UnicodeError) as error:
-        return f"cannot resolve the host name {host!r} ({_words(error)}). Hint: correct --host"
+        return f"cannot resolve the host name {host!r} ({_error_text(error)}). Hint: correct --host"
     except ConnectionRefusedError:
-        return f"nothing is listening on {where}. Hint: {_cure_of_silence(host)}"
+        return f"nothing is listening on {endpoint}. Hint: {_not_listening_hint(host)}"
     except OSError as error:
         hint = "check that the host is up, and check the network and the firewall"
-        return f"{where} cannot be reached ({_words(error)}). Hint: {hint}"
-    with there:
-        heard = _overhear(there, curve)
-    if _READY in heard:
+        return f"{endpoint} cannot be reached ({_error_text(error)}). Hint: {hint}"
+    with publisher:
+        received = _capture_handshake(publisher, curve)
+    if _READY in received:
         return ""
-    greeting = _GREETING.match(heard)
+    greeting = _GREETING.match(received)
     if greeting is not None and greeting["mechanism"] is None:
-        heard = _greeting_of(host, port)
-    return f"{where} {_what_it_says(heard, curve)}"
+        received = _greeting_of(host, port)
+    return f"{endpoint} {_explain_failed_handshake(received, curve)}"
 
 
-def _place(host: str, port: int) -> str:
+def _format_endpoint(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def _what_it_says(heard: bytes, curve: Curve | None) -> str:
-    """Return what is wrong, and what to do, by what a publisher said before it broke off."""
-    greeting = _GREETING.match(heard)
+def _explain_failed_handshake(received: bytes, curve: Curve | None) -> str:
+    """Return the cause and a hint, given the bytes that a publisher sent before disconnecting."""
+    greeting = _GREETING.match(received)
     if greeting is None:
         return "is not a Supvisors event port, or its agent hangs. Hint: check --port"
     if greeting["mechanism"] is None:
-        return _CUT
+        return _TOO_MANY_CONNECTIONS
     if curve is None:
         if greeting["mechanism"] == b"NULL":
             return "closed the connection. Hint: check the log of the agent on that host"
         return "requires authentication. Hint: pass --server-key and --key"
     if greeting["mechanism"] != b"CURVE":
         return "does not use encryption. Hint: omit --server-key and --key"
-    if _WELCOME not in heard:
+    if _WELCOME not in received:
         return (
             "does not match --server-key. "
             "Hint: pass the key from 'supvisors keys show' on that host"
@@ -145,20 +146,20 @@ def _what_it_says(heard: bytes, curve: Curve | None) -> str:
 
 
 def _greeting_of(host: str, port: int) -> bytes:
-    """Return what a publisher says to a client that has not named its own mechanism yet."""
-    heard = b""
-    with suppress(OSError), socket.create_connection((host, port), CONNECT_S) as there:
-        there.sendall(_FIRST_WORDS)
-        while len(heard) < _GREETING_BYTES and (more := there.recv(_GREETING_BYTES)):
-            heard += more
-    return heard
+    """Return the greeting that a publisher sends before it knows the client's mechanism."""
+    received = b""
+    with suppress(OSError), socket.create_connection((host, port), CONNECT_TIMEOUT_S) as publisher:
+        publisher.sendall(_PARTIAL_GREETING)
+        while len(received) < _GREETING_BYTES and (chunk := publisher.recv(_GREETING_BYTES)):
+            received += chunk
+    return received
 
 
-def _words(error: Exception) -> str:
+def _error_text(error: Exception) -> str:
     return getattr(error, "strerror", None) or str(error)
 
 
-def _cure_of_silence(host: str) -> str:
+def _not_listening_hint(host: str) -> str:
     if host == EVENT_HOST:
         return (
             "check that the agent is running with 'supervisorctl status supvisors', "
@@ -167,33 +168,33 @@ def _cure_of_silence(host: str) -> str:
     return "check --port, and that the agent on that host is running and has event_host set"
 
 
-def _overhear(there: socket.socket, curve: Curve | None) -> bytes:
-    """Return what a publisher says to a client of ZeroMQ whose connection leads through here.
+def _capture_handshake(publisher: socket.socket, curve: Curve | None) -> bytes:
+    """Proxy the handshake of a ZeroMQ client, and return the bytes that the publisher sent.
 
-    The client alone could not tell a wrong key of the host from a wrong one of its own. All it
-    sees is that the connection ends. What comes before that end is different.
+    A ZeroMQ client sees only a disconnection, whether the server key or its own key is wrong. The
+    two cases differ in the bytes that the publisher sends before it disconnects.
     """
-    heard = b""
+    received = b""
     with (
         zmq.Context() as context,
         closing(context.socket(zmq.SUB)) as client,
-        socket.create_server((EVENT_HOST, 0)) as door,
+        socket.create_server((EVENT_HOST, 0)) as listener,
     ):
         client.setsockopt(zmq.LINGER, 0)
         if curve is not None:
             curve.apply(client)
-        client.connect(f"tcp://{EVENT_HOST}:{door.getsockname()[1]}")
-        here, _ = door.accept()
-        other = {here: there, there: here}
-        ends_s = time.monotonic() + HANDSHAKE_S
-        with here, suppress(OSError):  # either may break off
-            while _READY not in heard:
-                left_s = max(0.0, ends_s - time.monotonic())
-                ready, _, _ = select.select(list(other), (), (), left_s)
-                said = {end: end.recv(4096) for end in ready}
-                heard += said.get(there, b"")
-                if not said or not all(said.values()):
+        client.connect(f"tcp://{EVENT_HOST}:{listener.getsockname()[1]}")
+        client_side, _ = listener.accept()
+        opposite = {client_side: publisher, publisher: client_side}
+        deadline_s = time.monotonic() + HANDSHAKE_TIMEOUT_S
+        with client_side, suppress(OSError):  # either side may disconnect
+            while _READY not in received:
+                left_s = max(0.0, deadline_s - time.monotonic())
+                ready, _, _ = select.select(list(opposite), (), (), left_s)
+                chunks = {side: side.recv(4096) for side in ready}
+                received += chunks.get(publisher, b"")
+                if not chunks or not all(chunks.values()):
                     break
-                for end, data in said.items():
-                    other[end].sendall(data)
-    return heard
+                for side, data in chunks.items():
+                    opposite[side].sendall(data)
+    return received

@@ -1,7 +1,7 @@
-"""Updating hosts some at a time, until one fails.
+"""Updates hosts in batches, and stops at the first failure.
 
-Invariants: no host begins before all hosts before it are done and their programs are healthy.
-A host that does not answer for a while is waited for, since its supervisord goes on by itself.
+A batch starts only when all earlier hosts are updated and their programs are healthy. A host that
+is briefly unreachable is waited for, because its supervisord continues the update on its own.
 """
 
 from __future__ import annotations
@@ -11,17 +11,18 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
 from supvisors.cli.remote.all_hosts import for_each
-from supvisors.cli.remote.server import Server
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 
-LOOK_PERIOD_S: Final = 0.25
-#: How long nothing may be starting until a host is done: the master begins its starts meanwhile.
+POLL_PERIOD_S: Final = 0.25
+#: A host is done after this long with nothing starting. This gives the master time to begin its
+#: starts.
 QUIET_S: Final = 1.0
-#: How long a host may give no answer: an agent that hangs is replaced well within it.
-SILENCE_S: Final = 60.0
-_LOOK_AGAIN: Final = "'supvisors cluster reread' shows the remaining changes"
+#: How long a host may be unreachable. An agent that hangs is restarted well within this time.
+UNREACHABLE_TIMEOUT_S: Final = 60.0
+_REREAD_HINT: Final = "'supvisors cluster reread' shows the remaining changes"
 
 
 @dataclass
@@ -33,44 +34,44 @@ class _Host:
         watched: the groups whose health matters: those of this rollout that the host has updated,
             in this command or before it.
         crashes: by group, the number of crashes at the previous poll.
-        refusal: what came in place of the answer to the order, '' for an answer.
-        waits_for: why it is not done yet.
-        quiet_since_s: since when nothing is waited for, on `time.monotonic`.
-        received_s: when it answered last, on the same clock.
+        request_error: the error message of `update_groups`, or '' if the call succeeded.
+        waits_for: what the host is still waiting for, or ''.
+        quiet_since_s: the `time.monotonic` at which `waits_for` became empty.
+        received_s: the `time.monotonic` of the host's last response.
     """
 
     reading: Mapping[str, Any]
     watched: set[str]
     crashes: dict[str, int] = field(default_factory=dict)
-    refusal: str = ""
+    request_error: str = ""
     waits_for: str = ""
     quiet_since_s: float | None = None
     received_s: float = field(default_factory=time.monotonic)
 
-    def outcome(self, said: Any, busy: set[str] | None, healthy_time_s: float) -> str | None:
-        """Return the failure, '' when it is done, None while it goes on.
+    def outcome(self, report: Any, busy: set[str] | None, healthy_time_s: float) -> str | None:
+        """Return the failure of the update, '' if it is complete, or None to poll again.
 
         Args:
-            said: the answer to `get_update`, or its `CommandError`.
-            busy: the applications that have a plan, None when that is unknown.
+            report: the response to `get_update`, or its `CommandError`.
+            busy: the applications that have a plan, or None if that is unknown.
         """
-        if isinstance(said, CommandError):
-            return self._unreachable(said)
+        if isinstance(report, CommandError):
+            return self._unreachable(report)
         self.received_s = time.monotonic()
-        if said["digest"] != self.reading["digest"]:
-            lost = f"its supervisord was reloaded or updated by another command: {_LOOK_AGAIN}"
-            return self.refusal or lost
-        if said["problem"] or (said["failed"] and not said["waiting"]):
-            return str(said["problem"] or "; ".join(said["failed"]))
-        planned = [name for name in said["done"] if busy is None or name in busy]
-        self.waits_for = ", ".join(said["waiting"] or said["starting"] or planned)
+        if report["digest"] != self.reading["digest"]:
+            lost = f"its supervisord was reloaded or updated by another command: {_REREAD_HINT}"
+            return self.request_error or lost
+        if report["problem"] or (report["failed"] and not report["waiting"]):
+            return str(report["problem"] or "; ".join(report["failed"]))
+        planned = [name for name in report["done"] if busy is None or name in busy]
+        self.waits_for = ", ".join(report["waiting"] or report["starting"] or planned)
         if self.waits_for:
             self.quiet_since_s = None
         elif self.quiet_since_s is None:
             self.quiet_since_s = time.monotonic()
-        if said["waiting"]:
+        if report["waiting"]:
             return None
-        failure, unproven = self._group_health(said, healthy_time_s)
+        failure, unproven = self._group_health(report, healthy_time_s)
         self.waits_for = self.waits_for or unproven
         if failure:
             return failure
@@ -78,12 +79,12 @@ class _Host:
             return None
         return "" if time.monotonic() >= self.quiet_since_s + QUIET_S else None
 
-    def health(self, said: Any, busy: set[str] | None, healthy_time_s: float) -> str | None:
+    def health(self, report: Any, busy: set[str] | None, healthy_time_s: float) -> str | None:
         """Return the failure of a watched group, '' if all are healthy, or None to poll again."""
-        if isinstance(said, CommandError):
-            return self._unreachable(said)
+        if isinstance(report, CommandError):
+            return self._unreachable(report)
         self.received_s = time.monotonic()
-        failure, unproven = self._group_health(said, healthy_time_s)
+        failure, unproven = self._group_health(report, healthy_time_s)
         planned = [name for name in sorted(self.watched) if busy is None or name in busy]
         self.waits_for = unproven or ", ".join(planned)
         return failure or (None if self.waits_for else "")
@@ -91,14 +92,14 @@ class _Host:
     def _unreachable(self, error: CommandError) -> str | None:
         self.waits_for = f"a response ({error})"
         self.quiet_since_s = None
-        is_lost = time.monotonic() > self.received_s + SILENCE_S
-        return f"{error}; the result on this host is unknown. {_LOOK_AGAIN}" if is_lost else None
+        is_lost = time.monotonic() > self.received_s + UNREACHABLE_TIMEOUT_S
+        return f"{error}; the result on this host is unknown. {_REREAD_HINT}" if is_lost else None
 
-    def _group_health(self, said: Any, healthy_time_s: float) -> tuple[str, str]:
+    def _group_health(self, report: Any, healthy_time_s: float) -> tuple[str, str]:
         """Return the failures of the watched groups, and the reasons to keep waiting for them."""
         failures = []
         unproven = []
-        for group in said["groups"]:
+        for group in report["groups"]:
             name = group["name"]
             if name not in self.watched:
                 continue
@@ -120,8 +121,8 @@ def has_changes(reading: Mapping[str, Any]) -> bool:
     return bool(reading["removed"] or _new_groups(reading))
 
 
-def roll(
-    where: Server,
+def update_in_batches(
+    supervisord: Server,
     readings: Mapping[str, Any],
     *,
     at_a_time: int,
@@ -138,16 +139,18 @@ def roll(
         timeout_s: how long one step or health check may take, not counting `healthy_time_s`.
         healthy_time_s: how long the programs of an updated group must run without a failure.
     """
-    reports = _poll(where, list(readings))
-    reports = {name: said for name, said in reports.items() if not isinstance(said, CommandError)}
+    reports = _poll(supervisord, list(readings))
+    reports = {
+        name: report for name, report in reports.items() if not isinstance(report, CommandError)
+    }
     pending = [name for name, reading in readings.items() if has_changes(reading)]
     groups = {group for reading in readings.values() for group in _new_groups(reading)}
     hosts = {name: _Host(each, groups - _new_groups(each)) for name, each in readings.items()}
-    for name, said in reports.items():
+    for name, report in reports.items():
         if name not in pending:
             # The previous command may have failed here, in a group that no remaining host has.
-            hosts[name].watched.update(said["done"])
-        hosts[name].crashes = {group["name"]: group["crashes"] for group in said["groups"]}
+            hosts[name].watched.update(report["done"])
+        hosts[name].crashes = {group["name"]: group["crashes"] for group in report["groups"]}
 
     # Another attempt begins with the hosts that are already broken, so that it breaks no others.
     broken = [name for name in pending if _is_broken(reports.get(name), readings[name])]
@@ -157,12 +160,12 @@ def roll(
         for first in range(0, len(names), at_a_time)
     ]
     for step in (*steps, []):  # the empty step is for the final health check
-        if failures := _check_health(where, hosts, timeout_s, healthy_time_s):
+        if failures := _check_health(supervisord, hosts, timeout_s, healthy_time_s):
             yield from failures.items()
             return
         has_failed = False
         batch = {name: hosts[name] for name in step}
-        for name, failure in _update(where, batch, timeout_s, healthy_time_s):
+        for name, failure in _update(supervisord, batch, timeout_s, healthy_time_s):
             has_failed |= bool(failure)
             yield name, failure
         if has_failed:
@@ -173,20 +176,20 @@ def _new_groups(reading: Mapping[str, Any]) -> set[str]:
     return {*reading["added"], *reading["changed"]}
 
 
-def _is_broken(said: Any, reading: Mapping[str, Any]) -> bool:
+def _is_broken(report: Any, reading: Mapping[str, Any]) -> bool:
     """Return whether a host's last update failed, or a group that this one replaces is failing."""
-    if said is None:
+    if report is None:
         return False
     replaced = {*reading["changed"], *reading["removed"]}
-    return bool(said["problem"]) or any(
+    return bool(report["problem"]) or any(
         group["failed"] or (group["crashes"] and group["starting"])
-        for group in said["groups"]
+        for group in report["groups"]
         if group["name"] in replaced
     )
 
 
 def _check_health(
-    where: Server, hosts: Mapping[str, _Host], timeout_s: float, healthy_time_s: float
+    supervisord: Server, hosts: Mapping[str, _Host], timeout_s: float, healthy_time_s: float
 ) -> dict[str, str]:
     """Wait until all watched groups are healthy in the same poll; return the failures by host."""
     deadline_s = time.monotonic() + timeout_s + healthy_time_s
@@ -194,60 +197,63 @@ def _check_health(
     for name in names:
         hosts[name].received_s = time.monotonic()
     while names:
-        busy = _planned(where)
+        busy = _applications_with_plans(supervisord)
         outcomes = {
-            name: _timed(hosts[name], hosts[name].health(said, busy, healthy_time_s), deadline_s)
-            for name, said in _poll(where, names).items()
+            name: _apply_deadline(
+                hosts[name], hosts[name].health(report, busy, healthy_time_s), deadline_s
+            )
+            for name, report in _poll(supervisord, names).items()
         }
         failures = {name: outcome for name, outcome in outcomes.items() if outcome}
         if failures or None not in outcomes.values():
             return failures
-        time.sleep(LOOK_PERIOD_S)
+        time.sleep(POLL_PERIOD_S)
     return {}
 
 
 def _update(
-    where: Server, hosts: dict[str, _Host], timeout_s: float, healthy_time_s: float
+    supervisord: Server, hosts: dict[str, _Host], timeout_s: float, healthy_time_s: float
 ) -> Iterator[tuple[str, str]]:
     deadline_s = time.monotonic() + timeout_s + healthy_time_s
-    begun = for_each(
-        list(hosts), lambda n: server.ask(where, "update_groups", n, hosts[n].reading["digest"])
+    responses = for_each(
+        list(hosts),
+        lambda n: server.ask(supervisord, "update_groups", n, hosts[n].reading["digest"]),
     )
-    for name, said in begun.items():
+    for name, report in responses.items():
         host = hosts[name]
         host.received_s = time.monotonic()
         host.watched |= _new_groups(host.reading)
         host.crashes |= dict.fromkeys(_new_groups(host.reading), 0)
-        if isinstance(said, CommandError):  # it may have begun all the same
-            host.refusal = str(said)
+        if isinstance(report, CommandError):  # the update may have started anyway
+            host.request_error = str(report)
     while hosts:
-        busy = _planned(where)
-        for name, said in _poll(where, list(hosts)).items():
+        busy = _applications_with_plans(supervisord)
+        for name, report in _poll(supervisord, list(hosts)).items():
             host = hosts[name]
-            outcome = _timed(host, host.outcome(said, busy, healthy_time_s), deadline_s)
+            outcome = _apply_deadline(host, host.outcome(report, busy, healthy_time_s), deadline_s)
             if outcome is not None:
                 del hosts[name]
                 yield name, outcome
         if hosts:
-            time.sleep(LOOK_PERIOD_S)
+            time.sleep(POLL_PERIOD_S)
 
 
-def _timed(host: _Host, outcome: str | None, deadline_s: float) -> str | None:
+def _apply_deadline(host: _Host, outcome: str | None, deadline_s: float) -> str | None:
     """Return the outcome, or a timeout if the host is still waited for after the deadline."""
     if outcome is None and host.waits_for and time.monotonic() > deadline_s:
         return (
             f"--timeout expired while waiting for {host.waits_for}; "
-            f"the update may still complete on this host. {_LOOK_AGAIN}"
+            f"the update may still complete on this host. {_REREAD_HINT}"
         )
     return outcome
 
 
-def _poll(where: Server, names: list[str]) -> dict[str, Any]:
-    return for_each(names, lambda name: server.ask(where, "get_update", name))
+def _poll(supervisord: Server, names: list[str]) -> dict[str, Any]:
+    return for_each(names, lambda name: server.ask(supervisord, "get_update", name))
 
 
-def _planned(where: Server) -> set[str] | None:
+def _applications_with_plans(supervisord: Server) -> set[str] | None:
     try:
-        return {plan["application_name"] for plan in server.ask(where, "get_plans")}
+        return {plan["application_name"] for plan in server.ask(supervisord, "get_plans")}
     except CommandError:
         return None

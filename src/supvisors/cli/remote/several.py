@@ -1,7 +1,7 @@
-"""Commands that take several names.
+"""Lets a command accept several names.
 
-Invariants: one name after the other; one that fails is told, and the others are done all the same;
-the exit status tells whether all of it was done.
+The names are processed in order. A failure is printed and does not stop the remaining names, but it
+makes the exit status nonzero.
 """
 
 from __future__ import annotations
@@ -13,15 +13,16 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Annotated, Any
 
-from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
+from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
+from supvisors.client.errors import CommandError
 from supvisors.shared.plain_text import printable
 
 
 def several(command: Callable[..., None]) -> Callable[..., int]:
-    """Return a command that does for each of its names what `command` does for one.
+    """Wrap a command that takes one name into a command that takes several.
 
     Args:
-        command: its first parameter is the name, an argument on the command line.
+        command: a typer command whose first parameter is the name, as a positional argument.
     """
     hints = typing.get_type_hints(command, include_extras=True)
     first, *others = (
@@ -42,26 +43,28 @@ def several(command: Callable[..., None]) -> Callable[..., int]:
     return each
 
 
-def for_each(given: list[str], command: Callable[[str], None], *, is_headed: bool = False) -> int:
-    """Do a command for each name; return the exit status.
+def for_each(
+    given: list[str], command: Callable[[str], None], *, print_headings: bool = False
+) -> int:
+    """Run a command for each distinct name, and return the exit status.
 
     Args:
-        is_headed: its output does not show the name, so a line before it does.
+        print_headings: print a heading with the name first, for output that does not include it.
     """
     names = list(dict.fromkeys(given))
-    if len(names) == 1:  # it fails as it always did
+    if len(names) == 1:  # no heading, and errors go to the caller
         command(*names)
         return SUCCESS
     status = SUCCESS
     for name in names:
-        if is_headed:
-            with until_reader_leaves():
+        if print_headings:
+            with suppress_broken_pipe():
                 print(f"==> {printable(name)} <==")
         try:
             command(name)
         except CommandError as error:
             if isinstance(error.__context__, KeyboardInterrupt):
-                raise  # the user wants no more of it, nor of the others
-            complain(str(error))
+                raise  # Ctrl-C also cancels the remaining names
+            print_error(str(error))
             status = FAILURE
     return status

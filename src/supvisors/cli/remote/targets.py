@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import as_namespec, check_names, is_process, namespec_of
-from supvisors.cli.remote.server import Server
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 
 
-def resolve(where: Server, name: str, *, to_stop: bool = False) -> str:
+def resolve(supervisord: Server, name: str, *, to_stop: bool = False) -> str:
     """Return `name` if the rules order its start or stop, and otherwise a namespec.
 
     Raises:
@@ -24,12 +24,12 @@ def resolve(where: Server, name: str, *, to_stop: bool = False) -> str:
     """
     if is_process(name):
         return name
-    rules = server.ask(where, "get_process_rules", as_namespec(name))
+    rules = server.ask(supervisord, "get_process_rules", as_namespec(name))
     is_ordered = any(rule["managed"] and (to_stop or rule["start_sequence"] > 0) for rule in rules)
     return name if is_ordered else as_namespec(name)
 
 
-def expand(where: Server, name: str) -> list[str]:
+def expand(supervisord: Server, name: str) -> list[str]:
     """Return the namespec of each process that a name refers to.
 
     Raises:
@@ -38,7 +38,7 @@ def expand(where: Server, name: str) -> list[str]:
     namespec = as_namespec(name)
     if not namespec.endswith(":*"):
         return [namespec]
-    return [namespec_of(body) for body in server.ask(where, "get_process_info", namespec)]
+    return [namespec_of(body) for body in server.ask(supervisord, "get_process_info", namespec)]
 
 
 @contextmanager
@@ -49,10 +49,10 @@ def connected(
 
     The search runs here because it would stall the agent of a large cluster.
     """
-    where = server.find_server(conf)
+    supervisord = server.find_server(conf)
     try:
-        yield where
+        yield supervisord
     except CommandError as error:
         if error.fault == "BAD_NAME":
-            check_names(server.ask(where, "get_status"), programs=programs, hosts=hosts)
+            check_names(server.ask(supervisord, "get_status"), programs=programs, hosts=hosts)
         raise

@@ -1,1 +1,1 @@
-"""How results read on a terminal."""
+"""Terminal output of the commands: tables, event lines, prompts and signal handling."""

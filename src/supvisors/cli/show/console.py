@@ -14,7 +14,7 @@ GOOD: Final = "green"
 BUSY: Final = "yellow"
 BAD: Final = "bold red"
 QUIET: Final = "dim"
-#: Style of a state by its name; states that are on their way to another one are `BUSY`.
+#: The style of each state, by name. Transitional states are not listed and use `BUSY`.
 STYLES: Final = {
     **dict.fromkeys(("RUNNING", "OPERATION"), GOOD),
     **dict.fromkeys(("FATAL", "BACKOFF", "SILENT", "ISOLATED", "CONCILIATION"), BAD),
@@ -23,9 +23,10 @@ STYLES: Final = {
 
 
 class EventConsole(Console):
-    """Where lines go: coloured on a terminal, plain otherwise, never wrapped.
+    """A console that uses colour only on a terminal, and does not wrap lines.
 
-    No text steers the terminal, wherever it came from.
+    It replaces control characters in all text, so that untrusted text cannot inject escape
+    sequences.
     """
 
     def __init__(self) -> None:
@@ -38,5 +39,5 @@ class EventConsole(Console):
             yield Segment(text if control else printable_lines(text), style, control)
 
     def on_broken_pipe(self) -> None:
-        """Leave it to the command, which may end well then (rich would end with 1)."""
+        """Let the command handle a closed pipe. By default, Rich would exit with status 1."""
         raise BrokenPipeError

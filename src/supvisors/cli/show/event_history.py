@@ -1,6 +1,6 @@
-"""`supvisors events --since`: what happened, and with `--follow` what happens.
+"""`supvisors events --since`: prints stored events and, with `--follow`, then live ones.
 
-Invariants: oldest first; every loss is reported.
+Events are printed oldest first. Lost events are always reported.
 """
 
 from __future__ import annotations
@@ -9,26 +9,27 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from supvisors.cli.conf.event_port import tell
-from supvisors.cli.errors import CommandError
+from supvisors.cli.conf.event_port import print_notice
 from supvisors.cli.remote.reachability import EventPortProbe
 from supvisors.cli.show.missed import report_missed
-from supvisors.cli.show.streaming import entered, streaming
+from supvisors.cli.show.streaming import open_stream, streaming
 from supvisors.client import Curve, Event, EventStream, Gap, Missed, Status, connect
+from supvisors.client.errors import CommandError
 from supvisors.client.stream import StreamEvent
 
-#: Shows a status or an event.
+#: Prints a status or an event.
 Emit = Callable[[Status | Event], None]
 
 
 @dataclass(frozen=True, slots=True)
 class EventQuery:
-    """What to show, as `connect` takes it.
+    """The events to show. Most attributes are passed to `supvisors.client.connect`.
 
     Attributes:
-        curve: the keys, None in the clear.
-        follow: go on with what happens.
-        count, seconds: when to end, None for never.
+        curve: the CURVE keys, or None for an unencrypted connection.
+        follow: continue with live events after the stored ones.
+        count: exit after this many events; None means no limit.
+        seconds: exit after this time; None means no limit.
     """
 
     host: str
@@ -44,36 +45,36 @@ class EventQuery:
     seconds: float | None
 
 
-def show_past(wanted: EventQuery, emit: Emit) -> int:
+def show_history(query: EventQuery, emit: Emit) -> int:
     """Show the process events since a time, oldest first; return the exit status."""
-    hearing = EventPortProbe(wanted.host, wanted.port, wanted.curve)
+    probe = EventPortProbe(query.host, query.port, query.curve)
 
     async def show() -> None:
-        async with entered(_connected(wanted), hearing) as stream:
+        async with open_stream(_connected(query), probe) as stream:
             shown = 0
-            async for notification in _notifications(stream, follow=wanted.follow):
+            async for notification in _notifications(stream, follow=query.follow):
                 shown += _show(notification, emit)
-                if shown == wanted.count:
+                if shown == query.count:
                     return
 
     try:
-        return streaming(show, wanted.seconds, hearing)
+        return streaming(show, query.seconds, probe)
     except ValueError as error:
         raise CommandError(
-            f"cannot subscribe to {wanted.host}: {error}", "check --host and the keys"
+            f"cannot subscribe to {query.host}: {error}", "check --host and the keys"
         ) from error
 
 
-def _connected(wanted: EventQuery) -> EventStream:
+def _connected(query: EventQuery) -> EventStream:
     return connect(
-        wanted.host,
-        wanted.port,
-        headers=wanted.headers,
-        application=wanted.application,
-        process=wanted.process,
-        address=wanted.address,
-        since=wanted.since,
-        curve=wanted.curve,
+        query.host,
+        query.port,
+        headers=query.headers,
+        application=query.application,
+        process=query.process,
+        address=query.address,
+        since=query.since,
+        curve=query.curve,
     )
 
 
@@ -83,13 +84,14 @@ async def _notifications(stream: EventStream, *, follow: bool) -> AsyncIterator[
 
 
 def _show(notification: StreamEvent, emit: Emit) -> int:
+    """Print a notification, and return the number of events printed (0 or 1)."""
     match notification:
         case Gap(header, first, 0):
-            tell(
+            print_notice(
                 f"an unknown number of '{header}' messages were lost, starting with number {first}"
             )
         case Gap(header, first, last):
-            tell(f"'{header}' messages {first} to {last} were lost")
+            print_notice(f"'{header}' messages {first} to {last} were lost")
         case Missed():
             report_missed(notification)
         case Status() | Event():

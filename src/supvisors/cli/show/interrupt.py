@@ -1,7 +1,7 @@
-"""Ctrl-C, and whatever else asks a command to end.
+"""Turns Ctrl-C and other termination signals into a readable file descriptor.
 
-Invariants: such a signal raises nothing, so nothing is left half done. It is never lost, not just
-before a wait begins, and not while nobody takes the output.
+The signals raise no exception, so they cannot leave an operation half done. A signal takes effect
+even if it arrives just before a wait begins, or while a write to a full pipe is blocked.
 """
 
 from __future__ import annotations
@@ -15,82 +15,87 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-#: Output that nobody takes for so long after the signal is thrown away.
-OUTPUT_PATIENCE_S: Final = 1.0
-#: How often that is looked at, and a write that hangs is interrupted.
-LOOK_PERIOD_S: Final = 0.05
-#: Descriptors of standard output and standard error.
+#: After a signal, output is discarded once it has been blocked for this long.
+BLOCKED_OUTPUT_TIMEOUT_S: Final = 1.0
+#: How often the outputs are checked and a blocked write is interrupted.
+POLL_PERIOD_S: Final = 0.05
+#: The file descriptors of standard output and standard error.
 OUTPUTS: Final = (1, 2)
 
 
 class Interrupt:
-    """What is heard of the signals; readable, as a descriptor, from the first of them on."""
+    """A file descriptor that becomes readable at the first signal and stays readable."""
 
-    def __init__(self, heard: socket.socket) -> None:
-        self._heard = heard
+    def __init__(self, reader: socket.socket) -> None:
+        self._reader = reader
 
     def fileno(self) -> int:
-        return self._heard.fileno()
+        return self._reader.fileno()
 
     @property
-    def asked(self) -> bool:
-        """Whether the command was asked to end."""
+    def is_set(self) -> bool:
+        """Whether one of the signals has arrived."""
         return _ready(self.fileno(), select.POLLIN, 0)
 
 
 @contextmanager
 def interruptible(*numbers: signal.Signals) -> Iterator[Interrupt]:
-    """Let signals ask for an end instead of forcing it; only for the main thread.
+    """Catch signals and report them through an `Interrupt`. Call this only in the main thread.
 
-    They are heeded even if they were ignored, as a shell without job control leaves Ctrl-C to
-    what it runs in the background. Afterwards they are ignored: the command is at its end, and
-    a second Ctrl-C must not make that a bad one.
+    The signals are caught even if they were ignored before, because a shell without job control
+    starts background commands with SIGINT ignored. On exit from the block they are ignored, so that
+    a second Ctrl-C cannot change the exit status of a command that is already finishing.
     """
-    heard, told = socket.socketpair()
-    told.setblocking(False)
-    over = threading.Event()
-    # The interpreter's own handler, in C, writes there at once: unlike a flag or an exception
-    # it also ends a wait that begins between the signal and the next line of Python.
-    before = signal.set_wakeup_fd(told.fileno(), warn_on_full_buffer=False)
+    reader, writer = socket.socketpair()
+    writer.setblocking(False)
+    finished = threading.Event()
+    # The interpreter's C-level handler writes to the socket immediately. Unlike a flag or an
+    # exception, this also wakes a wait that begins after the signal but before the Python handler
+    # runs.
+    previous_fd = signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
     for number in numbers:
-        signal.signal(number, _note)
-    interrupt = Interrupt(heard)
-    freer = threading.Thread(
-        target=_free_output, args=(interrupt, over, numbers[0]), name="output", daemon=True
+        signal.signal(number, _empty_handler)
+    interrupt = Interrupt(reader)
+    unblocker = threading.Thread(
+        target=_unblock_output, args=(interrupt, finished, numbers[0]), name="output", daemon=True
     )
-    freer.start()
+    unblocker.start()
     try:
         yield interrupt
     finally:
         for number in numbers:
             signal.signal(number, signal.SIG_IGN)
-        signal.set_wakeup_fd(before)
-        over.set()
-        told.close()  # which is readable at the other end
-        freer.join()
-        heard.close()
+        signal.set_wakeup_fd(previous_fd)
+        finished.set()
+        writer.close()  # wakes the thread, because the other end becomes readable
+        unblocker.join()
+        reader.close()
 
 
-def _note(_number: int, _frame: object) -> None:
-    """Do nothing: that there is a handler is what makes the interpreter write."""
+def _empty_handler(_number: int, _frame: object) -> None:
+    """Do nothing. The interpreter writes to the wakeup descriptor only if a handler is set."""
 
 
-def _free_output(interrupt: Interrupt, over: threading.Event, number: signal.Signals) -> None:
-    """After the signal, free a main thread that waits in a write until somebody reads.
+def _unblock_output(
+    interrupt: Interrupt, finished: threading.Event, number: signal.Signals
+) -> None:
+    """After a signal, unblock the main thread if it is stuck writing to a full output.
 
-    The interpreter goes on with a write that a signal interrupted. So what its descriptor
-    stands for is changed first.
+    The interpreter retries a write that a signal has interrupted. The descriptor is therefore
+    redirected to /dev/null before the write is interrupted.
     """
     _ready(interrupt.fileno(), select.POLLIN, None)
-    freed = False
-    while not over.wait(LOOK_PERIOD_S):
+    is_redirected = False
+    while not finished.wait(POLL_PERIOD_S):
         for output in OUTPUTS:
-            if not _ready(output, select.POLLOUT, OUTPUT_PATIENCE_S):
-                nowhere = os.open(os.devnull, os.O_WRONLY)
-                os.dup2(nowhere, output)
-                os.close(nowhere)
-                freed = True
-        if freed:  # again and again, since a write may begin after the signal that is to end it
+            if not _ready(output, select.POLLOUT, BLOCKED_OUTPUT_TIMEOUT_S):
+                null_fd = os.open(os.devnull, os.O_WRONLY)
+                os.dup2(null_fd, output)
+                os.close(null_fd)
+                is_redirected = True
+        if (
+            is_redirected
+        ):  # Repeat the signal, because a write may begin just after the previous one.
             signal.pthread_kill(threading.main_thread().ident or 0, number)
 
 

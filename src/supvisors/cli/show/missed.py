@@ -1,7 +1,7 @@
-"""Process events that nobody will tell any more, in the words of `supvisors events`.
+"""Detects and reports the process events that `supvisors events` has lost.
 
-Invariants: a plain message says nothing of what came before it. So the same events are heard a
-second time, as dialect 2 numbers them: these are not shown.
+Plain event messages have no sequence numbers. The command therefore also subscribes to the same
+events in dialect 2, which numbers them. Those copies are used only to find gaps and are not shown.
 """
 
 from __future__ import annotations
@@ -9,33 +9,35 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from supvisors.cli.conf.event_port import tell
+from supvisors.cli.conf.event_port import print_notice
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import WireError
 from supvisors.wire.dialect2 import HeartbeatMessage, Live
 from supvisors.wire.dialect2_decode import decode
-from supvisors.wire.requests import BEAT, TOPICS
+from supvisors.wire.requests import HEARTBEAT_TOPIC, TOPICS
 from supvisors.wire.sync.outputs import Missed
 from supvisors.wire.sync.watermarks import HighWatermarks
 
 _PLAIN: Final = PROCESS_EVENT_HEADER.encode()
-_TOPICS: Final = (TOPICS[PROCESS_EVENT_HEADER], BEAT)
+_TOPICS: Final = (TOPICS[PROCESS_EVENT_HEADER], HEARTBEAT_TOPIC)
 
 
 def report_missed(missed: Missed) -> None:
-    """Say which process events are lost, on standard error."""
+    """Print on standard error which process events were lost."""
     if missed.first == missed.last:
-        tell(f"process event {missed.first} from {missed.address} was lost")
+        print_notice(f"process event {missed.first} from {missed.address} was lost")
     else:
-        tell(f"process events {missed.first} to {missed.last} from {missed.address} were lost")
+        print_notice(
+            f"process events {missed.first} to {missed.last} from {missed.address} were lost"
+        )
 
 
 class MissedEvents:
-    """Looks for holes in the numbers of the process events that a publisher tells.
+    """Finds gaps in the sequence numbers of the process events from a publisher.
 
     Args:
-        subscribe: adds a topic to the subscriptions of the socket.
-        is_wanted: whether something missed is to be said.
+        subscribe: subscribes the socket to a topic.
+        is_wanted: returns whether a gap passes the user's filter and should be reported.
     """
 
     def __init__(
@@ -43,36 +45,36 @@ class MissedEvents:
     ) -> None:
         self._subscribe = subscribe
         self._is_wanted = is_wanted
-        self._has_begun = False
+        self._is_subscribed = False
         self._watermarks = HighWatermarks()
 
-    def take(self, frames: Sequence[bytes]) -> bool:
-        """Look at a message; return whether it was one of those that are not shown.
+    def consume(self, frames: Sequence[bytes]) -> bool:
+        """Check a message for gaps; return True if it is a dialect 2 message, to be hidden.
 
-        These are asked for when the first process event comes.
+        The dialect 2 topics are subscribed to when the first plain process event arrives.
         """
         if frames[0] not in _TOPICS:
-            if frames[0] == _PLAIN and not self._has_begun:
-                self._has_begun = True
+            if frames[0] == _PLAIN and not self._is_subscribed:
+                self._is_subscribed = True
                 for topic in _TOPICS:
                     self._subscribe(topic)
             return False
         try:
             message = decode(frames)
         except WireError:
-            return True  # its plain twin is told to be malformed
+            return True  # the plain copy is already reported as malformed
         match message:
             case Live(meta=meta) if meta.id is not None:
-                self._reach(*meta.id, is_heard=True)
+                self._advance(*meta.id, is_received=True)
             case HeartbeatMessage(positions) if positions.sources:
-                # It comes behind all events that it knows of.
+                # A heartbeat is sent after all the events that it covers.
                 for address, (boot, last) in sorted(positions.sources.items()):
-                    self._reach(address, boot, last, is_heard=False)
+                    self._advance(address, boot, last, is_received=False)
         return True
 
-    def _reach(self, address: str, boot: str, number: int, *, is_heard: bool) -> None:
-        numbers = self._watermarks.missing((address, boot, number if is_heard else number + 1))
-        self._watermarks.take((address, boot, number))
+    def _advance(self, address: str, boot: str, number: int, *, is_received: bool) -> None:
+        numbers = self._watermarks.missing((address, boot, number if is_received else number + 1))
+        self._watermarks.advance((address, boot, number))
         if numbers is not None:
             missed = Missed(address, boot, *numbers)
             if self._is_wanted(missed):

@@ -1,8 +1,8 @@
-"""Standard output that cannot be written, or is not there; terminals that texts must not steer.
+"""Wraps the standard streams to report write errors and to filter control characters.
 
-Invariants: output that cannot be written is told on standard error with its cause, and is a
-failure; a reader that leaves is none (`until_reader_leaves`). Nothing but our own colours steers a
-terminal.
+A failed write to standard output becomes a `CommandError` that names the cause. A closed pipe is
+not a failure; see `suppress_broken_pipe`. The only escape sequences that reach a terminal are those
+that Rich adds for our styles.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import os
 import sys
 from typing import Any, Final
 
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from supvisors.shared.plain_text import printable_lines
 
 _STDOUT: Final = 1
@@ -20,7 +20,7 @@ _STDERR: Final = 2
 
 
 class _Output(io.FileIO):
-    """Standard output, whose errors say that they are its own."""
+    """Standard output. Write errors other than a closed pipe become a `CommandError`."""
 
     def write(self, data: Any, /) -> int:
         try:
@@ -28,28 +28,28 @@ class _Output(io.FileIO):
         except BrokenPipeError:
             raise
         except OSError as error:
-            # what is still buffered would fail again when the interpreter ends
+            # Otherwise, flushing the buffered data would fail again when the interpreter exits.
             os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT)
             problem = f"cannot write to standard output ({error.strerror})"
             raise CommandError(problem, "free some disk space, or redirect it elsewhere") from error
 
 
-class _Stream(io.TextIOWrapper):
-    """A standard stream, which shows a terminal signs in the place of control characters."""
+class _FilteredStream(io.TextIOWrapper):
+    """A standard stream that replaces control characters with visible symbols on a terminal."""
 
     def write(self, text: str, /) -> int:
         return super().write(printable_lines(text) if self.isatty() else text)
 
     @property
-    def rich_proxied_file(self) -> _Coloured:
-        """Where rich writes: it asks a stream for this name. `EventConsole` sees to its texts."""
-        return _Coloured(self)
+    def rich_proxied_file(self) -> _UnfilteredStream:
+        """The stream for Rich, which looks up this attribute. `EventConsole` filters its text."""
+        return _UnfilteredStream(self)
 
 
-class _Coloured:
-    """The same stream for texts that have been seen to, with colours around them."""
+class _UnfilteredStream:
+    """A view of a `_FilteredStream` that bypasses the filter, for already filtered, styled text."""
 
-    def __init__(self, stream: _Stream) -> None:
+    def __init__(self, stream: _FilteredStream) -> None:
         self._stream = stream
 
     def write(self, text: str) -> int:
@@ -60,13 +60,13 @@ class _Coloured:
 
 
 def prepare() -> None:
-    """Let what goes wrong with the standard streams be told, and nothing steer a terminal.
+    """Replace standard output and standard error with the wrappers. Call this first.
 
     Raises:
-        CommandError: standard output is closed; nothing was done yet.
+        CommandError: standard output is closed.
     """
     is_closed = sys.stdout is None
-    _fill_closed()
+    _reopen_closed_streams()
     if is_closed:
         raise CommandError("standard output is closed", "to discard the output, use '> /dev/null'")
     if isinstance(stderr := sys.stderr, io.TextIOWrapper):
@@ -75,11 +75,11 @@ def prepare() -> None:
         sys.stdout = _stream_like(stdout, _Output(_STDOUT, "w", closefd=False))
 
 
-def _stream_like(stream: io.TextIOWrapper, file: io.FileIO) -> _Stream:
-    return _Stream(
+def _stream_like(stream: io.TextIOWrapper, file: io.FileIO) -> _FilteredStream:
+    return _FilteredStream(
         io.BufferedWriter(file),
         encoding=stream.encoding,
-        errors="backslashreplace",  # a locale may lack a character
+        errors="backslashreplace",  # the locale may be unable to encode a character
         # With PYTHONUNBUFFERED, Python sets `write_through` instead of `line_buffering`, and
         # that alone would leave the text in the `BufferedWriter`.
         line_buffering=stream.line_buffering or stream.write_through,
@@ -87,8 +87,8 @@ def _stream_like(stream: io.TextIOWrapper, file: io.FileIO) -> _Stream:
     )
 
 
-def _fill_closed() -> None:
-    """Open the standard streams that are closed, so that nothing else gets their numbers."""
+def _reopen_closed_streams() -> None:
+    """Open /dev/null for each closed standard stream, so that no other file gets its descriptor."""
     while (descriptor := os.open(os.devnull, os.O_RDWR)) <= _STDERR:
         os.set_inheritable(descriptor, True)
     os.close(descriptor)

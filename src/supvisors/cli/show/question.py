@@ -1,4 +1,4 @@
-"""Asking the operator whether something is meant."""
+"""The confirmation prompt, and the options `--yes` and `--dry-run`."""
 
 from __future__ import annotations
 
@@ -7,20 +7,20 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 
 YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Only show what would change.")]
 
 
-def ask_user(what: str) -> None:
-    """Ask whether that is wanted.
+def ask_user(description: str) -> None:
+    """Print a description of an operation, and ask the user to confirm it.
 
     Raises:
-        CommandError: it is not.
-        typer.BadParameter: there is nobody to ask.
+        CommandError: the user declined.
+        typer.BadParameter: standard input is not a terminal.
     """
     if not sys.stdin.isatty():
         raise typer.BadParameter("cannot ask for confirmation without a terminal. Hint: pass --yes")
-    if not typer.confirm(f"{what} Continue?"):
+    if not typer.confirm(f"{description} Continue?"):
         raise CommandError("cancelled; nothing was changed")

@@ -1,6 +1,7 @@
-"""A part of a status: of some names, on some addresses, or what is not as it should be.
+"""Filters the result of `get_status` by name, by host or by failure.
 
-Invariants: the part has the same keys as the whole; a warning that names nobody is everybody's.
+The filtered status has the same keys as the full one. A warning that names no host or application
+applies to the whole cluster and passes every filter.
 """
 
 from __future__ import annotations
@@ -11,10 +12,10 @@ from typing import Any, Final
 from supvisors.cli.remote.names import (
     as_namespec,
     check_names,
-    concerns,
-    is_named,
+    is_mentioned,
+    matches_name,
     namespec_of,
-    plan_concerns,
+    plan_involves,
 )
 from supvisors.cli.show.tables import Body
 
@@ -22,63 +23,64 @@ _FAILED: Final = frozenset({"FATAL", "BACKOFF"})
 
 
 def select(
-    found: Body, names: Sequence[str], addresses: Collection[str], *, failed: bool
+    status: Body, names: Sequence[str], addresses: Collection[str], *, failed: bool
 ) -> dict[str, Any]:
-    """Return the part of a status that is asked for.
+    """Return the part of a status that matches the filters.
 
     Args:
-        found: as `supvisors.get_status` gives it.
-        names: of applications, processes or addresses; all, when there is none.
-        addresses: only what is there; everywhere, when there is none.
-        failed: only what is not as it should be.
+        status: the result of `supvisors.get_status`.
+        names: the applications, processes or hosts to keep. Empty means all.
+        addresses: keep only these hosts and what runs on them. Empty means all.
+        failed: keep only the entries that have failed or have a warning.
 
     Raises:
-        CommandError: something has a name that nobody knows.
+        CommandError: a name is unknown.
     """
-    check_names(found, either=names, hosts=addresses)
-    part = dict(found)
+    check_names(status, either=names, hosts=addresses)
+    part = dict(status)
     if names:
-        _keep(
+        _filter(
             part,
             lambda name: name in names,
             lambda name: f"{name}:*" in map(as_namespec, names),
-            lambda name, places: any(concerns(each, name) or each in places for each in names),
+            lambda name, hosts: any(matches_name(each, name) or each in hosts for each in names),
         )
-        part["plans"] = [p for p in part["plans"] if any(plan_concerns(n, p) for n in names)]
+        part["plans"] = [p for p in part["plans"] if any(plan_involves(n, p) for n in names)]
     if addresses:
-        there = {namespec_of(p) for p in part["processes"] if set(addresses) & {*p["addresses"]}}
-        groups = {name.partition(":")[0] for name in there}
-        _keep(part, addresses.__contains__, groups.__contains__, lambda name, _: name in there)
+        on_hosts = {namespec_of(p) for p in part["processes"] if set(addresses) & {*p["addresses"]}}
+        groups = {name.partition(":")[0] for name in on_hosts}
+        _filter(part, addresses.__contains__, groups.__contains__, lambda name, _: name in on_hosts)
     if names or addresses:
-        part["warnings"] = _warnings(found, {*names, *addresses})
+        part["warnings"] = _warnings(status, {*names, *addresses})
     if failed:
-        _keep_failed(part)
+        _filter_failed(part)
     kept = set(map(namespec_of, part["processes"]))
-    part["copies"] = {name: each for name, each in found["copies"].items() if name in kept}
+    part["copies"] = {name: each for name, each in status["copies"].items() if name in kept}
     return part
 
 
-def _keep(
+def _filter(
     part: dict[str, Any],
     address: Callable[[str], bool],
     application: Callable[[str], bool],
     process: Callable[[str, Collection[str]], bool],
 ) -> None:
-    """Keep the bodies of which these say so."""
+    """Remove the hosts, applications and processes for which the predicate is false."""
     part["addresses"] = [b for b in part["addresses"] if address(b["address_name"])]
     part["applications"] = [b for b in part["applications"] if application(b["application_name"])]
     part["processes"] = [b for b in part["processes"] if process(namespec_of(b), b["addresses"])]
 
 
-def _keep_failed(part: dict[str, Any]) -> None:
-    """Keep what has failed, or has a warning."""
-    # a warning of a process begins with its name, and says of an address only where that was
+def _filter_failed(part: dict[str, Any]) -> None:
+    """Remove the entries that have neither failed nor a warning, and all plans."""
+    # A warning about a process starts with its namespec. A host that it mentions is only the
+    # location of the problem, so the warning does not apply to that host.
     warned = {warning.partition(" ")[0] for warning in part["warnings"]}
     others = [warning for warning in part["warnings"] if ":" not in warning.partition(" ")[0]]
     part["addresses"] = [
         body
         for body in part["addresses"]
-        if body["statename"] != "RUNNING" or is_named(body["address_name"], others)
+        if body["statename"] != "RUNNING" or is_mentioned(body["address_name"], others)
     ]
     part["applications"] = [
         body for body in part["applications"] if body["major_failure"] or body["minor_failure"]
@@ -91,14 +93,14 @@ def _keep_failed(part: dict[str, Any]) -> None:
     part["plans"] = []
 
 
-def _warnings(found: Body, wanted: Iterable[str]) -> list[str]:
-    """Return the warnings that name one of those, or nobody."""
-    everybody = [body["address_name"] for body in found["addresses"]]
-    everybody += [body["application_name"] for body in found["applications"]]
-    subjects = [as_namespec(name).removesuffix(":*") for name in wanted]
+def _warnings(status: Body, selected: Iterable[str]) -> list[str]:
+    """Return the warnings that mention a selected name, or no host or application at all."""
+    all_names = [body["address_name"] for body in status["addresses"]]
+    all_names += [body["application_name"] for body in status["applications"]]
+    subjects = [as_namespec(name).removesuffix(":*") for name in selected]
     return [
         warning
-        for warning in found["warnings"]
-        if any(is_named(name, [warning]) for name in subjects)
-        or not any(is_named(name, [warning]) for name in everybody)
+        for warning in status["warnings"]
+        if any(is_mentioned(name, [warning]) for name in subjects)
+        or not any(is_mentioned(name, [warning]) for name in all_names)
     ]

@@ -1,4 +1,4 @@
-"""How an event reads on a terminal."""
+"""Formats an event as one line of text."""
 
 from __future__ import annotations
 
@@ -28,32 +28,31 @@ _STATE_WIDTH: Final = len("ISOLATED")
 
 
 def clock_text() -> str:
-    """Return the time of now by the clock and the time zone of this host, which it names."""
+    """Return the current local time with its UTC offset, such as `14:05:09+01:00`."""
     return datetime.now().astimezone().timetz().isoformat("seconds")
 
 
-def show(console: Console, frames: Sequence[bytes]) -> Body | None:
-    """Print the line of a message and return its body; None, and what is wrong, of a bad one."""
+def show(console: Console, frames: Sequence[bytes]) -> None:
+    """Print a message as one line, or print the error if the message is malformed."""
     try:
         body = decode(frames)
     except WireError as error:
         console.print(Text(printable(f"malformed message: {error}"), BAD))
-        return None
-    console.print(line(body, clock_text()))
-    return body
+    else:
+        console.print(line(body, clock_text()))
 
 
 def line(body: Body, clock: str) -> Text:
-    """Return the line of a body that arrived at `clock`: time, header, subject, state, rest."""
+    """Format an event in columns: the time `clock`, header, subject, state and details."""
     subject = _subject(body)
-    rest = _rest(body)
-    style = BAD if _is_bad(body) else STYLES.get(body.state.name, BUSY)
+    details = _details(body)
+    style = BAD if _is_failure(body) else STYLES.get(body.state.name, BUSY)
     return Text.assemble(
         (f"{clock}  ", QUIET),
         f"{header_of(body):{_HEADER_WIDTH}}  ",
         f"{printable(subject):{_SUBJECT_WIDTH}}  ",
-        (f"{body.state.name:{_STATE_WIDTH if rest else 0}}", style),
-        f"  {printable(rest)}" if rest else "",
+        (f"{body.state.name:{_STATE_WIDTH if details else 0}}", style),
+        f"  {printable(details)}" if details else "",
     )
 
 
@@ -71,7 +70,7 @@ def _subject(body: Body) -> str:
             return namespec(body.group, body.name)
 
 
-def _rest(body: Body) -> str:
+def _details(body: Body) -> str:
     match body:
         case SupvisorsStatus():
             return ""
@@ -81,15 +80,15 @@ def _rest(body: Body) -> str:
             failures = (("major", body.major_failure), ("minor", body.minor_failure))
             return ", ".join(f"{name} failure" for name, happened in failures if happened)
         case ProcessStatus():
-            places = f"on {', '.join(body.addresses)}" if body.addresses else ""
-            return ", ".join(filter(None, (places, "" if body.expected_exit else "unexpected")))
+            hosts = f"on {', '.join(body.addresses)}" if body.addresses else ""
+            return ", ".join(filter(None, (hosts, "" if body.expected_exit else "unexpected")))
         case ProcessEvent():
             pid = f"pid {body.pid}" if body.pid else ""
             unexpected = "" if body.expected else "unexpected"
             return ", ".join(filter(None, (f"on {body.address}", pid, unexpected)))
 
 
-def _is_bad(body: Body) -> bool:
+def _is_failure(body: Body) -> bool:
     match body:
         case ApplicationStatus():
             return body.major_failure

@@ -1,6 +1,6 @@
-"""Commands that follow a synchronised stream of events.
+"""Options and the main loop for commands that follow a synchronised event stream.
 
-Invariants: Ctrl-C, SIGTERM, the end of a time and a reader that leaves are good ends.
+Ctrl-C, SIGTERM, the `--seconds` limit and a closed output pipe are normal ways to exit.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.cli.errors import SUCCESS, until_reader_leaves
+from supvisors.cli.errors import SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
 from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.client import EventStream
 
 _UNITS: Final = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days"}
-_AGO: Final = re.compile(r"(\d{1,9})([smhd])")
+_DURATION: Final = re.compile(r"(\d{1,9})([smhd])")
 
 SinceOption = Annotated[
     str | None,
@@ -52,16 +52,16 @@ AddressOption = Annotated[
 
 
 def as_duration(text: str) -> timedelta | None:
-    """Return the duration that a text such as `30m` means, or None if it is none."""
-    match = _AGO.fullmatch(text)
+    """Parse a duration such as `30m`; return None if the text is not a duration."""
+    match = _DURATION.fullmatch(text)
     return timedelta(**{_UNITS[match[2]]: int(match[1])}) if match else None
 
 
 def as_since(text: str) -> datetime | timedelta:
-    """The time that an option means.
+    """Parse the value of `--since`: a duration or an ISO 8601 date.
 
     Raises:
-        typer.BadParameter: it is no time.
+        typer.BadParameter: the text is neither.
     """
     if (duration := as_duration(text)) is not None:
         return duration
@@ -76,45 +76,45 @@ def as_since(text: str) -> datetime | timedelta:
 def streaming(
     work: Callable[[], Awaitable[None]],
     seconds: float | None,
-    hearing: EventPortProbe | None = None,
+    probe: EventPortProbe | None = None,
 ) -> int:
-    """Run until it ends by itself or is asked to; return the exit status.
+    """Run a coroutine until it returns, times out or is interrupted; return the exit status.
 
     Args:
-        seconds: for how long at the most, None for ever.
-        hearing: the probe of the event port, if the command listens to one.
+        seconds: the time limit, or None for no limit.
+        probe: the probe of the event port, if the command connects to one.
     """
-    was_asked = True  # as by a reader that leaves
-    with interruptible(signal.SIGINT, signal.SIGTERM) as interrupt, until_reader_leaves():
-        was_asked = asyncio.run(_until(work, interrupt, seconds))
-    return SUCCESS if hearing is None else hearing.status(was_asked_to_end=was_asked)
+    was_interrupted = True  # stays true if the output pipe is closed
+    with interruptible(signal.SIGINT, signal.SIGTERM) as interrupt, suppress_broken_pipe():
+        was_interrupted = asyncio.run(_run_interruptibly(work, interrupt, seconds))
+    return SUCCESS if probe is None else probe.status(was_interrupted=was_interrupted)
 
 
 @contextlib.asynccontextmanager
-async def entered(stream: EventStream, hearing: EventPortProbe) -> AsyncIterator[EventStream]:
-    """Enter a stream, and tell why when nobody is heard for a while."""
-    hint = asyncio.get_running_loop().call_later(HINT_DELAY_S, hearing.look)
+async def open_stream(stream: EventStream, probe: EventPortProbe) -> AsyncIterator[EventStream]:
+    """Enter a stream. If connecting takes longer than `HINT_DELAY_S`, print the reason."""
+    hint = asyncio.get_running_loop().call_later(HINT_DELAY_S, probe.diagnose)
     try:
         async with stream:
-            hearing.is_there = True
+            probe.is_reachable = True
             hint.cancel()
             yield stream
     finally:
         hint.cancel()
 
 
-async def _until(
+async def _run_interruptibly(
     work: Callable[[], Awaitable[None]], interrupt: Interrupt, seconds: float | None
 ) -> bool:
-    """Return whether it was asked to end, and did so neither by itself nor after its time."""
+    """Run `work`, and return whether a signal or a closed output pipe interrupted it."""
     loop = asyncio.get_running_loop()
     task = asyncio.ensure_future(work())
-    ends = [interrupt.fileno()]
+    stop_descriptors = [interrupt.fileno()]
     stdout = sys.stdout.fileno()
     kind = os.fstat(stdout).st_mode
     if stat.S_ISFIFO(kind) or stat.S_ISSOCK(kind):
-        ends.append(stdout)  # its reader may leave while all is quiet
-    for descriptor in ends:
+        stop_descriptors.append(stdout)  # detect a closed pipe even when nothing is written
+    for descriptor in stop_descriptors:
         loop.add_reader(descriptor, task.cancel)
     try:
         async with asyncio.timeout(seconds):
@@ -126,5 +126,5 @@ async def _until(
     else:
         return False
     finally:
-        for descriptor in ends:
+        for descriptor in stop_descriptors:
             loop.remove_reader(descriptor)

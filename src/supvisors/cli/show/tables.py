@@ -1,7 +1,7 @@
-"""How tables read on a terminal and in a file.
+"""Prints tables, and formats the states and dates in them.
 
-Invariants: nothing is cut, and nothing is folded when the output is no terminal; a name does not
-steer the terminal, since every cell that is a text goes through `printable`.
+Cells are never truncated, and they are wrapped only on a terminal. Every plain string cell passes
+through `printable`, so a name cannot inject escape sequences.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from rich.text import Text
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES, EventConsole
 from supvisors.shared.plain_text import printable
 
-#: Width of an output that is no terminal: nothing is folded there.
+#: The width used if the output is not a terminal, so that nothing is wrapped.
 UNBOUNDED_WIDTH: Final = 10_000
 MS_PER_S: Final = 1000
-#: Blanks between two columns.
+#: The number of spaces between two columns.
 _GAP: Final = 2
-#: Columns of numbers.
-_RIGHT: Final = frozenset(
+#: The titles of the numeric columns, which are right-aligned.
+_RIGHT_ALIGNED: Final = frozenset(
     {"LOADING", "PID", "UPTIME", "RESTARTS", "START", "STOP", "CPU", "MEMORY", "CHILDREN"}
 )
 
@@ -31,7 +31,7 @@ Body = Mapping[str, Any]
 
 
 def open_console() -> Console:
-    """Return where tables go: standard output."""
+    """Return a console for printing tables on standard output."""
     console = EventConsole()
     if not console.is_terminal:
         console.width = UNBOUNDED_WIDTH
@@ -45,11 +45,11 @@ def print_table(
     *,
     is_first: bool = False,
 ) -> None:
-    """Print a table after an empty line; nothing when it has no row.
+    """Print an empty line and a table. Print nothing if there are no rows.
 
     Args:
-        rows: none has more cells than there are titles.
-        is_first: nothing stands before it, so it has no empty line.
+        rows: a row may have fewer cells than there are titles, but not more.
+        is_first: omit the empty line, because the table is the first output.
     """
     head = [Text(title, QUIET) for title in titles]
     body = [[Text(printable(c)) if isinstance(c, str) else c for c in row] for row in rows]
@@ -63,12 +63,15 @@ def print_table(
     if is_flat and sum(widths) + _GAP * (len(widths) - 1) <= console.width:
         console.print(Segments(_aligned(console, lines, widths)))
     else:
-        console.print(_folded(head, body), soft_wrap=False)
+        console.print(_wrapped(head, body), soft_wrap=False)
 
 
 def _aligned(console: Console, lines: list[list[Text]], widths: list[int]) -> Iterator[Segment]:
-    """Yield a table that fits. Rich's own takes seven times as long, 9 s for 30,000 rows."""
-    are_right = [title.plain in _RIGHT for title in lines[0]]
+    """Render a table that needs no wrapping.
+
+    Rich's `Table` is seven times slower: it takes 9 s for 30,000 rows.
+    """
+    are_right = [title.plain in _RIGHT_ALIGNED for title in lines[0]]
     for line in lines:
         blanks = 0
         for cell, width, is_right in zip(line, widths, are_right, strict=True):
@@ -85,12 +88,12 @@ def _aligned(console: Console, lines: list[list[Text]], widths: list[int]) -> It
         yield Segment.line()
 
 
-def _folded(head: list[Text], body: list[list[Text]]) -> RenderableType:
-    from rich.table import Table  # most tables fit, and need not wait for this import
+def _wrapped(head: list[Text], body: list[list[Text]]) -> RenderableType:
+    from rich.table import Table  # imported late, because most tables need no wrapping
 
     table = Table(box=None, pad_edge=False, header_style=QUIET, padding=(0, _GAP, 0, 0))
     for title in head:
-        justify: Any = "right" if title.plain in _RIGHT else "left"
+        justify: Any = "right" if title.plain in _RIGHT_ALIGNED else "left"
         table.add_column(title, overflow="fold", justify=justify)
     for row in body:
         table.add_row(*row)
@@ -98,15 +101,15 @@ def _folded(head: list[Text], body: list[list[Text]]) -> RenderableType:
 
 
 def state_text(body: Body, is_bad: bool = False) -> Text:
-    """Return the name of the state of a body, coloured."""
+    """Return the `statename` of a status in its colour, or in red if `is_bad` is set."""
     name = body["statename"]
     return Text(name, BAD if is_bad else STYLES.get(name, BUSY))
 
 
 def date_text(date_ms: int) -> str:
-    """Return a date in POSIX ms by the time zone of this host, which it names; '' for none.
+    """Format POSIX milliseconds as local time with its UTC offset; return '' for 0.
 
-    It is ISO 8601, so that `--since` takes it.
+    The format is ISO 8601, so the result is a valid value for `--since`.
     """
     if not date_ms:
         return ""

@@ -1,4 +1,5 @@
-"""`supvisors top`: the whole site on the screen of a terminal.
+"""`supvisors top`: a full-screen terminal view of the cluster.
 
-Invariants: old news is never shown as fresh; no update changes selection, filter or scroll.
+Stale data is always marked as stale. Updates from the cluster never change the selection, the
+filter or the scroll position.
 """

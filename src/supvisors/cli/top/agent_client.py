@@ -1,6 +1,7 @@
-"""Questions and orders to the agent of this host, through its supervisord.
+"""Sends the queries and commands of `top` to the local agent, through its supervisord.
 
-Invariants: an order goes out only after the agent has said that it publishes the stream shown.
+Events come from a separate connection, which could lead to a different agent. A command is
+therefore sent only after the agent has confirmed that it publishes the displayed event stream.
 """
 
 from __future__ import annotations
@@ -12,72 +13,77 @@ from concurrent.futures import Future
 from typing import Any, Final
 
 from supvisors.api.results import HistoryEntryBody, SummaryBody
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import is_process
-from supvisors.cli.remote.server import WAIT_TIMEOUT_S, Server, ask
+from supvisors.cli.remote.server import ask
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import STALE_S, PortReader, now_s
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import WAIT_TIMEOUT_S, Server
 
-#: The pause between two questions grows with their cost, within these bounds.
+#: The pause between two polls is the duration of a poll divided by `TIME_SHARE`, within these
+#: bounds. This limits the share of the agent's time that `top` uses.
 PAUSE_MIN_S: Final = 1.0
 PAUSE_MAX_S: Final = 5.0
 TIME_SHARE: Final = 0.05
+#: How much history the first poll requests.
 HISTORY_S: Final = 8 * 3600
-#: Two questions for the history overlap by more than a call can take.
+#: Consecutive history requests overlap by more than the duration of a call, so no entry is missed.
 OVERLAP_S: Final = 30
-OTHER_AGENT: Final = (
+_WRONG_AGENT: Final = (
     "-c and --port refer to different agents. Hint: use the values of the same host"
 )
-_ON_HOST: Final = {
+_HOST_METHODS: Final = {
     "start": "start_on_host",
     "stop": "stop_on_host",
     "restart": "restart_on_host",
     "move": "move_process",
     "keep": "keep_copy",
 }
-_NOT_YET: Final = "the agent has not responded yet"
-_NO_BOARD: Final = SummaryBody(
+_NO_RESPONSE_YET: Final = "the agent has not responded yet"
+_EMPTY_SUMMARY: Final = SummaryBody(
     address="", stream="", rules="", master="", quorum=False,
     plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[],
 )  # fmt: skip
 
 
 def pause_after(began_s: float) -> float:
-    """Return how long to wait after a question that began then, in s."""
+    """Return the pause in seconds after a poll that started at `began_s`."""
     return min(PAUSE_MAX_S, max(PAUSE_MIN_S, (now_s() - began_s) / TIME_SHARE))
 
 
 class AgentClient:
-    """Keeps the board and the history up to date, and gives orders.
+    """Polls the cluster summary and the history in a thread, and sends commands.
 
     Args:
-        server: the supervisord, or why there is none.
+        server: the supervisord, or a message that explains why it is unavailable.
 
     Attributes:
-        board: the last one; its `address` is '' before the first.
-        history: batches of entries, which may overlap.
+        summary: the latest cluster summary. Its `address` is '' until the first one arrives.
+        history: batches of history entries, which may overlap.
     """
 
     def __init__(self, server: Server | str, reader: PortReader, *, is_read_only: bool) -> None:
         self._server = server
         self._reader = reader
         self._is_read_only = is_read_only
-        self.board = _NO_BOARD
+        self.summary = _EMPTY_SUMMARY
         self.history: queue.SimpleQueue[list[HistoryEntryBody]] = queue.SimpleQueue()
         self._problem = server if isinstance(server, str) else ""
-        self._due_s = math.inf
-        self._history_s = now_s() - HISTORY_S
+        self._stale_at_s = math.inf
+        self._history_polled_s = now_s() - HISTORY_S
         self._poller = Poller(self._poll)
 
     @property
     def problem(self) -> str:
-        """Why the board is not up to date, '' when it is."""
-        is_current = self.board["stream"] and self.board["stream"] == self._reader.stream
-        return self._problem or ("" if is_current and now_s() < self._due_s else _NOT_YET)
+        """The reason why the summary is out of date, or '' if it is current."""
+        is_current = self.summary["stream"] and self.summary["stream"] == self._reader.stream
+        return self._problem or (
+            "" if is_current and now_s() < self._stale_at_s else _NO_RESPONSE_YET
+        )
 
     @property
-    def refusal(self) -> str:
-        """Why no order is taken, '' when one is."""
+    def unavailable_reason(self) -> str:
+        """The reason why commands cannot be sent, or '' if they can."""
         if self._is_read_only:
             return "--watch is read-only"
         if isinstance(self._server, str):
@@ -85,24 +91,27 @@ class AgentClient:
         return "disconnected from the agent" if self._reader.is_cut else ""
 
     def ask(self, method: str, *params: object) -> Any:
-        """Return the answer of the agent that is shown. It blocks.
+        """Call a method of the displayed agent and return the result. This call blocks.
 
         Raises:
-            CommandError: there is none.
+            CommandError: the agent is unavailable or is a different one, or the call failed.
         """
-        if isinstance(self._server, str) or self.board["stream"] != self._reader.stream:
-            raise CommandError(self.problem or _NOT_YET)
+        if isinstance(self._server, str) or self.summary["stream"] != self._reader.stream:
+            raise CommandError(self.problem or _NO_RESPONSE_YET)
         return ask(self._server, method, *params)
 
-    def order(self, verb: str, name: str, host: str = "") -> Future[str]:
-        """Send a command, for one host if named. The result is what went wrong, '' for nothing."""
+    def send_command(self, action: str, name: str, host: str = "") -> Future[str]:
+        """Send a command in a thread, restricted to `host` if one is given.
+
+        The future's result is the error message or the warnings, or '' if there are none.
+        """
         outcome: Future[str] = Future()
-        if refusal := self.refusal:
-            outcome.set_result(f"not sent: {refusal}")
+        if unavailable_reason := self.unavailable_reason:
+            outcome.set_result(f"not sent: {unavailable_reason}")
             return outcome
         stream = self._reader.stream
         threading.Thread(
-            target=lambda: outcome.set_result(self._carry_out(verb, name, host, stream)),
+            target=lambda: outcome.set_result(self._execute(action, name, host, stream)),
             daemon=True,
         ).start()
         return outcome
@@ -110,18 +119,22 @@ class AgentClient:
     def close(self) -> None:
         self._poller.close()
 
-    def _carry_out(self, verb: str, name: str, host: str, stream: str) -> str:
+    def _execute(self, action: str, name: str, host: str, stream: str) -> str:
         assert isinstance(self._server, Server)
         try:
-            _board_of(self._server, stream)
+            _fetch_summary(self._server, stream)
         except CommandError as error:
             return f"not sent: {error}"
-        kind, arguments = ("process", [""]) if is_process(name) else ("application", [])
-        params = [name] if verb == "stop" else ["", name, *arguments]
-        method = f"{verb}_{kind}"
+        # The empty strings select the default strategy and pass no extra arguments.
         if host:
-            method = _ON_HOST[verb]
-            params = [name, host, ""] if verb in ("start", "restart") else [name, host]
+            method = _HOST_METHODS[action]
+            params = [name, host, ""] if action in ("start", "restart") else [name, host]
+        elif is_process(name):
+            method = f"{action}_process"
+            params = [name] if action == "stop" else ["", name, ""]
+        else:
+            method = f"{action}_application"
+            params = [name] if action == "stop" else ["", name]
         warnings: list[str] = []
         try:
             ask(self._server, method, *params, True, timeout_s=WAIT_TIMEOUT_S, warn=warnings.append)
@@ -135,21 +148,21 @@ class AgentClient:
         if isinstance(self._server, str) or not stream:
             return PAUSE_MIN_S / 5
         try:
-            self.board = _board_of(self._server, stream)
-            seconds = math.ceil(began_s - self._history_s) + OVERLAP_S
+            self.summary = _fetch_summary(self._server, stream)
+            seconds = math.ceil(began_s - self._history_polled_s) + OVERLAP_S
             self.history.put(ask(self._server, "get_history", seconds))
         except CommandError as error:
             self._problem = str(error)
             return PAUSE_MIN_S
         pause_s = pause_after(began_s)
         self._problem = ""
-        self._history_s = began_s
-        self._due_s = now_s() + pause_s + STALE_S
+        self._history_polled_s = began_s
+        self._stale_at_s = now_s() + pause_s + STALE_S
         return pause_s
 
 
-def _board_of(server: Server, stream: str) -> SummaryBody:
-    board: SummaryBody = ask(server, "get_board")
-    if board["stream"] != stream:
-        raise CommandError(OTHER_AGENT)
-    return board
+def _fetch_summary(server: Server, stream: str) -> SummaryBody:
+    summary: SummaryBody = ask(server, "get_board")
+    if summary["stream"] != stream:
+        raise CommandError(_WRONG_AGENT)
+    return summary

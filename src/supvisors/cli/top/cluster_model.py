@@ -1,6 +1,6 @@
-"""All that is known of the site, with the indexes that keep a frame cheap.
+"""The cluster state that `top` displays, with indexes that make drawing a frame fast.
 
-Invariants: the change of one process causes no walk over all of them.
+The indexes are updated incrementally, so a change of one process never scans all processes.
 """
 
 from __future__ import annotations
@@ -19,23 +19,27 @@ from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification
 
 
 class SortedProcesses:
-    """Order and counts of the processes.
+    """The sort order, search texts and counts of the processes.
 
     Attributes:
-        names, groups: of processes and of their applications, in natural order.
-        words: by namespec, the text that a filter searches.
-        on_host, in_group, running_in_group: numbers of processes.
+        names: the namespecs, in natural order.
+        groups: the application names, in natural order.
+        search_text: by namespec, the text that a filter searches.
+        failed: the namespecs of the processes that have failed.
+        on_host: the number of processes on each host.
+        in_group: the number of processes in each application.
+        running_in_group: the number of RUNNING processes in each application.
     """
 
     def __init__(self, cluster: Cluster) -> None:
         self._statuses = dict(cluster.processes)
-        self.words: dict[str, str] = {}
+        self.search_text: dict[str, str] = {}
         self.failed: set[str] = set()
         self.on_host: Counter[str] = Counter()
         self.in_group: Counter[str] = Counter()
         self.running_in_group: Counter[str] = Counter()
         for name, status in self._statuses.items():
-            self._enter(name, status)
+            self._add_to_indexes(name, status)
         self.names = sorted(self._statuses, key=natural_key)
         self.groups = sorted(self.in_group, key=natural_key)
 
@@ -44,28 +48,28 @@ class SortedProcesses:
         if status.application_name not in self.in_group:
             insort(self.groups, status.application_name, key=natural_key)
         if name in self._statuses:
-            self._leave(name, self._statuses[name])
+            self._remove_from_indexes(name, self._statuses[name])
         else:
             insort(self.names, name, key=natural_key)
         self._statuses[name] = status
-        self._enter(name, status)
+        self._add_to_indexes(name, status)
 
     def remove(self, name: str) -> None:
         status = self._statuses.pop(name)
-        self._leave(name, status)
-        del self.words[name]
+        self._remove_from_indexes(name, status)
+        del self.search_text[name]
         del self.names[bisect_left(self.names, natural_key(name), key=natural_key)]
         if not self.in_group[group := status.application_name]:
             del self.in_group[group], self.running_in_group[group]
             self.groups.remove(group)
 
-    def _enter(self, name: str, status: ProcessStatus) -> None:
-        self.words[name] = " ".join((name, status.state.name, *status.addresses)).casefold()
+    def _add_to_indexes(self, name: str, status: ProcessStatus) -> None:
+        self.search_text[name] = " ".join((name, status.state.name, *status.addresses)).casefold()
         if has_failed(status.state, status.expected_exit):
             self.failed.add(name)
         self._count(status, 1)
 
-    def _leave(self, name: str, status: ProcessStatus) -> None:
+    def _remove_from_indexes(self, name: str, status: ProcessStatus) -> None:
         self.failed.discard(name)
         self._count(status, -1)
 
@@ -78,14 +82,14 @@ class SortedProcesses:
 
 
 class ClusterModel:
-    """The site at one instant, which only `update` moves on.
+    """A snapshot of the cluster that changes only when `update` is called.
 
     Attributes:
-        notice: the last gap or restart of the agent, until it is dismissed.
-        summary_problem: why the board is old or missing, '' when it is fresh.
-        silent: the hosts that tell nothing.
-        warnings: by their first word, which is the name of what they are about.
-        wanted: by kind and name, the intents of operators.
+        notice: the latest message about lost events or an agent restart, until it is dismissed.
+        summary_problem: why the cluster summary is stale or missing, or '' if it is current.
+        down_hosts: the names of the hosts that are not RUNNING.
+        warnings: the warnings by their first word, which is the name of their subject.
+        intents: the operators' intents, by kind and name.
     """
 
     def __init__(self, reader: PortReader, agent: AgentClient) -> None:
@@ -97,6 +101,13 @@ class ClusterModel:
         self.notice = ""
         self._stream = ""
         self._malformed_count = 0
+        self.cluster = reader.cluster
+        self.freshness = ""
+        self.summary = agent.summary
+        self.summary_problem = ""
+        self.down_hosts: set[str] = set()
+        self.warnings: dict[str, str] = {}
+        self.intents: dict[tuple[str, str], str] = {}
         self.update()
 
     @property
@@ -104,49 +115,50 @@ class ClusterModel:
         return self.freshness == LIVE
 
     def update(self) -> None:
-        """Take all news."""
-        news = self.reader.read()
+        """Apply the events, history entries and summary received since the previous call."""
+        notifications = self.reader.read()
         self.cluster = self.reader.cluster
-        for notification, following in zip_longest(news, news[1:]):
-            self._take(notification, following)
-        self._look_at_stream()
+        for notification, following in zip_longest(notifications, notifications[1:]):
+            self._apply(notification, following)
+        self._check_stream()
         while not self.agent.history.empty():
             self.timeline.add_history(self.agent.history.get())
-        self.freshness: str = self.reader.freshness()
-        self.summary_problem, self.board = self.agent.problem, self.agent.board
+        self.freshness = self.reader.freshness()
+        self.summary_problem = self.agent.problem
+        self.summary = self.agent.summary
         hosts = self.cluster.addresses.values()
-        self.silent = {h.address_name for h in hosts if h.state is not AddressState.RUNNING}
-        self.warnings = {text.partition(" ")[0]: text for text in self.board["warnings"]}
-        self.wanted = {(i["kind"], i["name"]): i["wanted"] for i in self.board["intents"]}
+        self.down_hosts = {h.address_name for h in hosts if h.state is not AddressState.RUNNING}
+        self.warnings = {text.partition(" ")[0]: text for text in self.summary["warnings"]}
+        self.intents = {(i["kind"], i["name"]): i["wanted"] for i in self.summary["intents"]}
 
     def dismiss_notice(self) -> None:
         self.notice = ""
 
-    def _take(self, notification: Notification, following: Notification | None) -> None:
+    def _apply(self, notification: Notification, following: Notification | None) -> None:
         match notification:
             case Status(body=ProcessStatus() as status):
                 self.index.put(status)
             case Event():
                 self.timeline.add_event(notification)
-            case Vanished(group, name) if namespec(group, name) in self.index.words:
+            case Vanished(group, name) if namespec(group, name) in self.index.search_text:
                 self.index.remove(namespec(group, name))
             case Joined():
                 self.index = SortedProcesses(self.cluster)
                 self.has_joined = True
             case Gap() | Missed():
-                # a gap in the journal's past has the date of the event that shows it
+                # A gap in replayed events gets the timestamp of the event that follows it.
                 date_ms = following.t if isinstance(following, Event) else None
-                self._say(gap_text(notification), date_ms)
+                self._add_notice(gap_text(notification), date_ms)
 
-    def _look_at_stream(self) -> None:
+    def _check_stream(self) -> None:
         if self.reader.stream not in ("", self._stream):
             if self._stream:
-                self._say("the agent was restarted; the cluster state was reloaded")
+                self._add_notice("the agent was restarted; the cluster state was reloaded")
             self._stream = self.reader.stream
         if self.reader.malformed_count != self._malformed_count:
             self._malformed_count = self.reader.malformed_count
-            self._say(f"invalid messages ignored: {self._malformed_count:,}")
+            self._add_notice(f"invalid messages ignored: {self._malformed_count:,}")
 
-    def _say(self, text: str, date_ms: int | None = None) -> None:
+    def _add_notice(self, text: str, date_ms: int | None = None) -> None:
         self.notice = text
         self.timeline.add_notice(text, date_ms)

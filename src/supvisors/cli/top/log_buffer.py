@@ -1,6 +1,7 @@
-"""The last lines of the output of one process, with notes on what happened to its log.
+"""Holds the latest output lines of a process, with notes about gaps and log rotation.
 
-Invariants: memory is bounded, whatever a program writes; each cut is said.
+The number and the length of the lines are limited, so memory use is bounded. A truncated line is
+followed by a note.
 """
 
 from __future__ import annotations
@@ -16,41 +17,41 @@ LINE_LENGTH_MAX: Final = 1_000
 
 
 class LogBuffer:
-    """Takes text in pieces of any size."""
+    """Splits text, which arrives in chunks of any size, into lines."""
 
     def __init__(self) -> None:
         self._lines: deque[Span] = deque(maxlen=LINES_MAX)
-        self._open = ""
+        self._partial = ""
         self._length = 0
 
     def lines(self) -> list[Span]:
-        """Return all lines, with the one that has no end yet."""
-        return [*self._lines, *(self._open_lines() if self._open else ())]
+        """Return all lines, including an unfinished last line."""
+        return [*self._lines, *(self._partial_lines() if self._partial else ())]
 
     def write(self, text: str) -> None:
         for number, part in enumerate(text.split("\n")):
             if number:
                 self._end_line()
-            self._open = (self._open + part)[:LINE_LENGTH_MAX]
+            self._partial = (self._partial + part)[:LINE_LENGTH_MAX]
             self._length += len(part)
 
     def note(self, text: str) -> None:
-        if self._open:
+        if self._partial:
             self._end_line()
         self._lines.append(note_span(text))
 
-    def _open_lines(self) -> list[Span]:
-        lines = [(self._open.removesuffix("\r").expandtabs(), "")]
-        if cut := self._length - len(self._open):
-            lines.append(note_span(f"line truncated, {cut:,} more characters"))
+    def _partial_lines(self) -> list[Span]:
+        lines = [(self._partial.removesuffix("\r").expandtabs(), "")]
+        if dropped_count := self._length - len(self._partial):
+            lines.append(note_span(f"line truncated, {dropped_count:,} more characters"))
         return lines
 
     def _end_line(self) -> None:
-        self._lines += self._open_lines()
-        self._open = ""
+        self._lines += self._partial_lines()
+        self._partial = ""
         self._length = 0
 
 
 def note_span(text: str) -> Span:
-    """Return a line of ours among those of a program."""
+    """Format a note so that it stands out from the program's own output."""
     return f"— {text} —", BUSY

@@ -1,6 +1,6 @@
-"""The panels that open over a view: detail, why, tail, and the list of keys.
+"""The panels that open over a view: details, why, tail and keyboard help.
 
-Invariants: a panel is bound to its subject. It asks the agent only while it is open.
+A panel keeps the subject for which it was opened. It polls the agent only while it is open.
 """
 
 from __future__ import annotations
@@ -14,8 +14,7 @@ from supvisors.api.results import OutputBody
 from supvisors.api.table import OUTPUT_BYTES_MAX
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.commands.why import why_lines
-from supvisors.cli.errors import CommandError
-from supvisors.cli.remote.names import is_named, plan_concerns
+from supvisors.cli.remote.names import is_mentioned, plan_involves
 from supvisors.cli.show.console import BUSY, QUIET
 from supvisors.cli.top.agent_client import PAUSE_MIN_S, AgentClient, pause_after
 from supvisors.cli.top.cluster_model import ClusterModel
@@ -34,6 +33,7 @@ from supvisors.cli.top.text import (
     time_text,
     wrap,
 )
+from supvisors.client.errors import CommandError
 from supvisors.model import ProcessState
 
 KEYS: Final = (
@@ -61,12 +61,12 @@ MEMBERS_MAX: Final = 100
 EVENTS_MAX: Final = 20
 TAIL_BYTES: Final = 16_384
 TAIL_PAUSE_S: Final = 0.25
-#: A tail that is still behind after so many pieces jumps to the end of the log.
-BEHIND_PIECES_MAX: Final = 32
+#: A tail that is still behind after this many consecutive reads jumps to the end of the log.
+BEHIND_READS_MAX: Final = 32
 
 
 class Panel(ABC):
-    """A text that scrolls."""
+    """The base class of the panels: a title and scrollable text."""
 
     def __init__(self, title: str, subject: Subject | None) -> None:
         self.title = title
@@ -95,7 +95,7 @@ class Panel(ABC):
 
 
 class KeysPanel(Panel):
-    """The list of keys."""
+    """The list of keyboard shortcuts."""
 
     def __init__(self) -> None:
         super().__init__("Keyboard shortcuts", None)
@@ -105,11 +105,11 @@ class KeysPanel(Panel):
 
 
 class DetailPanel(Panel):
-    """All that events and board tell of one subject, uncut."""
+    """Shows everything known about a host, application or process, without truncation."""
 
-    def __init__(self, site: ClusterModel, subject: Subject) -> None:
-        self._site = site
-        (self._kind, self._name) = subject
+    def __init__(self, model: ClusterModel, subject: Subject) -> None:
+        self._model = model
+        self._kind, self._name = subject
         super().__init__("Details" if self._kind == "text" else f"Details of {self._name}", subject)
 
     def content(self, width: int) -> Sequence[Line]:
@@ -120,34 +120,34 @@ class DetailPanel(Panel):
             lines += self._members(width)
         lines += [(), plain("Timeline", BOLD)]
         name = self._name
-        entries = self._site.timeline.newest_first()
-        own = (e for e in entries if name in e.words and is_named(name, [e.words]))
+        entries = self._model.timeline.newest_first()
+        own = (e for e in entries if name in e.search_text and is_mentioned(name, [e.search_text]))
         for entry in islice(own, EVENTS_MAX):
-            words = entry.words.removeprefix(f"{name} ")
-            lines += _labelled(time_text(entry.date_ms), (words, ""), width)
+            text = entry.search_text.removeprefix(f"{name} ")
+            lines += _labelled(time_text(entry.date_ms), (text, ""), width)
         return lines
 
     def _facts(self) -> Iterator[tuple[str, Span]]:
-        site = self._site
+        model = self._model
         name = self._name
-        table = TABLE_OF[self._kind](site)
+        table = TABLE_OF[self._kind](model)
         cells = dict(zip((column[0] for column in table.columns), table.cells(name), strict=False))
-        if (status := site.cluster.processes.get(name)) is not None:
+        if (status := model.cluster.processes.get(name)) is not None:
             cells["Hosts"] = ", ".join(status.addresses), ""
-        if (facts := site.cluster.facts.get(name)) is not None:
+        if (facts := model.cluster.facts.get(name)) is not None:
             cells["Cause"] = facts.reason, ""
-        cells["Requested"] = site.wanted.get((self._kind, name), ""), ""
+        cells["Requested"] = model.intents.get((self._kind, name), ""), ""
         yield from ((label, span) for label, span in cells.items() if span[0])
-        for plan in site.board["plans"]:
-            if plan_concerns(name, plan):
+        for plan in model.summary["plans"]:
+            if plan_involves(name, plan):
                 yield "Plan", (f"{plan_line(plan)} · {plan['why']}", BUSY)
-        for warning in site.board["warnings"]:
-            if is_named(name, [warning]):
+        for warning in model.summary["warnings"]:
+            if is_mentioned(name, [warning]):
                 yield "Warning", (warning, BUSY)
 
     def _members(self, width: int) -> list[Line]:
-        table = ProcessRows(self._site)
-        known = self._site.cluster.processes
+        table = ProcessRows(self._model)
+        known = self._model.cluster.processes
         if self._kind == "host":
             names = [name for name in table.rows() if self._name in known[name].addresses]
         else:
@@ -160,34 +160,35 @@ class DetailPanel(Panel):
         return lines
 
 
-class _AskingPanel(Panel):
-    """A panel whose thread asks the agent again and again."""
+class _PollingPanel(Panel):
+    """A panel that polls the agent in a background thread."""
 
     def __init__(self, title: str, agent: AgentClient, name: str) -> None:
         super().__init__(title, ("process", name))
         self._agent = agent
         self._name = name
         self._problem = "loading"
-        self._read_s = self._due_s = now_s()
+        self._read_s = now_s()
+        self._stale_at_s = self._read_s
         self._poller = Poller(self._poll)
 
     @abstractmethod
-    def _ask(self) -> float:
-        """Ask once; return the pause before the next time, in s."""
+    def _fetch(self) -> float:
+        """Call the agent once, and return the pause in seconds before the next call."""
 
     def _poll(self) -> float:
         try:
-            pause_s = self._ask()
+            pause_s = self._fetch()
         except CommandError as error:
             self._problem = str(error)
             return PAUSE_MIN_S
         self._read_s = now_s()
-        self._due_s = now_s() + pause_s + STALE_S
+        self._stale_at_s = now_s() + pause_s + STALE_S
         self._problem = ""
         return pause_s
 
-    def _trouble(self, width: int) -> Sequence[Line]:
-        if not self._problem and now_s() < self._due_s:
+    def _problem_lines(self, width: int) -> Sequence[Line]:
+        if not self._problem and now_s() < self._stale_at_s:
             return ()
         text, style = note_span(
             self._problem or f"no updates for {age_text(now_s() - self._read_s)}"
@@ -195,41 +196,44 @@ class _AskingPanel(Panel):
         return wrap(text, width, style)
 
 
-class WhyPanel(_AskingPanel):
-    """The answer of `supvisors why`."""
+class WhyPanel(_PollingPanel):
+    """Explains the state of a process, like `supvisors why`."""
 
     def __init__(self, agent: AgentClient, name: str) -> None:
-        self._found: Any = None
+        self._explanation: Any = None
         super().__init__(f"State of {name} explained", agent, name)
 
     def content(self, width: int) -> Sequence[Line]:
-        lines = list(self._trouble(width))
-        found = self._found
-        if found is None:
+        lines = list(self._problem_lines(width))
+        explanation = self._explanation
+        if explanation is None:
             return lines
-        state = state_span(ProcessState(found["statecode"]), found["expected_exit"])
+        state = state_span(ProcessState(explanation["statecode"]), explanation["expected_exit"])
         lines += _labelled("State", state, width)
-        for label, words in (("hosts", ", ".join(found["addresses"]) or "—"), *why_lines(found)):
-            lines += _labelled(label.capitalize(), (words, ""), width)
+        for label, text in (
+            ("hosts", ", ".join(explanation["addresses"]) or "—"),
+            *why_lines(explanation),
+        ):
+            lines += _labelled(label.capitalize(), (text, ""), width)
         lines += [(), plain("Can it start on these hosts?", BOLD)]
-        yes = "yes, once it is enabled" if found["wanted"] == "disabled" else "yes"
-        for place in found["places"]:
+        yes = "yes, once it is enabled" if explanation["wanted"] == "disabled" else "yes"
+        for place in explanation["places"]:
             answer = f"no, it {place['refused']}" if place["refused"] else yes
             lines += wrap(f"{place['address']}: {answer}", width, BUSY if place["refused"] else "")
         lines += [(), plain("Recent state changes", BOLD)]
-        for change in reversed(found["transitions"]):
-            words = f"{change['to']} on {change['address']} · {change['why']}"
-            lines += _labelled(time_text(change["date_ms"]), (words, ""), width)
+        for change in reversed(explanation["transitions"]):
+            text = f"{change['to']} on {change['address']} · {change['why']}"
+            lines += _labelled(time_text(change["date_ms"]), (text, ""), width)
         return lines
 
-    def _ask(self) -> float:
+    def _fetch(self) -> float:
         began_s = now_s()
-        self._found = self._agent.ask("why", self._name)
+        self._explanation = self._agent.ask("why", self._name)
         return pause_after(began_s)
 
 
-class TailPanel(_AskingPanel):
-    """The output of a process. It follows the end, and stands still while it is scrolled back."""
+class TailPanel(_PollingPanel):
+    """Follows the output of a process, and pauses while the user has scrolled back."""
 
     def __init__(self, agent: AgentClient, name: str, channel: str = "stdout") -> None:
         self._channel = channel
@@ -250,7 +254,7 @@ class TailPanel(_AskingPanel):
         if self._follows:
             self._shown = self._latest
         lines = [line for text, style in self._shown for line in wrap(text, width, style)]
-        lines += self._trouble(width)
+        lines += self._problem_lines(width)
         if self._follows:
             self._top = len(lines)
         return lines or [(note_span("no output yet"),)]
@@ -262,29 +266,29 @@ class TailPanel(_AskingPanel):
         super().move(step)
         self._follows = self._top == self._top_max
 
-    def _ask(self) -> float:
+    def _fetch(self) -> float:
         place = (str(self._offset), OUTPUT_BYTES_MAX, self._file)
-        piece: OutputBody = self._agent.ask("read_output", self._name, "", self._channel, *place)
-        if piece["gap"]:
+        chunk: OutputBody = self._agent.ask("read_output", self._name, "", self._channel, *place)
+        if chunk["gap"]:
             self._buffer.note(
-                f"switched to another log file on {piece['address']}; output may be missing"
+                f"switched to another log file on {chunk['address']}; output may be missing"
             )
-        elif self._offset < 0 and piece["offset"] > TAIL_BYTES:
+        elif self._offset < 0 and chunk["offset"] > TAIL_BYTES:
             self._buffer.note("earlier output is not shown")
-        self._buffer.write(piece["text"])
-        if self._file not in ("", piece["file"]) and not piece["gap"]:
+        self._buffer.write(chunk["text"])
+        if self._file not in ("", chunk["file"]) and not chunk["gap"]:
             self._buffer.note("the log was rotated")
-        self._offset = piece["offset"]
-        self._file = piece["file"]
-        self.title = f"Tail of {self._name} · {self._channel} on {piece['address']}"
-        self._behind_count = self._behind_count + 1 if piece["more"] else 0
-        if self._behind_count > BEHIND_PIECES_MAX:
+        self._offset = chunk["offset"]
+        self._file = chunk["file"]
+        self.title = f"Tail of {self._name} · {self._channel} on {chunk['address']}"
+        self._behind_count = self._behind_count + 1 if chunk["more"] else 0
+        if self._behind_count > BEHIND_READS_MAX:
             self._buffer.note("some output was skipped because the process writes too fast")
             self._offset = -TAIL_BYTES
             self._file = ""
             self._behind_count = 0
         self._latest = self._buffer.lines()
-        return TAIL_PAUSE_S / 5 if piece["more"] else TAIL_PAUSE_S
+        return TAIL_PAUSE_S / 5 if chunk["more"] else TAIL_PAUSE_S
 
 
 def _labelled(label: str, span: Span, width: int) -> list[Line]:

@@ -1,7 +1,4 @@
-"""Calls that may block, beside the screen.
-
-Invariants: a call that hangs delays neither a key nor the end of the program.
-"""
+"""Runs blocking calls in the background, so that they delay neither key presses nor the exit."""
 
 from __future__ import annotations
 
@@ -10,10 +7,11 @@ from collections.abc import Callable
 
 
 class Poller:
-    """Repeats a step in a thread of its own until it is closed.
+    """Calls a function repeatedly in a daemon thread until `close` is called.
 
     Args:
-        step: returns the pause before the next one, in s.
+        step: the function. It returns the pause in seconds before its next call.
+        delay_s: the pause before the first call.
     """
 
     def __init__(self, step: Callable[[], float], delay_s: float = 0.0) -> None:

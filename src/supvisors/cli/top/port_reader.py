@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Iterable
 from typing import Final
 
 import zmq
@@ -16,10 +15,11 @@ from zmq.utils.monitor import recv_monitor_message
 from supvisors.cli.remote.reachability import HINT_DELAY_S, why_unreachable
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.text import age_text
-from supvisors.client.eventsocket import Curve, connected, endpoint_of, set_topic
+from supvisors.client.eventsocket import Curve, endpoint_of
+from supvisors.client.sync_socket import SyncSocket
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import WireError
-from supvisors.wire.sync.outputs import Notification, Output, Subscribe, Unsubscribe
+from supvisors.wire.sync.outputs import Notification
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import Cursor
 
@@ -105,14 +105,15 @@ class PortReader:
         while (read_s := now_s()) < ends_s:
             try:
                 frames = self._socket.recv_multipart(zmq.NOBLOCK)
-                news += self._perform(self._machine.receive(read_s, frames))
+                news += self._sync_socket.handle(read_s, frames)
                 self._heard_s = self._empty_s
             except WireError:
                 self.malformed_count += 1
             except zmq.Again:
                 self.is_behind = False
                 self._empty_s = read_s
-                return news + self._perform(self._machine.wake(read_s))
+                self._sync_socket.wake(read_s)
+                break
         return news
 
     def _open(self, machine: Synchroniser) -> None:
@@ -120,29 +121,18 @@ class PortReader:
         self.cluster = machine.cluster
         self.is_cut = False
         endpoint = endpoint_of(self.host, self._port)
-        self._socket = connected(self._context, endpoint, self._curve, zmq.XSUB)
+        self._sync_socket = SyncSocket(machine)
+        self._socket = self._sync_socket.connect(self._context, endpoint, self._curve)
         self._monitor = self._socket.get_monitor_socket(
             zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_DISCONNECTED,
             f"inproc://supvisors.top.{secrets.token_hex(8)}",
         )
-        self._perform(machine.start(now_s()))
+        self._sync_socket.start(now_s())
 
     def _close_socket(self) -> None:
         self._socket.disable_monitor()
         self._monitor.close()
-        self._socket.close()
-
-    def _perform(self, outputs: Iterable[Output]) -> list[Notification]:
-        news = []
-        for output in outputs:
-            match output:
-                case Subscribe(topic):
-                    set_topic(self._socket, zmq.SUBSCRIBE, topic)
-                case Unsubscribe(topic):
-                    set_topic(self._socket, zmq.UNSUBSCRIBE, topic)
-                case _:
-                    news.append(output)
-        return news
+        self._sync_socket.close()
 
     def _probe(self) -> float:
         is_heard = self.stream and not self.is_cut

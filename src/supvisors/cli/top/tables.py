@@ -1,7 +1,7 @@
-"""The tables of the views: their rows, which of them are wrong, and how one reads.
+"""The tables of the views. Each one lists its rows, finds those with a problem, and formats them.
 
-Invariants: the width of a column depends on the terminal alone. A row that is gone still has a
-line.
+Column widths depend only on the terminal width, so the layout stays stable. A row can still be
+formatted after its subject has been removed, because it may be selected.
 """
 
 from __future__ import annotations
@@ -28,28 +28,29 @@ from supvisors.cli.top.timeline import TimelineEntry, exit_text
 from supvisors.model import ProcessFacts
 
 Row = TypeVar("Row")
-#: What a row is about: `host`, `application` or `process` and its name; or `text` and a text.
+#: The subject of a row: `host`, `application` or `process` with a name, or `text` with a message.
 Subject = tuple[str, str]
-#: A title, the width at 80 cells, and the width from 160 cells on. The last column takes the rest.
+#: A column's title, its width on a terminal of 80 cells, and its width on one of 160 or more. The
+#: last column takes the remaining space.
 Column = tuple[str, int, int]
 
 NAME: Final = ("Name", 23, 44)
 STATE: Final = ("State", 12, 14)
-GONE: Final = ("— removed", QUIET)
+REMOVED: Final = ("— removed", QUIET)
 _BAR_CELLS: Final = 10
 
 
 class ViewTable(ABC, Generic[Row]):
-    """One kind of rows. Only the rows on the screen are ever made into lines."""
+    """The base class of the tables. For speed, only the visible rows are formatted."""
 
     title: ClassVar[str]
     columns: ClassVar[tuple[Column, ...]]
     when_empty: ClassVar[str] = "None"
-    #: Its rows come from the board, wholly or in part.
+    #: Whether the rows depend on the cluster summary.
     needs_summary: ClassVar[bool] = False
 
-    def __init__(self, site: ClusterModel) -> None:
-        self.site = site
+    def __init__(self, model: ClusterModel) -> None:
+        self.model = model
 
     @abstractmethod
     def rows(self) -> Sequence[Row]: ...
@@ -60,10 +61,11 @@ class ViewTable(ABC, Generic[Row]):
     @abstractmethod
     def subject(self, row: Row) -> Subject: ...
 
-    def wrong(self) -> Collection[Row]:
+    def problem_rows(self) -> Collection[Row]:
+        """Return the rows that have a problem. By default, all rows do."""
         return set(self.rows())
 
-    def words(self, row: Row) -> str:
+    def search_text(self, row: Row) -> str:
         """Return the text that a filter searches."""
         return " ".join(text for text, _ in self.cells(row)).casefold()
 
@@ -74,10 +76,10 @@ class ViewTable(ABC, Generic[Row]):
         return self._laid_out(self.cells(row), width)
 
     def empty_text(self) -> str:
-        """Return what stands in the place of no rows; it claims no more than is known."""
-        if self.needs_summary and self.site.summary_problem:
-            return f"Not available: {self.site.summary_problem}"
-        return self.when_empty if self.site.is_live else f"{self.when_empty} ({LAST_KNOWN})"
+        """Return the text for an empty table, noting if the data is stale or unavailable."""
+        if self.needs_summary and self.model.summary_problem:
+            return f"Not available: {self.model.summary_problem}"
+        return self.when_empty if self.model.is_live else f"{self.when_empty} ({LAST_KNOWN})"
 
     def _laid_out(self, cells: Line, width: int) -> Line:
         share = min(1.0, max(-0.3, (width - 78) / 80))
@@ -89,62 +91,62 @@ class ViewTable(ABC, Generic[Row]):
 
 
 class HostRows(ViewTable[str]):
-    """The addresses."""
+    """One row for each host."""
 
     title = "Hosts"
     columns = (NAME, STATE, ("Loading", 18, 20), ("Processes", 10, 12), ("Notes", 0, 0))
 
     def rows(self) -> Sequence[str]:
-        return sorted(self.site.cluster.addresses, key=natural_key)
+        return sorted(self.model.cluster.addresses, key=natural_key)
 
-    def wrong(self) -> Collection[str]:
-        return self.site.silent - set(self.site.board["absent"])
+    def problem_rows(self) -> Collection[str]:
+        return self.model.down_hosts - set(self.model.summary["absent"])
 
     def subject(self, row: str) -> Subject:
         return "host", row
 
     def cells(self, row: str) -> Line:
-        site = self.site
-        if (host := site.cluster.addresses.get(row)) is None:
-            return (row, ""), GONE
+        model = self.model
+        if (host := model.cluster.addresses.get(row)) is None:
+            return (row, ""), REMOVED
         bar = "█" * round(host.loading * _BAR_CELLS / 100)
         notes = {
-            LAST_KNOWN: row in site.silent or not site.is_live,
-            "★ master": row == site.board["master"],
-            "drained": site.wanted.get(("address", row)) == "drained",
-            "fenced": row in site.board["fenced"],
-            "absent": row in site.board["absent"],
+            LAST_KNOWN: row in model.down_hosts or not model.is_live,
+            "★ master": row == model.summary["master"],
+            "drained": model.intents.get(("address", row)) == "drained",
+            "fenced": row in model.summary["fenced"],
+            "absent": row in model.summary["absent"],
         }
         return (
             (row, ""),
             state_span(host.state),
             (f"{bar:░<{_BAR_CELLS}} {host.loading:3} %", ""),
-            (f"{site.index.on_host[row]:,}", ""),
-            (", ".join(note for note, holds in notes.items() if holds), BUSY),
+            (f"{model.index.on_host[row]:,}", ""),
+            (", ".join(note for note, applies in notes.items() if applies), BUSY),
         )
 
 
 class ApplicationRows(ViewTable[str]):
-    """The applications."""
+    """One row for each application."""
 
     title = "Applications"
     columns = (NAME, STATE, ("Running", 18, 20), ("Failure", 0, 0))
 
     def rows(self) -> Sequence[str]:
-        known = self.site.cluster.applications
-        return [name for name in self.site.index.groups if name in known]
+        known = self.model.cluster.applications
+        return [name for name in self.model.index.groups if name in known]
 
-    def wrong(self) -> Collection[str]:
-        known = self.site.cluster.applications
+    def problem_rows(self) -> Collection[str]:
+        known = self.model.cluster.applications
         return {name for name, each in known.items() if each.major_failure or each.minor_failure}
 
     def subject(self, row: str) -> Subject:
         return "application", row
 
     def cells(self, row: str) -> Line:
-        if (status := self.site.cluster.applications.get(row)) is None:
-            return (row, ""), GONE
-        index = self.site.index
+        if (status := self.model.cluster.applications.get(row)) is None:
+            return (row, ""), REMOVED
+        index = self.model.index
         minor = "minor failure" if status.minor_failure else ""
         return (
             (row, ""),
@@ -155,7 +157,7 @@ class ApplicationRows(ViewTable[str]):
 
 
 class ProcessRows(ViewTable[str]):
-    """The processes."""
+    """One row for each process."""
 
     title = "Processes"
     columns: ClassVar[tuple[Column, ...]] = (
@@ -168,44 +170,44 @@ class ProcessRows(ViewTable[str]):
     )
 
     def rows(self) -> Sequence[str]:
-        return self.site.index.names
+        return self.model.index.names
 
-    def wrong(self) -> Collection[str]:
-        return {*self.site.index.failed, *self.site.warnings, *self.site.board["conflicts"]}
+    def problem_rows(self) -> Collection[str]:
+        return {*self.model.index.failed, *self.model.warnings, *self.model.summary["conflicts"]}
 
-    def words(self, row: str) -> str:
-        return self.site.index.words.get(row, row)
+    def search_text(self, row: str) -> str:
+        return self.model.index.search_text.get(row, row)
 
     def subject(self, row: str) -> Subject:
         return "process", row
 
     def cells(self, row: str) -> Line:
-        site = self.site
-        if (status := site.cluster.processes.get(row)) is None:
-            return (row, ""), GONE
-        facts = site.cluster.facts.get(row, ProcessFacts())
+        model = self.model
+        if (status := model.cluster.processes.get(row)) is None:
+            return (row, ""), REMOVED
+        facts = model.cluster.facts.get(row, ProcessFacts())
         date_s = status.last_event_time_s
         state = state_span(status.state, status.expected_exit)
         since: Span = (age_text(time.time() - date_s) if date_s else "—", "")
-        if not (site.is_live and site.silent.isdisjoint(status.addresses)):
+        if not (model.is_live and model.down_hosts.isdisjoint(status.addresses)):
             state = (state[0], QUIET)
             since = (LAST_KNOWN, BUSY)
         return (
             (row, ""),
             state,
-            (self._places(status.addresses), ""),
+            (self._format_hosts(status.addresses), ""),
             since,
             (f"{facts.restarts:,}", "" if facts.restarts else QUIET),
             (exit_text(facts), ""),
         )
 
-    def _places(self, addresses: Sequence[str]) -> str:
+    def _format_hosts(self, addresses: Sequence[str]) -> str:
         first, *others = addresses or ["—"]
         return f"{first} +{len(others)}" if others else first
 
 
 class ConflictRows(ProcessRows):
-    """The processes that run more often than their rules want."""
+    """The processes that have more running copies than their rules allow."""
 
     title = "Conflicts"
     columns = (NAME, STATE, ("Hosts", 30, 60), ("Since", 0, 0))
@@ -213,17 +215,17 @@ class ConflictRows(ProcessRows):
     needs_summary = True
 
     def rows(self) -> Sequence[str]:
-        return sorted(self.site.board["conflicts"], key=natural_key)
+        return sorted(self.model.summary["conflicts"], key=natural_key)
 
     def cells(self, row: str) -> Line:
         return super().cells(row)[: len(self.columns)]
 
-    def _places(self, addresses: Sequence[str]) -> str:
+    def _format_hosts(self, addresses: Sequence[str]) -> str:
         return ", ".join(addresses)
 
 
 class PlanRows(ViewTable[str]):
-    """The plans under way, by their ids."""
+    """The plans in progress. Each row is identified by its plan ID."""
 
     title = "Plans"
     columns = (("Plan", 20, 40), ("In progress", 22, 50), ("Waiting", 9, 10), ("Reason", 0, 0))
@@ -231,9 +233,9 @@ class PlanRows(ViewTable[str]):
     needs_summary = True
 
     def rows(self) -> Sequence[str]:
-        return [plan["plan_id"] for plan in self.site.board["plans"]]
+        return [plan["plan_id"] for plan in self.model.summary["plans"]]
 
-    def wrong(self) -> Collection[str]:
+    def problem_rows(self) -> Collection[str]:
         return ()
 
     def subject(self, row: str) -> Subject:
@@ -253,35 +255,35 @@ class PlanRows(ViewTable[str]):
         )
 
     def _plan(self, row: str) -> PlanBody | None:
-        return next((plan for plan in self.site.board["plans"] if plan["plan_id"] == row), None)
+        return next((plan for plan in self.model.summary["plans"] if plan["plan_id"] == row), None)
 
 
 class TimelineRows(ViewTable[TimelineEntry]):
-    """The timeline, the newest first."""
+    """The timeline entries, newest first."""
 
     title = "Timeline"
     columns = (("Time", 10, 10), NAME, ("Event", 0, 0))
     when_empty = "No events"
 
     def rows(self) -> Sequence[TimelineEntry]:
-        return self.site.timeline.newest_first()
+        return self.model.timeline.newest_first()
 
-    def wrong(self) -> Collection[TimelineEntry]:
-        return {entry for entry in self.rows() if entry.is_wrong}
+    def problem_rows(self) -> Collection[TimelineEntry]:
+        return {entry for entry in self.rows() if entry.is_problem}
 
-    def words(self, row: TimelineEntry) -> str:
-        return row.words.casefold()
+    def search_text(self, row: TimelineEntry) -> str:
+        return row.search_text.casefold()
 
     def subject(self, row: TimelineEntry) -> Subject:
-        is_process = row.name in self.site.cluster.processes
-        return ("process", row.name) if is_process else ("text", row.words)
+        is_process = row.name in self.model.cluster.processes
+        return ("process", row.name) if is_process else ("text", row.search_text)
 
     def cells(self, row: TimelineEntry) -> Line:
         what = (f"{row.what[0]:10}  ", row.what[1])
         return (time_text(row.date_ms), QUIET), (row.name, ""), what, (row.why, QUIET)
 
 
-#: The table that has the row of a subject, by its kind.
+#: The table for each kind of subject.
 TABLE_OF: Final[dict[str, type[ViewTable[str]]]] = {
     "host": HostRows,
     "application": ApplicationRows,
@@ -290,15 +292,19 @@ TABLE_OF: Final[dict[str, type[ViewTable[str]]]] = {
 
 
 class ProblemRows(ViewTable[Subject]):
-    """All that is wrong: hosts, warnings that have no other row, processes, applications."""
+    """All problems, in this order: hosts, warnings without another row, processes, applications."""
 
     title = "Problems"
     columns = (NAME, STATE, ("Reason", 0, 0))
 
     def rows(self) -> Sequence[Subject]:
-        hosts, processes, applications = map(self._wrong, ("host", "process", "application"))
-        told = {self.site.warnings.get(name) for _, name in (*hosts, *processes)}
-        texts = [("text", text) for text in self.site.board["warnings"] if text not in told]
+        hosts, processes, applications = map(
+            self._problems_of_kind, ("host", "process", "application")
+        )
+        shown_warnings = {self.model.warnings.get(name) for _, name in (*hosts, *processes)}
+        texts = [
+            ("text", text) for text in self.model.summary["warnings"] if text not in shown_warnings
+        ]
         return [*hosts, *texts, *processes, *applications]
 
     def subject(self, row: Subject) -> Subject:
@@ -307,25 +313,31 @@ class ProblemRows(ViewTable[Subject]):
     def cells(self, row: Subject) -> Line:
         kind, name = row
         if kind == "text":
-            is_over = name not in self.site.board["warnings"]
-            return ((f"— resolved: {name}", QUIET) if is_over else (f"▲ {name}", BUSY),)
-        cells = TABLE_OF[kind](self.site).cells(name)
-        why = self.site.warnings.get(name, "").removeprefix(f"{name} ")
-        if not why and (facts := self.site.cluster.facts.get(name)) is not None:
+            is_resolved = name not in self.model.summary["warnings"]
+            return ((f"— resolved: {name}", QUIET) if is_resolved else (f"▲ {name}", BUSY),)
+        cells = TABLE_OF[kind](self.model).cells(name)
+        why = self.model.warnings.get(name, "").removeprefix(f"{name} ")
+        if not why and (facts := self.model.cluster.facts.get(name)) is not None:
             why = " · ".join(filter(None, (exit_text(facts), facts.reason)))
-        return (*cells[:2], *([(why, "")] if why and kind != "application" else cells[2:][-1:]))
+        name_and_state = cells[:2]
+        if why and kind != "application":
+            return (*name_and_state, (why, ""))
+        # Use the row's last column as the reason. A removed row has no further columns.
+        return (*name_and_state, *cells[2:][-1:])
 
     def line(self, row: Subject, width: int) -> Line:
         return self.cells(row) if row[0] == "text" else super().line(row, width)
 
     def empty_text(self) -> str:
-        if not self.site.is_live:
+        if not self.model.is_live:
             return "The current state is unknown; there were no problems at the last update"
-        if self.site.summary_problem:
+        if self.model.summary_problem:
             return "No failures reported; warnings are not available"
         return "No problems"
 
-    def _wrong(self, kind: str) -> list[Subject]:
-        table = TABLE_OF[kind](self.site)
-        wrong = table.wrong()
-        return [(kind, name) for name in table.rows() if name in wrong] if wrong else []
+    def _problems_of_kind(self, kind: str) -> list[Subject]:
+        table = TABLE_OF[kind](self.model)
+        problem_rows = table.problem_rows()
+        return (
+            [(kind, name) for name in table.rows() if name in problem_rows] if problem_rows else []
+        )

@@ -1,7 +1,7 @@
-"""The terminal, by Textual: keys in, lines out, and job control.
+"""The Textual application of `top`: keyboard input, drawing and job control.
 
-Invariants: only lines that changed are drawn, in the terminal's own colours. The program ends with
-its terminal, and leaves one that lives as it found it.
+Only changed lines are redrawn, using the terminal's own colour palette. The program exits if its
+terminal disappears, and otherwise restores the terminal's settings when it exits.
 """
 
 from __future__ import annotations
@@ -26,14 +26,15 @@ from supvisors.cli.top.controller import Controller
 from supvisors.cli.top.frame import MARGIN_LINES, frame
 from supvisors.cli.top.text import Line
 
-#: The pause between two frames; the short one holds while messages wait. A key is drawn at once.
+#: The pause between two frames. The short one applies while unread events are queued. A key press
+#: redraws the screen immediately.
 PAUSE_S: Final = 0.25
 SHORT_PAUSE_S: Final = 0.02
 _STDIN: Final = 0
 
 
 class _Lines(Widget):
-    """The one widget, which fills the screen."""
+    """The only widget, which fills the screen."""
 
     def __init__(self, controller: Controller) -> None:
         super().__init__()
@@ -57,7 +58,7 @@ class _Lines(Widget):
 
 
 class TopApp(App[None], inherit_bindings=False):
-    """Runs until `q`, Ctrl-C or a signal."""
+    """Runs the user interface until `q`, Ctrl-C or a signal."""
 
     ENABLE_COMMAND_PALETTE = False
 
@@ -74,7 +75,7 @@ class TopApp(App[None], inherit_bindings=False):
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGTERM, self.exit)
         loop.add_signal_handler(signal.SIGINT, self.exit)
-        # After a plain SIGSTOP, Textual's own handlers would start a second reader of keys.
+        # After a plain SIGSTOP, Textual's own handlers would start a second input thread.
         loop.add_signal_handler(signal.SIGTSTP, self._stop_job)
         loop.add_signal_handler(signal.SIGCONT, self._continue_job)
         self.run_worker(self._follow())
@@ -95,12 +96,12 @@ class TopApp(App[None], inherit_bindings=False):
         self._lines.draw()
 
     async def _follow(self) -> None:
-        site = self._controller.site
+        model = self._controller.model
         while os.isatty(_STDIN):
-            site.update()
+            model.update()
             self._lines.draw()
-            await asyncio.sleep(SHORT_PAUSE_S if site.reader.is_behind else PAUSE_S)
-        # The terminal is gone and no SIGHUP came. Textual would wait for ever to write to it.
+            await asyncio.sleep(SHORT_PAUSE_S if model.reader.is_behind else PAUSE_S)
+        # The terminal was closed without a SIGHUP. Textual would block forever writing to it.
         os._exit(1)
 
     def _stop_job(self) -> None:
@@ -110,15 +111,15 @@ class TopApp(App[None], inherit_bindings=False):
 
     def _continue_job(self) -> None:
         _wait_for_foreground()
-        if termios.tcgetattr(_STDIN)[tty.LFLAG] & termios.ICANON:  # a shell had the terminal
+        if termios.tcgetattr(_STDIN)[tty.LFLAG] & termios.ICANON:  # a shell has reset the terminal
             with self.suspend():
                 pass
-        self._controller.site.update()
+        self._controller.model.update()
         self._lines.draw()
         self._lines.refresh()
 
 
 def _wait_for_foreground() -> None:
-    with suppress(OSError):  # this terminal has no job control for us
+    with suppress(OSError):  # job control is not available on this terminal
         while os.tcgetpgrp(_STDIN) != os.getpgrp():
             signal.raise_signal(signal.SIGSTOP)

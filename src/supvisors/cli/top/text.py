@@ -1,6 +1,6 @@
-"""Styled lines, and the words for states, ages and counts.
+"""Styled lines of text, and the formatting of states, ages and times.
 
-Invariants: `fit` and `wrap` give only printable text, and nothing is read as markup.
+`fit` and `wrap` return only printable characters. Text is never interpreted as Rich markup.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from rich.cells import cell_len, chop_cells, set_cell_size
 from supvisors.cli.show.console import BAD, BUSY, GOOD, QUIET
 from supvisors.shared.plain_text import printable
 
-#: A text with its style, as Rich spells styles.
+#: A text and its Rich style.
 Span = tuple[str, str]
 Line = tuple[Span, ...]
 
 BOLD: Final = "bold"
-CHOSEN: Final = "reverse"
+SELECTED: Final = "reverse"
 LAST_KNOWN: Final = "last known"
 _FAILED: Final = ("✕", BAD)
-_SHAPES: Final = {
+_SYMBOLS: Final = {
     **dict.fromkeys(("RUNNING", "OPERATION"), ("●", GOOD)),
     **dict.fromkeys(("STOPPED", "EXITED", "SHUTDOWN"), ("■", QUIET)),
     **dict.fromkeys(("FATAL", "SILENT", "ISOLATED"), _FAILED),
@@ -35,49 +35,52 @@ _NUMBER: Final = re.compile(r"[0-9]+")
 
 
 def plain(text: str, style: str = "") -> Line:
-    """Return a line of one style."""
+    """Return a line with a single style."""
     return ((text, style),)
 
 
 def width_of(line: Line) -> int:
-    """Return how many cells of a terminal a line takes."""
+    """Return the width of a line in terminal cells."""
     return sum(cell_len(printable(text)) for text, _ in line)
 
 
 @lru_cache(maxsize=1024)
 def fit(line: Line, width: int) -> Line:
-    """Return a harmless line of exactly this width; an ellipsis marks a cut."""
+    """Pad or truncate a line to `width` and make it printable. An ellipsis marks truncation."""
     if width <= 0:
         return ()
-    is_cut = width_of(line) > width
+    is_truncated = width_of(line) > width
     spans = []
-    left = width - is_cut
+    left = width - is_truncated
     for raw, style in line:
         text = printable(raw)
         size = cell_len(text)
         spans.append((text if size <= left else set_cell_size(text, left), style))
         left -= min(size, left)
-    return (*spans, ("…" if is_cut else " " * left, ""))
+    return (*spans, ("…" if is_truncated else " " * left, ""))
 
 
-def ends(left: Line, right: Line, width: int) -> Line:
-    """Return a line with one part at each end; the left one gives way."""
+def justify(left: Line, right: Line, width: int) -> Line:
+    """Join a left-aligned and a right-aligned part, truncating the left one if necessary."""
     return (*fit(left, width - width_of(right) - 1), (" ", ""), *right)
 
 
 def cell(text: str, width: int, style: str = "") -> Span:
-    """Return a cell with a space after it. A long name loses its middle, and keeps its number."""
+    """Return a table cell with a trailing space.
+
+    Long text is shortened in the middle, because names often differ only in a number at the end.
+    """
     text = printable(text)
-    room = width - 1
-    if cell_len(text) > room:
-        end = set_cell_size(text[::-1], room // 2)[::-1]
-        text = f"{set_cell_size(text, room - room // 2 - 1)}…{end}"
+    text_width = width - 1
+    if cell_len(text) > text_width:
+        end = set_cell_size(text[::-1], text_width // 2)[::-1]
+        text = f"{set_cell_size(text, text_width - text_width // 2 - 1)}…{end}"
     return set_cell_size(text, width), style
 
 
 @lru_cache(maxsize=2048)
 def wrap(text: str, width: int, style: str = "") -> tuple[Line, ...]:
-    """Return a text in lines, broken at spaces where it has some."""
+    """Wrap a text into lines, breaking at spaces where possible."""
     lines = [""]
     width = max(2, width)
     for word in re.findall(r" *[^ ]+", printable(text)):
@@ -89,13 +92,13 @@ def wrap(text: str, width: int, style: str = "") -> tuple[Line, ...]:
 
 
 def state_span(state: IntEnum, is_expected: bool = True) -> Span:
-    """Return a state as shape and word, so that it needs no colour."""
-    shape, style = _SHAPES.get(state.name, ("◐", BUSY)) if is_expected else _FAILED
-    return f"{shape} {state.name}", style
+    """Format a state as a symbol and a name, so that it is readable without colour."""
+    symbol, style = _SYMBOLS.get(state.name, ("◐", BUSY)) if is_expected else _FAILED
+    return f"{symbol} {state.name}", style
 
 
 def age_text(age_s: float) -> str:
-    """Return a length of time in one unit."""
+    """Format a duration in a single unit, such as `5 min`."""
     for unit, unit_s in _UNITS_S:
         if age_s >= 2 * unit_s:
             return f"{age_s // unit_s:.0f} {unit}"
@@ -103,11 +106,11 @@ def age_text(age_s: float) -> str:
 
 
 def time_text(date_ms: int) -> str:
-    """Return the local time of a date; only the day, when it is more than a day ago."""
+    """Format POSIX milliseconds as the local time, or as the date if over a day has passed."""
     is_old = time.time() - date_ms / 1000 > _UNITS_S[0][1]
     return time.strftime("%b %d" if is_old else "%H:%M:%S", time.localtime(date_ms // 1000))
 
 
 def natural_key(name: str) -> tuple[str, str]:
-    """Return the key by which p9 sorts before p10, and a group stays together."""
+    """Return a sort key that puts p9 before p10 and keeps the processes of a group together."""
     return _NUMBER.sub(lambda digits: digits[0].zfill(20), name.casefold()).replace(":", "\0"), name

@@ -1,6 +1,7 @@
-"""The last process events, history entries and gaps, by date.
+"""The recent process events, history entries and gaps, ordered by time.
 
-Invariants: memory is bounded; a flood of events pushes out no history entry and no gap.
+Memory use is bounded. Process events have a separate limit, so a flood of them cannot evict a
+history entry or a gap.
 """
 
 from __future__ import annotations
@@ -19,26 +20,26 @@ from supvisors.model import ProcessFacts, ProcessState, namespec
 from supvisors.wire.sync.outputs import Event, Gap, Missed
 
 ENTRIES_MAX: Final = 2_000
-_ENDS: Final = (ProcessState.EXITED, ProcessState.BACKOFF, ProcessState.FATAL)
+_EXIT_STATES: Final = (ProcessState.EXITED, ProcessState.BACKOFF, ProcessState.FATAL)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class TimelineEntry:
-    """One row of the timeline. Two that read alike are still two."""
+    """One row of the timeline. Entries compare by identity, so equal-looking rows stay distinct."""
 
     date_ms: int
     name: str
     what: Span
     why: str = ""
-    is_wrong: bool = False
+    is_problem: bool = False
 
     @property
-    def words(self) -> str:
+    def search_text(self) -> str:
         return f"{self.name} {self.what[0]} {self.why}"
 
 
 class Timeline:
-    """Keeps `ENTRIES_MAX` events, and as many other entries."""
+    """Stores up to `ENTRIES_MAX` process events, and as many other entries."""
 
     def __init__(self) -> None:
         self._events: deque[TimelineEntry] = deque(maxlen=ENTRIES_MAX)
@@ -51,8 +52,8 @@ class Timeline:
     def add_event(self, event: Event) -> None:
         body = event.body
         facts = event.facts or ProcessFacts()
-        ended = exit_text(facts) if body.state in _ENDS else ""
-        why = " · ".join(filter(None, (f"on {body.address}", ended or facts.reason)))
+        exit_reason = exit_text(facts) if body.state in _EXIT_STATES else ""
+        why = " · ".join(filter(None, (f"on {body.address}", exit_reason or facts.reason)))
         name = namespec(body.group, body.name)
         state = state_span(body.state, body.expected)
         self._events.append(
@@ -60,39 +61,39 @@ class Timeline:
         )
 
     def add_history(self, batch: Sequence[HistoryEntryBody]) -> None:
-        """Take the entries that the batch before did not have."""
+        """Add the entries of a batch, except those that were also in the previous batch."""
         for entry in batch:
             if tuple(entry.values()) not in self._last_batch:
-                is_wrong = entry.get("failure", False)  # an agent that was not restarted lacks it
+                is_problem = entry.get("failure", False)  # older agents do not send this key
                 name = entry["who"] or "Supvisors"
-                what = (entry["what"], BAD if is_wrong else "")
+                what = (entry["what"], BAD if is_problem else "")
                 self._others.append(
-                    TimelineEntry(entry["date_ms"], name, what, entry["why"], is_wrong)
+                    TimelineEntry(entry["date_ms"], name, what, entry["why"], is_problem)
                 )
         self._last_batch = {tuple(entry.values()) for entry in batch}
 
     def add_notice(self, text: str, date_ms: int | None) -> None:
         date_ms = date_ms or time.time_ns() // 1_000_000
-        self._others.append(TimelineEntry(date_ms, "—", (text, BUSY), is_wrong=True))
+        self._others.append(TimelineEntry(date_ms, "—", (text, BUSY), is_problem=True))
 
 
 def has_failed(state: ProcessState, is_expected: bool) -> bool:
-    """Tell whether a process in this state is wrong by itself."""
+    """Return whether a process in this state counts as failed."""
     failed = (ProcessState.FATAL, ProcessState.BACKOFF, ProcessState.UNKNOWN)
     return state in failed or not is_expected
 
 
 def exit_text(facts: ProcessFacts) -> str:
-    """Return how the last run ended, '' when none did."""
+    """Describe how the process last exited or failed to spawn; return '' if it has not."""
     if facts.signal is not None:
         return f"signal {facts.signal}"
     return facts.spawn_error if facts.exit_code is None else f"exit {facts.exit_code}"
 
 
 def gap_text(gap: Gap | Missed) -> str:
-    """Return what is missing."""
+    """Return a message that describes the lost events."""
     count = f"{gap.last - gap.first + 1:,}" if gap.last else "some"
     if isinstance(gap, Missed):
         return f"gap: {count} event(s) from {gap.address} were lost"
-    verb = "were not received" if gap.last else "may be missing"
-    return f"gap: {count} '{gap.header}' message(s) {verb}"
+    action = "were not received" if gap.last else "may be missing"
+    return f"gap: {count} '{gap.header}' message(s) {action}"

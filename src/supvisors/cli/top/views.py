@@ -1,7 +1,7 @@
-"""The views: a filter, a selection, and a window of rows.
+"""The views of `top`. Each has a filter, a selected row and a scroll position.
 
-Invariants: the selection is a row and never a position. It stays on the screen until the user
-leaves it, even when it is gone or the filter no longer takes it.
+The selection refers to a row, not to a position. The selected row stays visible until the user
+moves away, even if its subject is removed or no longer matches the filter.
 """
 
 from __future__ import annotations
@@ -15,30 +15,30 @@ from supvisors.cli.show.console import BAD, QUIET
 from supvisors.cli.top import tables
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.tables import Row, Subject, ViewTable
-from supvisors.cli.top.text import BOLD, CHOSEN, Line, fit, plain, width_of
+from supvisors.cli.top.text import BOLD, SELECTED, Line, fit, plain, width_of
 
 
 @dataclass(frozen=True, slots=True)
 class RowFilter:
-    """A row is shown when it has all words of `text`, and is wrong if that is asked for."""
+    """Matches rows that contain every term of `text` and, with `only_problems`, have a problem."""
 
     text: str = ""
-    only_wrong: bool = False
+    only_problems: bool = False
 
     def apply(self, table: ViewTable[Row], rows: Sequence[Row]) -> list[Row]:
-        if self.only_wrong:
-            wrong = table.wrong()
-            rows = [row for row in rows if row in wrong]
+        if self.only_problems:
+            problem_rows = table.problem_rows()
+            rows = [row for row in rows if row in problem_rows]
         for word in self.text.casefold().split():
-            rows = [row for row in rows if word in table.words(row)]
+            rows = [row for row in rows if word in table.search_text(row)]
         return list(rows)
 
 
 class ScreenView(ABC):
-    """One of the seven views. A move counts in the rows that were shown last.
+    """The base class of the views. The selection moves within the most recently drawn rows.
 
     Attributes:
-        counts: how many rows the filter takes, and how many there are.
+        counts: the number of rows that match the filter, and the total number of rows.
     """
 
     def __init__(self, title: str) -> None:
@@ -69,7 +69,7 @@ class ScreenView(ABC):
             self._has_moved = True
 
     def set_filter(self, row_filter: RowFilter) -> None:
-        """Take another filter, and begin at the top with no selection."""
+        """Replace the filter, clear the selection and scroll to the top."""
         self.filter = row_filter
         self._selected = None
         self._index = 0
@@ -77,7 +77,11 @@ class ScreenView(ABC):
 
 
 class TableView(ScreenView):
-    """One table. Rows that come and go above the selection do not move it on a full screen."""
+    """A view of one table.
+
+    If the table is taller than the screen, the selected row keeps its position when rows are added
+    or removed above it.
+    """
 
     def __init__(self, table: ViewTable[Any]) -> None:
         super().__init__(table.title)
@@ -93,34 +97,34 @@ class TableView(ScreenView):
     def lines(self, width: int, height: int) -> list[Line]:
         self._load()
         table = self._table
-        room = max(1, height - 1)
-        least = max(0, self._index - room + 1)
-        top = 0 if len(self._rows) <= room else max(least, min(self._top, self._index))
-        if self._has_moved:  # a message that takes room for a while does not scroll for good
+        available_lines = max(1, height - 1)
+        top_min = max(0, self._index - available_lines + 1)
+        top = 0 if len(self._rows) <= available_lines else max(top_min, min(self._top, self._index))
+        if self._has_moved:  # save only user scrolling, not a shift caused by a message
             self._top = top
             self._has_moved = False
-        window = self._rows[top : top + room]
+        window = self._rows[top : top + available_lines]
         lines = [_row_line(table, row, width, row == self._selected) for row in window]
         heading = (("  ", ""), *table.heading(width - 2))
         return [heading, *(lines or [_empty_line(table, self.counts[1])])]
 
     def _load(self) -> None:
-        every = self._table.rows()
+        all_rows = self._table.rows()
         before = self._rows
-        self._rows = self.filter.apply(self._table, every)
-        self.counts = len(self._rows), len(every)
+        self._rows = self.filter.apply(self._table, all_rows)
+        self.counts = len(self._rows), len(all_rows)
         if self._selected is not None:
             if self._selected not in self._rows:
                 after = {row: number + 1 for number, row in enumerate(self._rows)}
-                places = (after[row] for row in reversed(before[: self._index]) if row in after)
-                self._rows.insert(next(places, 0), self._selected)
+                positions = (after[row] for row in reversed(before[: self._index]) if row in after)
+                self._rows.insert(next(positions, 0), self._selected)
             index = self._rows.index(self._selected)
             self._top = self._top + index - self._index
             self._index = index
 
 
 class TimelineView(TableView):
-    """The timeline, which stands still while a row is selected."""
+    """The view of the timeline, which is paused while a row is selected."""
 
     def position_text(self) -> str:
         return "" if self._selected is None else "paused; Esc resumes"
@@ -131,15 +135,15 @@ class TimelineView(TableView):
 
 
 class Overview(ScreenView):
-    """Four tables that share one screen. A row is the number of its table, and its row there."""
+    """Four tables on one screen. A row is a pair of the table's index and its row in that table."""
 
-    def __init__(self, site: ClusterModel) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         super().__init__("Overview")
         self._tables: list[ViewTable[Any]] = [
-            tables.ProblemRows(site),
-            tables.HostRows(site),
-            tables.ApplicationRows(site),
-            tables.TimelineRows(site),
+            tables.ProblemRows(model),
+            tables.HostRows(model),
+            tables.ApplicationRows(model),
+            tables.TimelineRows(model),
         ]
         self._titles = [*(table.title for table in self._tables[:-1]), "Recent events"]
 
@@ -151,31 +155,38 @@ class Overview(ScreenView):
         return self._tables[int(number)].subject(row)
 
     def lines(self, width: int, height: int) -> list[Line]:
-        every = [table.rows() for table in self._tables]
-        taken = list(map(self.filter.apply, self._tables, every))
-        self.counts = sum(map(len, taken)), sum(map(len, every))
-        if self._selected is not None and self._selected[1] not in taken[self._selected[0]]:
-            taken[self._selected[0]].append(self._selected[1])
-        shares = _shares([len(rows) for rows in taken], height - len(taken))
-        windows = [self._window(n, rows, shares[n]) for n, rows in enumerate(taken)]
+        all_rows = [table.rows() for table in self._tables]
+        matching = list(map(self.filter.apply, self._tables, all_rows))
+        self.counts = sum(map(len, matching)), sum(map(len, all_rows))
+        if self._selected is not None and self._selected[1] not in matching[self._selected[0]]:
+            matching[self._selected[0]].append(self._selected[1])
+        shares = _allocate_lines([len(rows) for rows in matching], height - len(matching))
+        windows = [self._window(n, rows, shares[n]) for n, rows in enumerate(matching)]
         self._rows = [(n, row) for n, window in enumerate(windows) for row in window]
         if self._selected is not None:
             self._index = self._rows.index(self._selected)
         lines: list[Line] = []
         for n, (table, window) in enumerate(zip(self._tables, windows, strict=True)):
-            part = f" · {len(window)} of {len(taken[n]):,}" if len(window) < len(taken[n]) else ""
-            title = ((self._titles[n], BAD if n == 0 and every[n] else BOLD), (f"{part} ", QUIET))
+            part = (
+                f" · {len(window)} of {len(matching[n]):,}"
+                if len(window) < len(matching[n])
+                else ""
+            )
+            title = (
+                (self._titles[n], BAD if n == 0 and all_rows[n] else BOLD),
+                (f"{part} ", QUIET),
+            )
             shown = [_row_line(table, row, width, (n, row) == self._selected) for row in window]
-            lines.append(_rule(title, table, width))
-            lines += shown or [_empty_line(table, len(every[n]))]
+            lines.append(_separator(title, table, width))
+            lines += shown or [_empty_line(table, len(all_rows[n]))]
         return lines
 
     def _window(self, number: int, rows: list[Any], share: int) -> list[Any]:
-        """Return the rows of one table to show; the selected one keeps its place among them."""
+        """Return the visible rows of one table, keeping the selected row at its position."""
         table = self._tables[number]
         if isinstance(table, tables.HostRows | tables.ApplicationRows):
-            wrong = table.wrong()
-            rows = sorted(rows, key=lambda row: row not in wrong)
+            problem_rows = table.problem_rows()
+            rows = sorted(rows, key=lambda row: row not in problem_rows)
         if self._selected is None or self._selected[0] != number:
             return rows[:share]
         before = [row for n, row in self._rows if n == number]
@@ -184,30 +195,30 @@ class Overview(ScreenView):
         return window
 
 
-def views_of(site: ClusterModel) -> dict[str, ScreenView]:
-    """Return the views in their order, by the key that follows `g`."""
+def views_of(model: ClusterModel) -> dict[str, ScreenView]:
+    """Return the views in tab order, indexed by the key that selects them after `g`."""
     return {
-        "o": Overview(site),
-        "h": TableView(tables.HostRows(site)),
-        "a": TableView(tables.ApplicationRows(site)),
-        "p": TableView(tables.ProcessRows(site)),
-        "t": TimelineView(tables.TimelineRows(site)),
-        "l": TableView(tables.PlanRows(site)),
-        "c": TableView(tables.ConflictRows(site)),
+        "o": Overview(model),
+        "h": TableView(tables.HostRows(model)),
+        "a": TableView(tables.ApplicationRows(model)),
+        "p": TableView(tables.ProcessRows(model)),
+        "t": TimelineView(tables.TimelineRows(model)),
+        "l": TableView(tables.PlanRows(model)),
+        "c": TableView(tables.ConflictRows(model)),
     }
 
 
-def _shares(wanted: Sequence[int], room: int) -> list[int]:
-    """Deal lines out in turn; the first table gets two at each turn."""
-    shares = [1] * len(wanted)
-    for number in [0, *range(len(wanted))] * room:
-        if shares[number] < wanted[number] and sum(shares) < room:
+def _allocate_lines(row_counts: Sequence[int], available_lines: int) -> list[int]:
+    """Distribute the lines among the tables round-robin, with a double share for the first."""
+    shares = [1] * len(row_counts)
+    for number in [0, *range(len(row_counts))] * available_lines:
+        if shares[number] < row_counts[number] and sum(shares) < available_lines:
             shares[number] += 1
     return shares
 
 
-def _rule(title: Line, table: ViewTable[Any], width: int) -> Line:
-    """Return the line above a part of the overview; it names the columns that hold numbers."""
+def _separator(title: Line, table: ViewTable[Any], width: int) -> Line:
+    """Return the separator above an overview table, with its title and middle column headings."""
     heading = table.heading(width - 2)
     rule = ""
     for number in range(2, len(heading) - 1):
@@ -219,9 +230,9 @@ def _rule(title: Line, table: ViewTable[Any], width: int) -> Line:
 def _row_line(table: ViewTable[Row], row: Row, width: int, is_selected: bool) -> Line:
     line = table.line(row, width - 2)
     if is_selected:
-        return tuple((text, CHOSEN) for text, _ in fit((("▸ ", ""), *line), width))
-    is_old = not table.site.is_live or (table.needs_summary and table.site.summary_problem)
-    return (("  ", ""), *((text, QUIET if is_old else style) for text, style in line))
+        return tuple((text, SELECTED) for text, _ in fit((("▸ ", ""), *line), width))
+    is_stale = not table.model.is_live or (table.needs_summary and table.model.summary_problem)
+    return (("  ", ""), *((text, QUIET if is_stale else style) for text, style in line))
 
 
 def _empty_line(table: ViewTable[Any], hidden_count: int) -> Line:
