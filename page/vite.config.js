@@ -1,4 +1,4 @@
-// Builds the page into the Python package. File names are fixed: the door serves a list of them.
+// Builds the web UI into the Python package. The HTTP server expects these exact file names.
 
 /** uPlot hands `navigator.language` to Intl, which throws for the "en-US@posix" of a bare Linux. */
 const defaultLocale = {
@@ -8,7 +8,7 @@ const defaultLocale = {
 };
 
 export default {
-  base: "./", // a proxy may serve the door below a path
+  base: "./", // a proxy may publish the server under a sub-path
   plugins: [defaultLocale],
   build: {
     outDir: "../src/supvisors/web/static",

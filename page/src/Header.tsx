@@ -1,11 +1,11 @@
-// The top of every view: the state of the site, whose eyes these are, and how fresh all of it is.
+// The header of every view: the cluster state, the host that supplies the data, and its age.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { caller, connect, isTokenLost, retry, tickMs } from "./door/socket";
-import { Clock, State } from "./parts/text";
-import { linkTo, linkToDetail, VIEWS, type View, view } from "./state/route";
+import { caller, connect, isTokenLost, retry, tickMs } from "./api/socket";
+import { Clock, State } from "./components/text";
 import {
-  board,
+  clusterState,
+  clusterSummary,
   freshMs,
   freshness,
   hosts,
@@ -14,11 +14,11 @@ import {
   master,
   notice,
   seenBy,
-  siteState,
   streamProblem,
-} from "./state/site";
-import { hostsDown, troubles } from "./state/summary";
-import { counted, lasting, type Tone } from "./state/words";
+} from "./state/cluster";
+import { formatDuration, pluralize, type Tone } from "./state/format";
+import { linkTo, linkToDetail, VIEWS, type View, view } from "./state/route";
+import { hostsDown, problems } from "./state/summary";
 
 const ANNOUNCE_PERIOD_MS = 5000;
 
@@ -32,17 +32,17 @@ const FRESHNESS = {
   locked: ["signed out", "rest"],
 } as const;
 
-const wrongText = () =>
-  troubles.value.size ? counted(troubles.value.size, "problem") : "No problems";
+const problemsText = () =>
+  problems.value.size ? pluralize(problems.value.size, "problem") : "No problems";
 
-/** Returns the site in a few words, for the title of the tab and for screen readers. */
+/** Returns a short cluster status, for the tab title and for screen readers. */
 export const headline = () =>
-  freshness.value === "live" ? wrongText() : `Not live: ${FRESHNESS[freshness.value][0]}`;
+  freshness.value === "live" ? problemsText() : `Not live: ${FRESHNESS[freshness.value][0]}`;
 
 function ageText(): string {
   const ageMs = tickMs.value - freshMs.value;
-  if (freshness.value === "behind") return ` by ${lasting(lastStatus.lagMs)}`;
-  return freshMs.value ? ` for ${lasting(ageMs)}` : "";
+  if (freshness.value === "behind") return ` by ${formatDuration(lastStatus.lagMs)}`;
+  return freshMs.value ? ` for ${formatDuration(ageMs)}` : "";
 }
 
 function Freshness() {
@@ -54,13 +54,16 @@ function Freshness() {
   );
 }
 
-function SiteLine() {
+function ClusterLine() {
   const count = hosts.names.value.length;
   return (
     <p class="site">
       {seenBy.value && (
         <>
-          <State name={siteState.value} tone={freshness.value === "live" ? undefined : "unknown"} />
+          <State
+            name={clusterState.value}
+            tone={freshness.value === "live" ? undefined : "unknown"}
+          />
           <span>{master.value ? `★ ${master.value}` : <State name="no master" tone="bad" />}</span>
           <span>
             {count - hostsDown.value.length}/{count} hosts
@@ -77,7 +80,7 @@ const button = (label: string, press: () => void) => (
   </button>
 );
 
-/** Returns the most urgent thing that there is to say, and what to do about it. */
+/** Returns the tone, text and optional button of the most urgent message. */
 function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
   const old = seenBy.value && "Showing the last known state.";
   switch (freshness.value) {
@@ -85,7 +88,7 @@ function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
       const waitMs = retry.value.atMs - tickMs.value;
       return [
         "bad",
-        `Disconnected${ageText()}. ${old} ${waitMs > 0 ? `Retrying in ${lasting(waitMs + 999)}.` : "Reconnecting…"} ${retry.value.why}`,
+        `Disconnected${ageText()}. ${old} ${waitMs > 0 ? `Retrying in ${formatDuration(waitMs + 999)}.` : "Reconnecting…"} ${retry.value.why}`,
         button("Retry now", connect),
       ];
     }
@@ -104,8 +107,8 @@ function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
     case "connecting":
       return ["busy", "Connecting…"];
   }
-  const tone = troubles.value.size ? "bad" : "busy";
-  const wrong = troubles.value.size > 0 && <b>{wrongText()}. </b>;
+  const tone = problems.value.size ? "bad" : "busy";
+  const wrong = problems.value.size > 0 && <b>{problemsText()}. </b>;
   if (isTokenLost.value)
     return [
       tone,
@@ -135,13 +138,13 @@ function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
       }),
     ];
   if (freshness.value === "locked") return ["rest", "Sign in to see the cluster."];
-  if (!wrong) return ["good", `${wrongText()}.`];
+  if (!wrong) return ["good", `${problemsText()}.`];
   if (view.value === "overview") return ["bad", wrong];
   return [
     "bad",
     <>
       {wrong}
-      {troubles.value.values().next().value}
+      {problems.value.values().next().value}
     </>,
     <a class="button small" href={linkTo("overview")}>
       Show
@@ -149,7 +152,7 @@ function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
   ];
 }
 
-/** It has one height, whatever it says. */
+/** The status banner. Its height is fixed, so that messages do not shift the layout. */
 function Banner() {
   const [tone, text, action] = bannerOf();
   return (
@@ -160,11 +163,11 @@ function Banner() {
   );
 }
 
-/** Tells screen readers of a change, in one sentence every five seconds at most. */
+/** Announces status changes to screen readers, at most once every five seconds. */
 function Announcer() {
   const [text, setText] = useState("");
   useEffect(() => {
-    // an interval would catch up after a delay, and speak twice
+    // Not setInterval, which would catch up after a delay and announce twice.
     let timer = 0;
     const wait = () => {
       timer = setTimeout(() => {
@@ -184,12 +187,12 @@ function Announcer() {
 
 function Views() {
   const counts: Partial<Record<View, number>> = {
-    plans: board.value.plans.length,
-    conflicts: board.value.conflicts.length,
+    plans: clusterSummary.value.plans.length,
+    conflicts: clusterSummary.value.conflicts.length,
   };
   const nav = useRef<HTMLElement>(null);
   useEffect(() => {
-    // on a phone the row scrolls sideways
+    // On a phone the row scrolls sideways, so bring the current view into sight.
     const current = nav.current?.querySelector<HTMLElement>("[aria-current=page]");
     if (current) nav.current?.scrollTo(current.offsetLeft - innerWidth / 3, 0);
   }, [view.value]);
@@ -211,7 +214,7 @@ export function Header() {
     <header>
       <div class="top">
         <b class="brand wide">Supvisors</b>
-        <SiteLine />
+        <ClusterLine />
         <p class="eyes">
           <Freshness />
           {seenBy.value && <span>data from {seenBy.value}</span>}

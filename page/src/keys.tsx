@@ -1,35 +1,35 @@
-// The keys of the whole page; `supvisors top` has the same. Those of a table are in `Grid`.
+// Global keyboard shortcuts, which match `supvisors top`. `Grid` handles the keys of a table.
 import { signal } from "@preact/signals";
-import { pressedByKey } from "./acts/ActBar";
-import { Dialog } from "./parts/Dialog";
-import { toggleWrong } from "./parts/FilterBar";
-import { Pairs } from "./parts/text";
+import { pressedByKey } from "./actions/ActionBar";
+import { Dialog } from "./components/Dialog";
+import { toggleProblemsOnly } from "./components/FilterBar";
+import { Pairs } from "./components/text";
 import { go, linkTo, linkToDetail, query, singleKeys, VIEWS, type View } from "./state/route";
 
 export const isKeyListOpen = signal(false);
 
-const ACTS: Record<string, string> = { s: "Start", x: "Stop", r: "Restart" };
+const ACTIONS: Record<string, string> = { s: "Start", x: "Stop", r: "Restart" };
 const TABS: Record<string, string> = { l: "tail", w: "why" };
 
 const first = (selector: string) => document.querySelector<HTMLElement>(selector);
 
 let isAfterG = false;
 
-/** Moves the focus into the first table of the view, one row on. */
+/** Forwards a navigation key to the first table of the view, which then takes the focus. */
 function enterGrid(key: string): void {
   first("main [role=grid]")?.dispatchEvent(new KeyboardEvent("keydown", { key }));
 }
 
-/** Does a thing to the filter; a view without one gives way to the processes. */
-function withFilter(act: () => void): void {
+/** Runs an action on the filter, after switching to the processes view if this view has none. */
+function withFilter(action: () => void): void {
   if (!first("#find")?.offsetParent) go(linkTo("processes"));
-  queueMicrotask(act);
+  queueMicrotask(action);
 }
 
-/** Returns whether the key means something. */
+/** Handles a single-key shortcut, and returns whether the key is bound. */
 function pressSingle(key: string, target: HTMLElement): boolean {
   const chosen = target.dataset.cursor ?? query.value.show;
-  const [act, tab] = [ACTS[key], TABS[key]];
+  const [action, tab] = [ACTIONS[key], TABS[key]];
   if (isAfterG) {
     isAfterG = key === "g";
     const to = (Object.keys(VIEWS) as View[]).find((name) => VIEWS[name][1] === key);
@@ -38,12 +38,12 @@ function pressSingle(key: string, target: HTMLElement): boolean {
   } else if (key === "g") isAfterG = true;
   else if (key === "?") isKeyListOpen.value = true;
   else if (key === "/") withFilter(() => first("#find")?.focus());
-  else if (key === "e") withFilter(toggleWrong);
+  else if (key === "e") withFilter(toggleProblemsOnly);
   else if (key === "j" || key === "k") enterGrid(key);
   else if (tab && chosen) go(linkToDetail(chosen, tab));
-  else if (act && chosen) {
+  else if (action && chosen) {
     if (chosen !== query.value.show) go(linkToDetail(chosen));
-    pressedByKey.value = { place: chosen, label: act };
+    pressedByKey.value = { place: chosen, label: action };
   } else return false;
   return true;
 }

@@ -1,15 +1,15 @@
-// The page put together.
+// The entry point of the web UI.
 import { effect } from "@preact/signals";
 import { type ComponentChildren, type FunctionComponent, options, render } from "preact";
 import { useErrorBoundary } from "preact/hooks";
-import { Orders } from "./acts/orders";
+import { SentCommands } from "./actions/commands";
+import { keepConnected } from "./api/socket";
 import { Detail } from "./detail/Detail";
-import { keepConnected } from "./door/socket";
 import { Header, headline } from "./Header";
 import { KeyList, onKeyDown } from "./keys";
+import { freshness, mirrorCluster, seenBy } from "./state/cluster";
+import { printable } from "./state/format";
 import { look, query, readAddress, VIEWS, type View, view } from "./state/route";
-import { freshness, mirrorSite, seenBy } from "./state/site";
-import { printable } from "./state/words";
 import { Applications } from "./views/Applications";
 import { Conflicts } from "./views/Conflicts";
 import { Hosts } from "./views/Hosts";
@@ -33,7 +33,7 @@ const BODIES: Record<View, FunctionComponent> = {
   settings: Settings,
 };
 
-/** An error of ours would leave old rows standing as if they were live. */
+/** An error boundary. Without it, an internal error would leave stale rows that look live. */
 function Guard({ children }: { children: ComponentChildren }) {
   const [error] = useErrorBoundary((error) => reportError(error));
   return error ? (
@@ -63,14 +63,14 @@ function Page() {
         {show && <Detail show={show} />}
       </div>
       <footer>
-        <Orders at={(place) => place !== show && place !== name} />
+        <SentCommands at={(place) => place !== show && place !== name} />
       </footer>
       <KeyList />
     </>
   );
 }
 
-// Every text node and tooltip passes here, so no view can forget to disarm a name.
+// Escapes control characters in every text node and tooltip, so that no view can forget to.
 const nextHook = options.vnode;
 options.vnode = (vnode) => {
   const node = vnode as { props: string | { title?: string } };
@@ -91,7 +91,7 @@ effect(() => {
 });
 addEventListener("hashchange", readAddress);
 addEventListener("keydown", onKeyDown);
-mirrorSite();
+mirrorCluster();
 readAddress().then(keepConnected);
 render(
   <Guard>

@@ -1,11 +1,11 @@
-// One application: its processes in the order of their ranks, and the plan under way.
+// The detail panel of an application: its processes in start order, and the current plan.
 import { useCallback, useMemo } from "preact/hooks";
-import { ActBar } from "../acts/ActBar";
-import { applicationActs, whyOwn } from "../acts/catalogue";
-import { Cell, Grid } from "../parts/Grid";
-import { Answered, Name, State } from "../parts/text";
+import { ActionBar } from "../actions/ActionBar";
+import { applicationActions, builtInReason } from "../actions/catalogue";
+import { Cell, Grid } from "../components/Grid";
+import { Answered, Name, State } from "../components/text";
+import { applications, processes, rulesDigest } from "../state/cluster";
 import { useQuery } from "../state/query";
-import { applications, processes, rulesDigest } from "../state/site";
 import { Failure, planText } from "../views/Applications";
 import { ProcessState, placesText, useProcessNames } from "../views/Processes";
 import { OwnTimeline } from "../views/Timeline";
@@ -80,11 +80,11 @@ export function ApplicationDetail({ name }: { name: string }) {
         </>
       }
       about={planText(name) || "no starts or stops in progress"}
-      acts={
-        <ActBar
+      actions={
+        <ActionBar
           place={`application:${name}`}
-          acts={applicationActs(name, !!rule.value?.managed)}
-          off={body ? whyOwn(name) || rule.problem : "no host has this application"}
+          actions={applicationActions(name, !!rule.value?.managed)}
+          off={body ? builtInReason(name) || rule.problem : "no host has this application"}
           isLoading={!rule.value && !rule.problem}
         />
       }

@@ -1,34 +1,34 @@
-// The one panel for whatever is chosen. It takes the focus, and gives it back when it closes.
+// The detail panel of the selected object. It takes the focus, and restores it on closing.
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { ActBar } from "../acts/ActBar";
-import { siteActs } from "../acts/catalogue";
-import { Pairs, State } from "../parts/text";
-import { applications, board, hosts, processes, siteState } from "../state/site";
-import { figure, listed } from "../state/words";
+import { ActionBar } from "../actions/ActionBar";
+import { clusterActions } from "../actions/catalogue";
+import { Pairs, State } from "../components/text";
+import { applications, clusterState, clusterSummary, hosts, processes } from "../state/cluster";
+import { formatList, formatNumber } from "../state/format";
 import { ApplicationDetail } from "./ApplicationDetail";
 import { HostDetail } from "./HostDetail";
 import { Panel, Sheet } from "./Panel";
 import { ProcessDetail } from "./ProcessDetail";
 
-function SiteDetail() {
-  const { address, master, quorum, rules, fenced, absent } = board.value;
+function ClusterDetail() {
+  const { address, master, quorum, rules, fenced, absent } = clusterSummary.value;
   const facts = {
     Master: master || "none",
     Quorum: quorum ? "reached" : "lost, so no programs are started or moved",
     "Rules checksum": rules || "none",
     Hosts: hosts.names.value.length,
-    "Fenced hosts": listed(fenced, 20),
-    "Absent hosts": listed(absent, 20),
-    Applications: figure(applications.names.value.length),
-    Processes: figure(processes.names.value.length),
+    "Fenced hosts": formatList(fenced, 20),
+    "Absent hosts": formatList(absent, 20),
+    Applications: formatNumber(applications.names.value.length),
+    Processes: formatNumber(processes.names.value.length),
   };
   return (
     <Panel
       kind="Cluster"
       name="All hosts"
-      state={<State name={siteState.value} />}
+      state={<State name={clusterState.value} />}
       about={`data from ${address}`}
-      acts={<ActBar place="site" acts={siteActs()} />}
+      actions={<ActionBar place="site" actions={clusterActions()} />}
       tabs={{
         Details: (
           <Sheet>
@@ -48,7 +48,7 @@ const DETAILS = new Map([
 
 export function Detail({ show }: { show: string }) {
   const [kind = "", ...name] = show.split(":");
-  const Subject = DETAILS.get(kind) ?? SiteDetail;
+  const Subject = DETAILS.get(kind) ?? ClusterDetail;
   const panel = useRef<HTMLElement>(null);
   const opener = useRef<HTMLElement | null>(null);
   useLayoutEffect(() => {
@@ -58,7 +58,7 @@ export function Detail({ show }: { show: string }) {
       active?.closest<HTMLElement>("[role=grid]") ?? active?.closest("a") ?? opener.current;
     panel.current?.focus();
   }, [show]);
-  // on a phone the opener is hidden until this panel is gone
+  // On a phone, the element that opened this panel is hidden until the panel is removed.
   useLayoutEffect(
     () => () =>
       queueMicrotask(

@@ -1,10 +1,10 @@
-// One host.
-import { ActBar } from "../acts/ActBar";
-import { hostActs } from "../acts/catalogue";
-import { Pairs, Sentence, State } from "../parts/text";
+// The detail panel of a host.
+import { ActionBar } from "../actions/ActionBar";
+import { hostActions } from "../actions/catalogue";
+import { Pairs, Sentence, State } from "../components/text";
+import { hosts } from "../state/cluster";
+import { size } from "../state/format";
 import { linkTo } from "../state/route";
-import { hosts } from "../state/site";
-import { size } from "../state/words";
 import { HostMarks, useHostPlots } from "../views/Hosts";
 import { ProcessGrid, useProcessNames } from "../views/Processes";
 import { OwnTimeline } from "../views/Timeline";
@@ -72,10 +72,10 @@ export function HostDetail({ name }: { name: string }) {
           {host?.loading ?? 0} %
         </>
       }
-      acts={
-        <ActBar
+      actions={
+        <ActionBar
           place={`host:${name}`}
-          acts={hostActs(name)}
+          actions={hostActions(name)}
           off={!host && "this host is not part of the cluster"}
         />
       }

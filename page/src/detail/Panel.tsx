@@ -1,7 +1,7 @@
-// The frame of every detail: name, state, acts, and tabs that are links.
+// The layout of every detail panel: name, state, actions and tabs.
 import type { ComponentChildren } from "preact";
-import type { Rule } from "../door/types";
-import { Pairs } from "../parts/text";
+import type { Rule } from "../api/types";
+import { Pairs } from "../components/text";
 import { linkToDetail, linkWith, query } from "../state/route";
 
 interface PanelProps {
@@ -9,12 +9,12 @@ interface PanelProps {
   name: string;
   state: ComponentChildren;
   about: ComponentChildren;
-  acts: ComponentChildren;
+  actions: ComponentChildren;
   /** By title; the first one is open by default. */
   tabs: Record<string, ComponentChildren>;
 }
 
-export function Panel({ kind, name, state, about, acts, tabs }: PanelProps) {
+export function Panel({ kind, name, state, about, actions, tabs }: PanelProps) {
   const titles = Object.keys(tabs);
   const open = titles.find((title) => title.toLowerCase() === query.value.tab) ?? titles[0] ?? "";
   return (
@@ -30,7 +30,7 @@ export function Panel({ kind, name, state, about, acts, tabs }: PanelProps) {
         </div>
         <p>{state}</p>
         <p class="quiet">{about}</p>
-        {acts}
+        {actions}
       </div>
       <nav aria-label="Tabs">
         {titles.map((title) => (
@@ -58,7 +58,7 @@ export function Sheet({ children }: { children: ComponentChildren }) {
   );
 }
 
-/** A rule, by the elements of the rules file. */
+/** Shows a rule, labelled with the element names of the rules file. */
 export function RuleText({ rule }: { rule: Rule | undefined }) {
   if (!rule?.managed)
     return (

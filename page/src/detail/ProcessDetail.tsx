@@ -1,14 +1,14 @@
-// One process. Its first tab has the reasons and the output together.
-import { ActBar } from "../acts/ActBar";
-import { processActs, whyOwn } from "../acts/catalogue";
-import { siteNowMs } from "../door/socket";
-import type { ProcessSample, Why } from "../door/types";
-import { type Measure, Sparkline } from "../parts/plots";
-import { Answered, Choice, Clock, Name, Pairs, Sentence, State } from "../parts/text";
+// The detail panel of a process. The first tab explains its state and shows its output.
+import { ActionBar } from "../actions/ActionBar";
+import { builtInReason, processActions } from "../actions/catalogue";
+import { serverNowMs } from "../api/socket";
+import type { ProcessSample, Why } from "../api/types";
+import { type Measure, Sparkline } from "../components/plots";
+import { Answered, Choice, Clock, Name, Pairs, Sentence, State } from "../components/text";
+import { clockAheadMs, hosts, processes } from "../state/cluster";
+import { exitText, formatDuration, formatList, size, toneOf } from "../state/format";
 import { type Answer, useQuery } from "../state/query";
 import { go, linkWith, query } from "../state/route";
-import { clockAheadMs, hosts, processes } from "../state/site";
-import { exitText, lasting, listed, size, toneOf } from "../state/words";
 import { percent } from "../views/Hosts";
 import { ProcessMarks, ProcessState, placesText } from "../views/Processes";
 import { OwnTimeline } from "../views/Timeline";
@@ -27,11 +27,11 @@ const MEASURES: Measure<ProcessSample>[] = [
   { label: "Memory", of: (sample) => sample.memory_bytes, text: size, top: 1 },
 ];
 
-/** Returns the hosts where a process can start, and the others by their reason. */
+/** Returns the hosts where a process can start, and the other hosts grouped by reason. */
 function placesOf(why: Why): Record<string, string> {
   const places = why.places.filter(({ address }) => !why.addresses.includes(address));
   const hostsFor = (reason: string) =>
-    listed(places.filter(({ refused }) => refused === reason).map(({ address }) => address));
+    formatList(places.filter(({ refused }) => refused === reason).map(({ address }) => address));
   const reasons = [...new Set(places.map(({ refused }) => refused))].filter(Boolean);
   return {
     "Can start on": hostsFor("") || (why.addresses.length ? "no other host" : "no host"),
@@ -107,7 +107,9 @@ function Facts({ namespec }: { namespec: string }) {
                     Restarts: facts.restarts,
                     "Last exit":
                       exitText(facts) +
-                      (facts.run_time_ms === null ? "" : ` after ${lasting(facts.run_time_ms)}`),
+                      (facts.run_time_ms === null
+                        ? ""
+                        : ` after ${formatDuration(facts.run_time_ms)}`),
                     Cause: facts.cause,
                   }}
                 />
@@ -136,7 +138,7 @@ function Statistics({ namespec, places }: { namespec: string; places: string[] }
               key={measure.label}
               measure={measure}
               samples={process}
-              nowMs={siteNowMs() + clockAheadMs(name)}
+              nowMs={serverNowMs() + clockAheadMs(name)}
             />
           ))
         }
@@ -167,11 +169,11 @@ export function ProcessDetail({ name }: { name: string }) {
           {places ? <Sentence text={`on ${places}`} /> : "not running"}
         </>
       }
-      acts={
-        <ActBar
+      actions={
+        <ActionBar
           place={`process:${name}`}
-          acts={processActs(name, !!why.value?.rule.required)}
-          off={process ? whyOwn(name) : "no host has this process"}
+          actions={processActions(name, !!why.value?.rule.required)}
+          off={process ? builtInReason(name) : "no host has this process"}
         />
       }
       tabs={{

@@ -1,14 +1,14 @@
-// The live output of a process, from any host. It goes on at its place after a pause or a cut.
+// The live output of a process on any host. It resumes after a pause or a disconnection.
 import { useEffect, useLayoutEffect, useMemo, useReducer, useRef, useState } from "preact/hooks";
-import { lackOfRole } from "../acts/ActBar";
-import { follow } from "../door/socket";
-import { Choice, Sentence } from "../parts/text";
-import { finder } from "../state/entries";
+import { missingRoleReason } from "../actions/ActionBar";
+import { follow } from "../api/socket";
+import { Choice, Sentence } from "../components/text";
+import { hosts, processes } from "../state/cluster";
+import { searchMatcher } from "../state/entries";
+import { pluralize } from "../state/format";
 import { OutputLines } from "../state/output";
 import { go, linkWith, query } from "../state/route";
-import { hosts, processes } from "../state/site";
 import { hasFailed } from "../state/summary";
-import { counted } from "../state/words";
 
 const PAINT_PERIOD_MS = 100;
 
@@ -18,7 +18,7 @@ interface LinesProps {
   address: string;
   find: string;
   isPaused: boolean;
-  /** Is called when the log has nothing to begin with. */
+  /** Called when the log is empty. */
   onEmpty: () => void;
 }
 
@@ -33,8 +33,8 @@ function Lines({ namespec, channel, address, find, isPaused, onEmpty }: LinesPro
     return follow(
       () => ({ tail: { namespec, channel, address, ...output.place } }),
       ({ event, data }) => {
-        if (skips !== output.skips) return; // the next rendering ends this stream
-        if (event === "output") output.take(data);
+        if (skips !== output.skips) return; // the next render closes this stream
+        if (event === "output") output.apply(data);
         else if (event === "problem" || event === "error") output.fail(data.detail);
         if (output.isBehind) output.skip();
         if (!output.address || !output.lines.length) onEmpty();
@@ -47,7 +47,7 @@ function Lines({ namespec, channel, address, find, isPaused, onEmpty }: LinesPro
     );
   }, [isPaused, output.skips]);
 
-  // a reader who has scrolled back, or selects text, is left there
+  // Do not scroll while the user has scrolled back or is selecting text.
   const { scrollTop = 0, scrollHeight = 0, clientHeight = 0 } = box.current ?? {};
   const isSelecting =
     getSelection()?.type === "Range" && box.current?.contains(getSelection()?.anchorNode ?? null);
@@ -67,7 +67,7 @@ function Lines({ namespec, channel, address, find, isPaused, onEmpty }: LinesPro
     return () => document.removeEventListener("selectionchange", look);
   }, [isSelecting]);
 
-  const finds = finder(find);
+  const finds = searchMatcher(find);
   const kept = useRef(output.lines);
   if (follows) kept.current = [...output.lines];
   const isHeld = kept.current.at(-1) !== output.lines.at(-1);
@@ -85,11 +85,11 @@ function Lines({ namespec, channel, address, find, isPaused, onEmpty }: LinesPro
         onScroll={() => isHeld && render()}
       >
         {output.hasEarlier && <p class="note">earlier output is in the log on {output.address}</p>}
-        {lines.map(({ key, text, cutChars, isNote }) => (
+        {lines.map(({ key, text, truncatedChars, isNote }) => (
           <p key={key} class={isNote ? "note" : undefined}>
             {text}
-            {cutChars > 0 && (
-              <span class="note">truncated: {counted(cutChars, "more character")}</span>
+            {truncatedChars > 0 && (
+              <span class="note">truncated: {pluralize(truncatedChars, "more character")}</span>
             )}
           </p>
         ))}
@@ -105,14 +105,14 @@ function Lines({ namespec, channel, address, find, isPaused, onEmpty }: LinesPro
         {isPaused && " · paused"}
         {isHeld && " · scroll to the end to see new lines"}
         {output.skips > 0 && " · some output was skipped"}
-        {hidden > 0 && ` · ${counted(hidden, "line")} hidden`}
+        {hidden > 0 && ` · ${pluralize(hidden, "line")} hidden`}
       </p>
     </>
   );
 }
 
 export function Tail({ namespec }: { namespec: string }) {
-  // the last words of a failed process are mostly in its stderr
+  // A failed process usually writes its last messages to stderr.
   const process = processes.peek(namespec);
   const [usual, setUsual] = useState(process && hasFailed(process) ? "stderr" : "stdout");
   const { channel = usual, on = "" } = query.value;
@@ -120,7 +120,7 @@ export function Tail({ namespec }: { namespec: string }) {
   const [pausedLog, pause] = useState("");
   const log = `${channel} ${on}`;
   const isPaused = pausedLog === log;
-  const lack = lackOfRole("read_output");
+  const lack = missingRoleReason("read_output");
   if (lack)
     return (
       <p class="padded">

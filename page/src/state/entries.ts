@@ -1,16 +1,16 @@
-// The lines of a timeline, and how the newest ones are read from a journal that only reads forward.
-import type { Gap, Happening, ProcessEvent } from "../door/types";
-import { counted, exitText, PROCESS_STATES, pieces, type Tone, toneOf } from "./words";
+// Timeline entries, and how to read the newest ones from a journal that is read oldest first.
+import type { Gap, HistoryEntry, ProcessEvent } from "../api/types";
+import { exitText, PROCESS_STATES, pieces, pluralize, type Tone, toneOf } from "./format";
 
 export const ENTRIES_MAX = 10_000;
-/** Bounds the work of the door for one timeline; a window that fits costs 1. */
+/** Limits the server's work for one timeline. Reading a complete window costs 1. */
 const COST_MAX = 32;
 const FIRST_WINDOW_MS = 2000;
 
 export interface Entry {
   key: string;
   dateMs: number;
-  /** "event", "gap", or the kind of a happening. */
+  /** "event", "gap", or the kind of a history entry. */
   kind: string;
   who: string;
   what: string;
@@ -19,7 +19,7 @@ export interface Entry {
   tone?: Tone;
   /** For an event, POSIX ms on the clock of its host. */
   hostDateMs?: number;
-  /** At its source; it orders entries of one millisecond. */
+  /** The event number on its host, which orders entries within one millisecond. */
   number?: number;
 }
 
@@ -32,7 +32,7 @@ export interface Filter {
   wrong?: string;
 }
 
-/** With `kind`, only the happenings of that kind pass. */
+/** With `kind`, only history entries of that kind match. */
 export type EntryFilter = Filter & { kind?: string };
 
 export function entryOfEvent({ t, source, body, facts }: ProcessEvent): Entry {
@@ -53,7 +53,8 @@ export function entryOfEvent({ t, source, body, facts }: ProcessEvent): Entry {
 }
 
 export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
-  const what = from && to ? `${counted(to - from + 1, "event")} missing` : "events may be missing";
+  const what =
+    from && to ? `${pluralize(to - from + 1, "event")} missing` : "events may be missing";
   const why = source
     ? "they are not in any host's journal"
     : "they are not in the journal, or this host has no journal";
@@ -70,7 +71,7 @@ export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
   };
 }
 
-export function entryOfHappening({ date_ms, kind, who, what, why, failure }: Happening): Entry {
+export function entryOfHistory({ date_ms, kind, who, what, why, failure }: HistoryEntry): Entry {
   return {
     key: `${date_ms} ${who} ${what} ${why}`,
     dateMs: date_ms,
@@ -83,13 +84,13 @@ export function entryOfHappening({ date_ms, kind, who, what, why, failure }: Hap
   };
 }
 
-/** Tells whether a text has every word of a search, in any case. */
-export function finder(find = ""): (text: string) => boolean {
+/** Returns a case-insensitive test for whether a text contains every word of a search. */
+export function searchMatcher(find = ""): (text: string) => boolean {
   const words = find.toLowerCase().split(" ").filter(Boolean);
   return (text) => words.every((word) => text.toLowerCase().includes(word));
 }
 
-/** Returns the test of a filter. A gap passes where events do, since it may stand for anything. */
+/** Returns the predicate for a filter. A gap matches any event filter, as it may hide any event. */
 export function entryTest({
   find,
   state,
@@ -99,7 +100,7 @@ export function entryTest({
   wrong,
   kind,
 }: EntryFilter): (entry: Entry) => boolean {
-  const finds = finder(find);
+  const finds = searchMatcher(find);
   return (entry) => {
     if (kind) return entry.kind === kind;
     if (entry.kind === "gap") return true;
@@ -117,17 +118,18 @@ export function entryTest({
 }
 
 /**
- * Reads the entries of a window, the oldest first. One that is not whole has only its beginning:
- * the page `isFull`, or the door has passed over too many events that a filter hides.
+ * Reads the entries of a time window, oldest first. An incomplete result has only the beginning:
+ * either the page `isFull`, or the server has skipped too many events that the filter excludes.
  */
 export type ReadWindow = (
   sinceMs: number,
   untilMs: number,
-) => Promise<{ entries: Entry[]; isWhole: boolean; isFull?: boolean }>;
+) => Promise<{ entries: Entry[]; isComplete: boolean; isFull?: boolean }>;
 
 /**
- * Returns the newest entries of a range, and the date from which on they are complete.
- * A quiet site takes one reading. On a busy one, windows go backward from the end, and grow.
+ * Returns the newest entries of a range, and the time from which they are complete.
+ *
+ * A quiet cluster needs one read. On a busy one, growing windows are read backward from the end.
  */
 export async function readNewest(
   read: ReadWindow,
@@ -144,7 +146,7 @@ export async function readNewest(
   while (completeMs > sinceMs && entries.length < wanted && cost < COST_MAX && spanMs) {
     const fromMs = Math.max(sinceMs, completeMs - spanMs);
     const window = await read(fromMs, completeMs - 1);
-    if (window.isWhole) {
+    if (window.isComplete) {
       entries = window.entries.concat(entries);
       completeMs = fromMs;
       if (window.entries.length < wanted / 10) spanMs *= 4;
@@ -153,7 +155,7 @@ export async function readNewest(
       if (!cost) spanMs = FIRST_WINDOW_MS;
       crowdedMs = Math.max(fromMs, window.entries[0]?.dateMs ?? fromMs);
     }
-    cost += window.isWhole ? 1 : window.isFull ? 2 : COST_MAX / 2;
+    cost += window.isComplete ? 1 : window.isFull ? 2 : COST_MAX / 2;
     spanMs = Math.max(0, Math.min(spanMs, Math.floor((completeMs - crowdedMs) / 2)));
   }
   return { entries, completeMs };

@@ -1,31 +1,31 @@
-// A timeline: the past from the journal, happenings from the agent, and live events as they come.
+// The data of a timeline: journal events, the agent's history entries, and live events.
 import { signal } from "@preact/signals";
 import { useEffect, useMemo } from "preact/hooks";
-import { call } from "../door/session";
-import { ask, siteNowMs } from "../door/socket";
-import type { Message } from "../door/types";
+import { call } from "../api/session";
+import { ask, serverNowMs } from "../api/socket";
+import type { Message } from "../api/types";
+import { entryListeners, isJoined, recentEntries } from "./cluster";
 import {
   ENTRIES_MAX,
   type Entry,
   type EntryFilter,
   entryOfEvent,
   entryOfGap,
-  entryOfHappening,
+  entryOfHistory,
   entryTest,
   type ReadWindow,
   readNewest,
 } from "./entries";
 import { repeat } from "./query";
-import { entryListeners, isJoined, recentEntries } from "./site";
 
 const PAGE_ENTRIES = 4000;
-/** An answer of this length lacks older ones: `HISTORY_ENTRIES_MAX` of the agent. */
-const HAPPENINGS_KEPT = 5000;
-const HAPPENINGS_PERIOD_MS = 2000;
-/** Happenings are asked for with this overlap, since the agent counts back from its own now. */
+/** The agent's limit of the same name. A response of this length lacks older entries. */
+const HISTORY_ENTRIES_MAX = 5000;
+const HISTORY_PERIOD_MS = 2000;
+/** History requests overlap by this much, because the agent counts back from its own time. */
 const OVERLAP_S = 15;
 
-/** The last `spanMs`, which end at `untilMs`, or else move with the present. */
+/** A period of `spanMs` that ends at `untilMs`, or at the current time if that is unset. */
 export interface Range {
   spanMs: number;
   untilMs?: number;
@@ -35,10 +35,10 @@ export class History {
   readonly byKey = new Map<string, Entry>();
   /** The newest first. */
   entries: Entry[] = [];
-  /** Entries before this date are not all here; Infinity until the journal is read. */
+  /** Entries before this time may be missing; Infinity until the journal has been read. */
   completeMs = Infinity;
   problem = "";
-  /** Every component that shows this history reads it: the other fields change in place. */
+  /** Components read this signal to re-render, because the other fields change in place. */
   readonly revision = signal(0);
 
   constructor(
@@ -47,7 +47,7 @@ export class History {
   ) {}
 
   get untilMs(): number {
-    return this.range.untilMs ?? siteNowMs();
+    return this.range.untilMs ?? serverNowMs();
   }
 
   get sinceMs(): number {
@@ -59,7 +59,7 @@ export class History {
     return Math.max(this.sinceMs, this.completeMs < Infinity ? this.completeMs : 0);
   }
 
-  /** Takes entries, the oldest first. Known ones are left out. */
+  /** Adds entries, given oldest first. Duplicates are ignored. */
   add(entries: Entry[]): void {
     const { sinceMs, byKey } = this;
     const fresh = entries.filter(
@@ -91,7 +91,7 @@ function journal(
   abort: AbortSignal,
 ): ReadWindow {
   return async (since, until) => {
-    if (kind) return { entries: [], isWhole: true };
+    if (kind) return { entries: [], isComplete: true };
     const keys = {
       header: "event",
       since,
@@ -116,11 +116,11 @@ function journal(
       if (event === "event") entries.push(entryOfEvent(data));
       else if (event === "gap") entries.push(entryOfGap(data, entries.at(-1)?.dateMs ?? until));
     }
-    return { entries: entries.reverse(), isWhole: !next, isFull: items.length >= keys.limit };
+    return { entries: entries.reverse(), isComplete: !next, isFull: items.length >= keys.limit };
   };
 }
 
-/** Returns the newest entries that pass a filter, and keeps them current. A cut is filled in. */
+/** Returns the newest matching entries and keeps them current, also across reconnections. */
 export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX): History {
   const history = useMemo(() => new History(range, most), [JSON.stringify([range, filter])]);
   useEffect(() => {
@@ -134,11 +134,11 @@ export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX
     let isRead = false;
     entryListeners.add(add);
     const stop = repeat(
-      HAPPENINGS_PERIOD_MS,
+      HISTORY_PERIOD_MS,
       async (abort) => {
-        const nowMs = siteNowMs();
+        const nowMs = serverNowMs();
         const seconds = Math.max(0, Math.ceil((nowMs - askedMs) / 1000)) + OVERLAP_S;
-        const happenings = (await ask("get_history", { seconds }, abort)).map(entryOfHappening);
+        const historyEntries = (await ask("get_history", { seconds }, abort)).map(entryOfHistory);
         if (!isRead) {
           const past = await readNewest(
             journal(filter, most, abort),
@@ -148,14 +148,14 @@ export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX
           );
           history.completeMs = Math.max(
             past.completeMs,
-            happenings.at(-HAPPENINGS_KEPT)?.dateMs ?? 0,
+            historyEntries.at(-HISTORY_ENTRIES_MAX)?.dateMs ?? 0,
           );
           add([...past.entries, ...recentEntries]);
           isRead = true;
         }
         askedMs = nowMs;
         history.problem = "";
-        add(happenings);
+        add(historyEntries);
       },
       (problem) => {
         history.problem = problem;

@@ -1,9 +1,9 @@
-// The lines of a live tail. Its size is bounded, and every cut or hole has a note.
-import type { Output } from "../door/types";
+// The bounded line buffer of a live tail. Every truncation or gap is marked with a note.
+import type { Output } from "../api/types";
 
 export const LINE_CHARS_MAX = 2000;
 export const LINES_MAX = 2000;
-/** A tail begins so far before the end of the log. */
+/** A tail starts this many bytes before the end of the log. */
 export const FIRST_BYTES = 65_536;
 const BEHIND_CHARS_MAX = 2_000_000;
 const SKIPPED_TO_BYTES = 2000;
@@ -12,14 +12,14 @@ export interface Line {
   key: number;
   text: string;
   /** Characters that did not fit. */
-  cutChars: number;
-  /** Our words, and not the program's. */
+  truncatedChars: number;
+  /** The line is a note from the web UI, not output of the program. */
   isNote: boolean;
 }
 
 export class OutputLines {
   readonly lines: Line[] = [];
-  /** The place to go on at. */
+  /** The log position from which to resume. */
   place = { offset: -FIRST_BYTES, file: "" };
   address = "";
   /** The log has more before the first line. */
@@ -30,14 +30,14 @@ export class OutputLines {
   private behindChars = 0;
   private lastKey = 0;
 
-  take({ address, text, offset, file, more, gap }: Output): void {
+  apply({ address, text, offset, file, more, gap }: Output): void {
     this.behindChars = more ? this.behindChars + text.length : 0;
     const before = this.place.file;
     if (this.obstacle) this.note("the log can be read again");
     if (before && address !== this.address)
       this.note(`the process has moved from ${this.address} to ${address}`);
     else if (gap) this.note("the log was cleared, deleted or rotated; output may be missing");
-    // the last piece of a rotated file points at the beginning of the next one
+    // The last chunk of a rotated file has the position of the start of the next file.
     const isRotated = before !== "" && file !== before && !gap;
     if (isRotated && offset) this.note("the log was rotated");
     this.write(text);
@@ -48,7 +48,7 @@ export class OutputLines {
     this.obstacle = "";
   }
 
-  /** So much came without reaching the end of the log that this tail is live no more. */
+  /** Whether so much was read without reaching the end that the tail is no longer live. */
   get isBehind(): boolean {
     return this.behindChars > BEHIND_CHARS_MAX;
   }
@@ -61,7 +61,7 @@ export class OutputLines {
     this.skips++;
   }
 
-  /** Notes why nothing can be read, once. */
+  /** Adds a note on why the log cannot be read, unless it repeats the last one. */
   fail(obstacle: string): void {
     if (obstacle !== this.obstacle) this.note(`the log cannot be read: ${obstacle}`);
     this.obstacle = obstacle;
@@ -73,10 +73,10 @@ export class OutputLines {
       const isEnded = index < parts.length - 1;
       if (!part && !isEnded) return;
       const line = this.open ?? this.append("", false);
-      // a slice alone would keep the whole piece in memory
+      // Copy the text, because a slice would keep the whole chunk in memory.
       const fitting = [...part.slice(0, LINE_CHARS_MAX - line.text.length)].join("");
       line.text += fitting;
-      line.cutChars += part.length - fitting.length;
+      line.truncatedChars += part.length - fitting.length;
       this.open = isEnded ? null : line;
     });
   }
@@ -87,7 +87,7 @@ export class OutputLines {
   }
 
   private append(text: string, isNote: boolean): Line {
-    const line = { key: ++this.lastKey, text, cutChars: 0, isNote };
+    const line = { key: ++this.lastKey, text, truncatedChars: 0, isNote };
     if (this.lines.push(line) > LINES_MAX) {
       this.lines.shift();
       this.hasEarlier = true;

@@ -1,14 +1,14 @@
-// Questions to the agent, for as long as a part of the page shows their answers.
+// Queries to the agent, which repeat for as long as a component shows their results.
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Refusal } from "../door/session";
-import { ask } from "../door/socket";
-import type { Params, Results } from "../door/types";
-import { isJoined } from "./site";
+import { ApiError } from "../api/session";
+import { ask } from "../api/socket";
+import type { Params, Results } from "../api/types";
+import { isJoined } from "./cluster";
 
-/** Rows that scroll by ask nothing. */
+/** The delay avoids queries for rows that only scroll past. */
 const FIRST_DELAY_MS = 30;
 
-/** Does a work again and again, with a pause, and not in a hidden tab. Returns how to end that. */
+/** Runs a task repeatedly with a pause, except in a hidden tab. Returns a cancel function. */
 export function repeat(
   pauseMs: number,
   work: (abort: AbortSignal) => Promise<void>,
@@ -20,8 +20,8 @@ export function repeat(
       if (!document.hidden) await work(end.signal);
     } catch (error) {
       if (end.signal.aborted) return;
-      if (!(error instanceof Refusal)) throw error;
-      if (isJoined.peek()) refused(error.message); // else the whole page is marked as old
+      if (!(error instanceof ApiError)) throw error;
+      if (isJoined.peek()) refused(error.message); // otherwise the whole UI is marked as stale
     }
     if (!end.signal.aborted) timer = setTimeout(turn, document.hidden ? 500 : pauseMs);
   };
@@ -32,7 +32,7 @@ export function repeat(
   };
 }
 
-/** It has neither key while the first answer is on its way. */
+/** The result of a query. Both fields are unset until the first response. */
 export interface Answer<T> {
   value?: T;
   problem?: string;
@@ -41,8 +41,9 @@ export interface Answer<T> {
 const RETRY_MS = 5000;
 
 /**
- * Returns the answer to a question; null for `params` asks nothing.
- * It is asked again after `everyMs`, after a cut or a refusal, and when `version` changes.
+ * Returns the result of a query. No query is sent if `params` is null.
+ *
+ * The query repeats after `everyMs`, after a disconnection or an error, and when `version` changes.
  */
 export function useQuery<C extends keyof Results>(
   command: C,

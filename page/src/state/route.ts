@@ -1,9 +1,9 @@
 // The address bar holds view, filter and selection: `#/processes?state=FATAL&show=host:beta`.
 import { computed, signal } from "@preact/signals";
-import { signIn } from "../door/session";
-import { stored } from "../door/stored";
+import { signIn } from "../api/session";
+import { stored } from "../api/stored";
+import { notice, showNotice } from "./cluster";
 import type { Filter } from "./entries";
-import { notice, tell } from "./site";
 
 /** Each view with its title, and its key after `g`. */
 export const VIEWS = {
@@ -46,20 +46,20 @@ export function linkTo(to: View, keys: Query = {}): string {
   return `#/${to}${text && `?${text.replaceAll("%3A", ":")}`}`;
 }
 
-/** Returns the link of what is shown, with some keys changed. */
+/** Returns the link to the current view with some query keys changed. */
 export const linkWith = (keys: Query) => linkTo(view.value, { ...query.value, ...keys });
 
-/** Returns the link that opens the detail of a subject; "" closes it. */
+/** Returns the link that opens an object's detail panel; "" closes the panel. */
 export const linkToDetail = (show: string, tab = "") =>
   linkWith({ show, tab, channel: "", on: "" });
 
-/** Follows a link. Typing replaces the last step, so that Back does not undo single letters. */
+/** Navigates to a link. Typing uses replaceState, so that Back does not undo single letters. */
 export function go(link: string, how: "pushState" | "replaceState" = "pushState"): void {
   if (link !== hash.value) history[how](null, "", link);
   hash.value = link;
 }
 
-/** Reads the address bar. A secret in it signs in, and is wiped. */
+/** Reads the URL. If it contains a token or ticket, removes it and signs in with it. */
 export async function readAddress(): Promise<void> {
   const [, kind, secret] = /^#(t|token)=(.+)/.exec(location.hash) ?? [];
   if (!secret) {
@@ -68,5 +68,7 @@ export async function readAddress(): Promise<void> {
     return;
   }
   history.replaceState(null, "", hash.value || location.pathname);
-  await signIn(secret, kind === "t").catch((error) => tell(`Sign-in failed: ${error.message}`));
+  await signIn(secret, kind === "t").catch((error) =>
+    showNotice(`Sign-in failed: ${error.message}`),
+  );
 }

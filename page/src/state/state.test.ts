@@ -1,8 +1,8 @@
-// The parts that need no browser. All else is tested in a real one: tests/page/.
+// Tests of the logic that needs no browser. The browser tests are in tests/page/.
 import { expect, test } from "vitest";
-import { type Entry, entryOfGap, entryOfHappening, entryTest, readNewest } from "./entries";
+import { type Entry, entryOfGap, entryOfHistory, entryTest, readNewest } from "./entries";
+import { dateText } from "./format";
 import { LINES_MAX, OutputLines } from "./output";
-import { dateText } from "./words";
 
 const piece = (text: string, offset = 1, file = "1@a") => ({
   address: "a",
@@ -13,13 +13,13 @@ const piece = (text: string, offset = 1, file = "1@a") => ({
   gap: false,
 });
 
-const happening = (date_ms: number, why = "") =>
-  entryOfHappening({ date_ms, kind: "plan", who: "", what: "", why, failure: false });
+const historyEntry = (date_ms: number, why = "") =>
+  entryOfHistory({ date_ms, kind: "plan", who: "", what: "", why, failure: false });
 
-test("a line is joined over pieces, and a rotation stands after the rest of the old file", () => {
+test("joins a line across chunks, and notes a rotation after the rest of the old file", () => {
   const output = new OutputLines();
   for (const each of [piece("o"), piece("ne\r\n\ntwo\n", 0, "2@a"), piece("three", 5, "2@a")])
-    output.take(each);
+    output.apply(each);
   expect(output.lines.map((line) => line.text)).toEqual([
     "one",
     "",
@@ -29,18 +29,18 @@ test("a line is joined over pieces, and a rotation stands after the rest of the 
   ]);
 });
 
-test("a tail is bounded, and says so", () => {
+test("a tail drops its oldest lines and flags that", () => {
   const output = new OutputLines();
-  output.take(piece("x\n".repeat(LINES_MAX + 1)));
+  output.apply(piece("x\n".repeat(LINES_MAX + 1)));
   expect([output.lines.length, output.hasEarlier]).toEqual([LINES_MAX, true]);
 });
 
 test.each([
-  ["a quiet site", (n: number) => n * 100_000, 70],
+  ["a quiet cluster", (n: number) => n * 100_000, 70],
   ["500 events a second", (n: number) => 7_000_000 + 2 * n, 100_000],
   ["a storm an hour ago", (n: number) => 3_600_000 + n, 20_000],
   ["a storm right now", (n: number) => 7_199_000 + Math.floor(n / 20), 20_000],
-])("the newest entries of %s are read without a hole", async (_name, dateOf, count) => {
+])("the newest entries of %s are read without a gap", async (_name, dateOf, count) => {
   const all = Array.from({ length: count }, (_, n) => ({ dateMs: dateOf(n) }) as Entry);
   let readings = 0;
   const read = async (sinceMs: number, untilMs: number) => {
@@ -48,7 +48,7 @@ test.each([
     const found = all.filter(({ dateMs }) => sinceMs <= dateMs && dateMs <= untilMs);
     return {
       entries: found.slice(0, 4000),
-      isWhole: found.length < 4000,
+      isComplete: found.length < 4000,
       isFull: found.length >= 4000,
     };
   };
@@ -63,13 +63,13 @@ test.each([
   expect(readings).toBeLessThan(40);
 });
 
-test("a filter takes whole names, and never hides a gap", () => {
+test("a filter matches whole names, and never hides a gap", () => {
   const passes = entryTest({ process: "shop:web_1" });
-  expect(passes(happening(0, "failed: shop:web_1: no address fits"))).toBe(true);
-  expect(passes(happening(0, "shop:web_10 failed"))).toBe(false);
+  expect(passes(historyEntry(0, "failed: shop:web_1: no address fits"))).toBe(true);
+  expect(passes(historyEntry(0, "shop:web_10 failed"))).toBe(false);
   expect(passes(entryOfGap({ header: "event", from: 1, to: 2 }, 0))).toBe(true);
 });
 
-test("an absurd date of a peer breaks nothing", () => {
+test("an out-of-range timestamp is formatted as 'no date'", () => {
   expect(dateText(2 ** 53 * 1000, false)).toBe("no date");
 });

@@ -1,31 +1,31 @@
-// Counts and troubles, derived from the mirror.
+// Counts and problems derived from the cluster state.
 import { computed, untracked } from "@preact/signals";
-import type { ApplicationBody, ProcessStatus } from "../door/types";
-import { type Filter, finder } from "./entries";
-import { applications, board, hosts, processes, revision } from "./site";
+import type { ApplicationBody, ProcessStatus } from "../api/types";
+import { applications, clusterSummary, hosts, processes, revision } from "./cluster";
+import { type Filter, searchMatcher } from "./entries";
+import { exitText, toneOf } from "./format";
 import type { Table } from "./table";
-import { exitText, toneOf } from "./words";
 
 export interface Counts {
   all: number;
   running: number;
-  /** They have exited as expected. */
+  /** Processes that exited as expected. */
   done: number;
   failed: number;
-  /** They ran on hosts that are not heard now. */
-  unheard: number;
+  /** Processes last seen on hosts that are now unreachable. */
+  unreachable: number;
 }
 
-/** The wishes of operators by kind and name: "process shop:web", "address beta". */
+/** Operator intents by kind and name: "process shop:web", "address beta". */
 export const intents = computed(
-  () => new Map(board.value.intents.map((each) => [`${each.kind} ${each.name}`, each])),
+  () => new Map(clusterSummary.value.intents.map((each) => [`${each.kind} ${each.name}`, each])),
 );
 
 export const hasFailed = ({ body }: ProcessStatus) =>
   toneOf(body.statename, body.expected_exit) === "bad";
 
-/** One pass over all processes. */
-export const census = computed(() => {
+/** Process counts by host and by application, and the failed processes, computed in one pass. */
+export const processCounts = computed(() => {
   void revision.value;
   const names = processes.names.value;
   const byHost = new Map<string, number>();
@@ -42,11 +42,11 @@ export const census = computed(() => {
         running: 0,
         done: 0,
         failed: 0,
-        unheard: 0,
+        unreachable: 0,
       };
       if (!counts.all++) byApplication.set(application_name, counts);
       if (down.size && addresses.length && addresses.every((host) => down.has(host)))
-        counts.unheard++;
+        counts.unreachable++;
       else if (statename === "RUNNING") counts.running++;
       for (const host of addresses) byHost.set(host, (byHost.get(host) ?? 0) + 1);
       if (hasFailed(process)) {
@@ -80,11 +80,12 @@ const subjectOf = (sentence: string) =>
   sentence.replace(/^the \w+ (of|on) /, "").split(/:? /, 1)[0] ?? "";
 
 /**
- * The sentences of "What is wrong", by a key that stays while their durations grow.
- * They are the warnings of `supvisors status`, and failed states that no warning names yet.
+ * The messages of the "Problems" box, by a key that is stable while the durations in them change.
+ *
+ * They are the warnings of `supvisors status`, plus failed states that no warning mentions yet.
  */
-export const troubles = computed(() => {
-  const { warnings, absent } = board.value;
+export const problems = computed(() => {
+  const { warnings, absent } = clusterSummary.value;
   const warned = new Set(warnings.map(subjectOf));
   const found = new Map<string, string>();
   const add = (sentence: string) => {
@@ -97,7 +98,7 @@ export const troubles = computed(() => {
       add(`${name} is ${hosts.peek(name)?.statename}`);
   }
   warnings.forEach(add);
-  for (const name of census.value.failed) {
+  for (const name of processCounts.value.failed) {
     const process = processes.peek(name);
     if (!process || warned.has(name) || intents.value.has(`process ${name}`)) continue;
     add([`${name} is ${process.body.statename}`, reasonOf(process)].filter(Boolean).join(": "));
@@ -109,22 +110,22 @@ export const troubles = computed(() => {
   return found;
 });
 
-/** The names that "only what is wrong" lets pass. */
-export const wrongNames = computed(() => {
-  const names = [...troubles.value.keys()];
+/** The names that match the "Only problems" filter. */
+export const namesWithProblems = computed(() => {
+  const names = [...problems.value.keys()];
   return new Set([...names, ...names.map((name) => name.split(":")[0])]);
 });
 
-/** Returns the hosts or the applications that pass a filter, and wakes the reader after changes. */
-export function namesPassing<Row extends { statename: string }>(
+/** Returns the hosts or applications that match a filter, and subscribes the caller to changes. */
+export function filteredNames<Row extends { statename: string }>(
   table: Table<Row>,
   { find, state, wrong }: Filter,
 ): string[] {
-  const [finds, troubled] = [finder(find), wrongNames.value];
+  const [finds, problemNames] = [searchMatcher(find), namesWithProblems.value];
   return table.names.value.filter(
     (name) =>
       finds(name) &&
       (!state || table.peek(name)?.statename === state) &&
-      (!wrong || troubled.has(name)),
+      (!wrong || problemNames.has(name)),
   );
 }

@@ -1,6 +1,6 @@
-// Statuses by name. Each has its own signal, so a change wakes only the rows that show it.
+// Statuses by name. Each has its own signal, so a change re-renders only the rows that show it.
 import { computed, type Signal, signal } from "@preact/signals";
-import { byName } from "./words";
+import { byName } from "./format";
 
 export class Table<Row> {
   private readonly rows = new Map<string, Signal<Row | undefined>>();
@@ -13,14 +13,14 @@ export class Table<Row> {
     return [...this.rows.keys()].sort(byName);
   });
 
-  /** Returns a status, and wakes the reader when it changes, comes or goes. */
+  /** Returns a status, and subscribes the caller to its change, addition or removal. */
   get(name: string): Row | undefined {
     const row = this.rows.get(name);
     if (!row) void this.membership.value;
     return row?.value;
   }
 
-  /** Returns a status, and wakes nobody. It is for loops over thousands. */
+  /** Returns a status without subscribing. Use it in loops over many rows. */
   peek(name: string): Row | undefined {
     return this.rows.get(name)?.peek();
   }
@@ -39,7 +39,7 @@ export class Table<Row> {
     for (const [name, value] of fresh) this.set(name, value);
   }
 
-  /** Lets `names` follow. Sorting for each of many new names would take too long. */
+  /** Updates `names`. This is batched, because sorting after every new name would be too slow. */
   settle(): void {
     if (this.hasOtherMembers) this.membership.value = this.membership.peek() + 1;
     this.hasOtherMembers = false;

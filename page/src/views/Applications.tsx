@@ -1,27 +1,27 @@
 // Applications, those with a failure first.
-import { FilterBar, filterScope } from "../parts/FilterBar";
-import { Cell, Grid } from "../parts/Grid";
-import { progressText } from "../parts/plans";
-import { Name, State } from "../parts/text";
+import { FilterBar, filterScope } from "../components/FilterBar";
+import { Cell, Grid } from "../components/Grid";
+import { progressText } from "../components/plans";
+import { Name, State } from "../components/text";
+import { applications, clusterSummary } from "../state/cluster";
 import { query } from "../state/route";
-import { applications, board } from "../state/site";
-import { census, failureText, namesPassing, wrongNames } from "../state/summary";
+import { failureText, filteredNames, namesWithProblems, processCounts } from "../state/summary";
 
 const STATES = ["RUNNING", "STARTING", "STOPPING", "STOPPED"];
 
-/** The flags of an application. One that is stopped has none, and may have failed processes. */
+/** The failure flags of an application. A stopped one has none, but may have failed processes. */
 export function Failure({ name }: { name: string }) {
   const body = applications.get(name);
-  const { failed, unheard } = census.value.byApplication.get(name) ?? {};
+  const { failed, unreachable } = processCounts.value.byApplication.get(name) ?? {};
   if (failureText(body))
     return <State name={failureText(body)} tone={body?.major_failure ? "bad" : "busy"} />;
-  if (unheard) return <State name={`${unheard} last known`} tone="unknown" />;
+  if (unreachable) return <State name={`${unreachable} last known`} tone="unknown" />;
   return failed ? <State name={`${failed} failed`} tone="bad" /> : null;
 }
 
 /** Returns the progress of the plan that concerns an application, "" without one. */
 export function planText(name: string): string {
-  const plan = board.value.plans.find(
+  const plan = clusterSummary.value.plans.find(
     (each) =>
       each.application_name === name ||
       each.active.some((process) => process.startsWith(`${name}:`)),
@@ -30,7 +30,7 @@ export function planText(name: string): string {
 }
 
 function ApplicationCells({ name }: { name: string }) {
-  const counts = census.value.byApplication.get(name);
+  const counts = processCounts.value.byApplication.get(name);
   const plan = planText(name);
   return (
     <>
@@ -53,8 +53,8 @@ function ApplicationCells({ name }: { name: string }) {
 }
 
 export function ApplicationGrid({ names }: { names: string[] }) {
-  const troubled = wrongNames.value;
-  const keys = [...names].sort((a, b) => +troubled.has(b) - +troubled.has(a));
+  const problemNames = namesWithProblems.value;
+  const keys = [...names].sort((a, b) => +problemNames.has(b) - +problemNames.has(a));
   return (
     <Grid
       label="Applications"
@@ -70,7 +70,7 @@ export function ApplicationGrid({ names }: { names: string[] }) {
 }
 
 export function Applications() {
-  const names = namesPassing(applications, query.value);
+  const names = filteredNames(applications, query.value);
   return (
     <section class="box">
       <FilterBar

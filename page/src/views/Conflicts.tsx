@@ -1,12 +1,12 @@
-// Programs that run more often than their rules want, and the ways to end that.
-import { ActBar } from "../acts/ActBar";
-import { CONCILIATIONS, conflictActs } from "../acts/catalogue";
-import { HeldList } from "../parts/held";
-import { Age, Name, Pairs, State } from "../parts/text";
+// Programs that run on more hosts than their rules allow, and the actions that resolve this.
+import { ActionBar } from "../actions/ActionBar";
+import { CONCILIATIONS, conflictActions } from "../actions/catalogue";
+import { HeldList } from "../components/held";
+import { Age, Name, Pairs, State } from "../components/text";
+import { clusterSummary, processes } from "../state/cluster";
 import { useQuery } from "../state/query";
-import { board, processes } from "../state/site";
 
-/** After a split there may be hundreds, and each question costs the agent a view of the site. */
+/** Limits the queries: a network partition may leave hundreds of conflicts, and each is costly. */
 const DATED_MAX = 10;
 
 function Conflict({ name, isDated }: { name: string; isDated: boolean }) {
@@ -39,7 +39,7 @@ function Conflict({ name, isDated }: { name: string; isDated: boolean }) {
 
 export function Conflicts() {
   const items = new Map(
-    board.value.conflicts.map((name, index) => [
+    clusterSummary.value.conflicts.map((name, index) => [
       name,
       <Conflict name={name} isDated={index < DATED_MAX} />,
     ]),
@@ -62,7 +62,7 @@ export function Conflicts() {
             Your choice applies to all conflicts. Before anything is stopped, a preview shows which
             copies are affected.
           </p>
-          <ActBar place="conflicts" acts={conflictActs()} />
+          <ActionBar place="conflicts" actions={conflictActions()} />
           <Pairs
             of={Object.fromEntries(
               CONCILIATIONS.map(([label, strategy, text]) => [

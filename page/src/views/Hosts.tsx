@@ -1,17 +1,17 @@
-// Hosts: as rows, as cards, and as the cells of a large site.
+// Hosts as table rows, as cards, and as tiles for a large cluster.
 import { useComputed } from "@preact/signals";
 import { useMemo } from "preact/hooks";
-import { siteNowMs } from "../door/socket";
-import type { HostSample } from "../door/types";
-import { FilterBar, filterScope } from "../parts/FilterBar";
-import { Cell, Grid } from "../parts/Grid";
-import { type Measure, Sparkline } from "../parts/plots";
-import { Age, Name, State } from "../parts/text";
+import { serverNowMs } from "../api/socket";
+import type { HostSample } from "../api/types";
+import { FilterBar, filterScope } from "../components/FilterBar";
+import { Cell, Grid } from "../components/Grid";
+import { type Measure, Sparkline } from "../components/plots";
+import { Age, Name, State } from "../components/text";
+import { clockAheadMs, clusterSummary, hosts, master } from "../state/cluster";
+import { pluralize, SHAPES, size, toneOf } from "../state/format";
 import { useQuery } from "../state/query";
 import { linkToDetail, query } from "../state/route";
-import { board, clockAheadMs, hosts, master } from "../state/site";
-import { census, intents, namesPassing } from "../state/summary";
-import { counted, SHAPES, size, toneOf } from "../state/words";
+import { filteredNames, intents, processCounts } from "../state/summary";
 
 const STATES = ["RUNNING", "SILENT", "CHECKING", "ISOLATING", "ISOLATED", "UNKNOWN"];
 
@@ -46,7 +46,7 @@ export function useHostPlots(name: string) {
           key={measure.label}
           measure={measure}
           samples={value?.host ?? []}
-          nowMs={siteNowMs() + clockAheadMs(name)}
+          nowMs={serverNowMs() + clockAheadMs(name)}
         />
       )),
     [value],
@@ -58,10 +58,10 @@ export function useHostPlots(name: string) {
   };
 }
 
-/** The special things about a host. */
+/** The badges of a host: master, drained, fenced, absent, and when it was last seen. */
 export function HostMarks({ name }: { name: string }) {
   const host = hosts.get(name);
-  const { fenced, absent } = board.value;
+  const { fenced, absent } = clusterSummary.value;
   const marks = [
     name === master.value && "★ master",
     intents.value.has(`address ${name}`) && "drained",
@@ -101,7 +101,7 @@ function HostCells({ name }: { name: string }) {
         <HostMarks name={name} />
       </Cell>
       <Cell>{host?.loading} %</Cell>
-      <Cell>{census.value.byHost.get(name) ?? 0}</Cell>
+      <Cell>{processCounts.value.byHost.get(name) ?? 0}</Cell>
       {plots.map((plot) => (
         <Cell key={plot.key} title={problem}>
           {plot}
@@ -112,8 +112,8 @@ function HostCells({ name }: { name: string }) {
 }
 
 export function HostCard({ name }: { name: string }) {
-  const count = census.value.byHost.get(name) ?? 0;
-  const running = counted(count, "process", "processes");
+  const count = processCounts.value.byHost.get(name) ?? 0;
+  const running = pluralize(count, "process", "processes");
   const { statename = "UNKNOWN", loading = 0 } = hosts.get(name) ?? {};
   const { plots, problem } = useHostPlots(name);
   return (
@@ -155,7 +155,7 @@ export function HostTile({ name }: { name: string }) {
 }
 
 export function Hosts() {
-  const keys = namesPassing(hosts, query.value);
+  const keys = filteredNames(hosts, query.value);
   return (
     <section class="box">
       <FilterBar

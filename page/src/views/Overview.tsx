@@ -1,28 +1,28 @@
-// The first view. Its four boxes have fixed places, so news in one moves nothing in another.
-import { HeldList } from "../parts/held";
-import { Sentence, State } from "../parts/text";
+// The default view. Its four boxes have fixed positions, so an update in one does not move another.
+import { HeldList } from "../components/held";
+import { Sentence, State } from "../components/text";
+import { applications, freshness, hosts } from "../state/cluster";
+import { formatNumber } from "../state/format";
 import { useHistory } from "../state/history";
 import { linkTo } from "../state/route";
-import { applications, freshness, hosts } from "../state/site";
-import { troubles } from "../state/summary";
-import { figure } from "../state/words";
+import { problems } from "../state/summary";
 import { ApplicationGrid } from "./Applications";
 import { HostCard, HostTile } from "./Hosts";
 import { EntryGrid, HOUR_MS } from "./Timeline";
 
 const CARDS_MAX = 12;
-const TROUBLES_MAX = 50;
+const PROBLEMS_MAX = 50;
 
-function Troubles() {
-  const all = [...troubles.value];
+function Problems() {
+  const all = [...problems.value];
   const items = new Map(
-    all.slice(0, TROUBLES_MAX).map(([key, text]) => [key, <Sentence text={text} />]),
+    all.slice(0, PROBLEMS_MAX).map(([key, text]) => [key, <Sentence text={text} />]),
   );
-  if (all.length > TROUBLES_MAX) {
+  if (all.length > PROBLEMS_MAX) {
     items.set(
       "",
       <>
-        {figure(all.length - TROUBLES_MAX)} more: see the{" "}
+        {formatNumber(all.length - PROBLEMS_MAX)} more: see the{" "}
         <a href={linkTo("hosts", { wrong: "1" })}>hosts</a> and the{" "}
         <a href={linkTo("processes", { wrong: "1" })}>processes</a>
       </>,
@@ -37,7 +37,7 @@ function Troubles() {
   return <HeldList label="Problems" class="troubles" items={items} empty={empty} />;
 }
 
-function JustNow() {
+function RecentEvents() {
   return (
     <EntryGrid
       label="Recent events"
@@ -54,7 +54,7 @@ export function Overview() {
     <div class="overview">
       <section class="box">
         <h2>Problems</h2>
-        <Troubles />
+        <Problems />
       </section>
       <section class="box">
         <h2>Hosts</h2>
@@ -75,7 +75,7 @@ export function Overview() {
       </section>
       <section class="box">
         <h2>Recent events</h2>
-        <JustNow />
+        <RecentEvents />
       </section>
     </div>
   );

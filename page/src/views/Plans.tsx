@@ -1,15 +1,15 @@
-// The plans of the master: those under way, and those of the last hours.
-import { HeldList } from "../parts/held";
-import { progressText } from "../parts/plans";
-import { Clock, Sentence } from "../parts/text";
+// The master's plans: those in progress, and those of the last eight hours.
+import { HeldList } from "../components/held";
+import { progressText } from "../components/plans";
+import { Clock, Sentence } from "../components/text";
+import { clusterSummary } from "../state/cluster";
 import { useHistory } from "../state/history";
-import { board } from "../state/site";
 import { EntryGrid, HOUR_MS } from "./Timeline";
 
 export function Plans() {
   const history = useHistory({ spanMs: 8 * HOUR_MS }, { kind: "plan" });
   const items = new Map(
-    board.value.plans.map((plan) => [
+    clusterSummary.value.plans.map((plan) => [
       plan.plan_id,
       <>
         <p>

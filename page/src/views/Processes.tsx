@@ -1,34 +1,37 @@
 // Processes, by name.
 import { useMemo } from "preact/hooks";
-import type { ProcessBody } from "../door/types";
-import { FilterBar, filterScope } from "../parts/FilterBar";
-import { Cell, Grid } from "../parts/Grid";
-import { Age, Name, State } from "../parts/text";
-import { type Filter, finder } from "../state/entries";
+import type { ProcessBody } from "../api/types";
+import { FilterBar, filterScope } from "../components/FilterBar";
+import { Cell, Grid } from "../components/Grid";
+import { Age, Name, State } from "../components/text";
+import { clockAheadMs, clusterSummary, hosts, processes, revision } from "../state/cluster";
+import { type Filter, searchMatcher } from "../state/entries";
+import { exitText, formatList, PROCESS_STATES, toneOf } from "../state/format";
 import { query } from "../state/route";
-import { board, clockAheadMs, hosts, processes, revision } from "../state/site";
-import { intents, reasonOf, wrongNames } from "../state/summary";
-import { exitText, listed, PROCESS_STATES, toneOf } from "../state/words";
+import { intents, namesWithProblems, reasonOf } from "../state/summary";
 
 export const STATES = Object.values(PROCESS_STATES);
 
-const isHeard = (host: string) => hosts.get(host)?.statename === "RUNNING";
+const isReachable = (host: string) => hosts.get(host)?.statename === "RUNNING";
 
-/** The state of a process. It is only the last known one when none of its hosts is heard. */
+/** The state of a process, marked "last known" if none of its hosts is reachable. */
 export function ProcessState({ body }: { body: ProcessBody | undefined }) {
   if (!body) return <State name="removed" />;
-  if (body.addresses.length && !body.addresses.some(isHeard))
+  if (body.addresses.length && !body.addresses.some(isReachable))
     return <State name={`${body.statename}, last known`} tone="unknown" />;
   return <State name={body.statename} tone={toneOf(body.statename, body.expected_exit)} />;
 }
 
-/** Returns where a process runs; hosts that are not heard come first, and are marked. */
+/** Lists the hosts of a process. In a mixed list, unreachable hosts come first and are marked. */
 export function placesText(body: ProcessBody | undefined): string {
   const places = body?.addresses ?? [];
-  const heard = places.filter(isHeard);
-  return listed(
-    heard.length
-      ? [...places.filter((host) => !isHeard(host)).map((host) => `${host} (last known)`), ...heard]
+  const reachable = places.filter(isReachable);
+  return formatList(
+    reachable.length
+      ? [
+          ...places.filter((host) => !isReachable(host)).map((host) => `${host} (last known)`),
+          ...reachable,
+        ]
       : places,
   );
 }
@@ -37,7 +40,7 @@ export function ProcessMarks({ name }: { name: string }) {
   const wanted = intents.value.get(`process ${name}`)?.wanted;
   return (
     <>
-      {board.value.conflicts.includes(name) && <span class="mark bad">conflict</span>}
+      {clusterSummary.value.conflicts.includes(name) && <span class="mark bad">conflict</span>}
       {wanted && <span class="mark">{wanted === "stopped" ? "kept stopped" : wanted}</span>}
     </>
   );
@@ -81,18 +84,20 @@ export function useProcessNames({ find, state, host, application, wrong }: Filte
   const all = processes.names.value;
   const named = useMemo(
     () =>
-      all.filter((name) => !application || name.startsWith(`${application}:`)).filter(finder(find)),
+      all
+        .filter((name) => !application || name.startsWith(`${application}:`))
+        .filter(searchMatcher(find)),
     [all, find, application],
   );
   if (!state && !host && !wrong) return named;
   void revision.value;
-  const troubled = wrong && wrongNames.value;
+  const problemNames = wrong && namesWithProblems.value;
   return named.filter((name) => {
     const body = processes.peek(name)?.body;
     return (
       (!state || body?.statename === state) &&
       (!host || body?.addresses.includes(host)) &&
-      (!troubled || troubled.has(name))
+      (!problemNames || problemNames.has(name))
     );
   });
 }

@@ -1,10 +1,10 @@
-// Look, dates, keys and the token. They are kept in this browser.
+// Theme, time zone, shortcuts and the token, all stored in this browser.
 import type { Signal } from "@preact/signals";
 import { useState } from "preact/hooks";
-import { signIn, signOut, token } from "../door/session";
-import { caller, phase } from "../door/socket";
+import { signIn, signOut, token } from "../api/session";
+import { caller, phase } from "../api/socket";
+import { Choice } from "../components/text";
 import { isKeyListOpen } from "../keys";
-import { Choice } from "../parts/text";
 import { look, singleKeys, zone } from "../state/route";
 
 function SignIn() {

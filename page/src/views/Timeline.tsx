@@ -1,21 +1,21 @@
 // The timeline: what happened, where, why and by whom, the newest first.
 import { useMemo } from "preact/hooks";
-import { siteNowMs } from "../door/socket";
-import { FilterBar, filterScope } from "../parts/FilterBar";
-import { Cell, Grid } from "../parts/Grid";
-import { Histogram } from "../parts/plots";
-import { Choice, Clock, clockText, kindOf, Name, State } from "../parts/text";
+import { serverNowMs } from "../api/socket";
+import { FilterBar, filterScope } from "../components/FilterBar";
+import { Cell, Grid } from "../components/Grid";
+import { Histogram } from "../components/plots";
+import { Choice, Clock, clockText, kindOf, Name, State } from "../components/text";
+import { clockAheadMs } from "../state/cluster";
 import { type Entry, entryTest, type Filter } from "../state/entries";
+import { dateText, formatDuration } from "../state/format";
 import { type History, useHistory } from "../state/history";
 import { go, linkTo, linkWith, query } from "../state/route";
-import { clockAheadMs } from "../state/site";
-import { dateText, lasting } from "../state/words";
 import { STATES } from "./Processes";
 
 export const HOUR_MS = 3_600_000;
 const SPANS_MS = [120_000, 900_000, 2 * HOUR_MS, 8 * HOUR_MS, 24 * HOUR_MS, 168 * HOUR_MS];
 const DEFAULT_SPAN_MS = 2 * HOUR_MS;
-/** An event that is told so much after its own date was caught up after a downtime. */
+/** An event published this long after it occurred was recovered after a downtime. */
 const LATE_MS = 5000;
 
 function EntryCells({ entry }: { entry: Entry }) {
@@ -58,7 +58,7 @@ export function EntryGrid({
 }: EntryGridProps) {
   void history.revision.value;
   const keys = entries.map((entry) => entry.key);
-  // a held list still shows entries that the history has let go
+  // A frozen list still shows entries that the history has already dropped.
   const [kept, Cells] = useMemo(() => {
     const kept = {
       keys: [] as readonly string[],
@@ -72,7 +72,7 @@ export function EntryGrid({
     return kindOf(who) ? `${kindOf(who)}:${who}` : "";
   };
   const isRead = history.completeMs < Infinity;
-  const isWhole = history.completeMs <= history.sinceMs;
+  const isComplete = history.completeMs <= history.sinceMs;
   return (
     <>
       <Grid
@@ -86,7 +86,7 @@ export function EntryGrid({
         scope={`${isRead} ${scope}`}
         onShown={(shown) => shown === keys && Object.assign(kept, { keys, entries })}
         empty={
-          isWhole
+          isComplete
             ? empty
             : isRead
               ? `No events since ${clockText(history.completeMs)}.`
@@ -98,7 +98,7 @@ export function EntryGrid({
   );
 }
 
-/** The timeline of one subject, in the detail. */
+/** The timeline of one object, in its detail panel. */
 export function OwnTimeline({ filter }: { filter: Filter }) {
   const history = useHistory({ spanMs: 8 * HOUR_MS }, filter, 500);
 
@@ -115,13 +115,13 @@ export function OwnTimeline({ filter }: { filter: Filter }) {
   );
 }
 
-/** Returns a positive whole number of a link, else undefined. */
+/** Parses a positive integer from the URL, or returns undefined. */
 const whole = (text = "") => (/^[1-9]\d{0,13}$/.test(text) ? +text : undefined);
 
 const linkToRange = (sinceMs: number, untilMs: number) =>
   linkWith({
     span: `${Math.max(1000, Math.round(untilMs - sinceMs))}`,
-    until: untilMs < siteNowMs() ? `${Math.round(untilMs)}` : "",
+    until: untilMs < serverNowMs() ? `${Math.round(untilMs)}` : "",
   });
 
 export function Timeline() {
@@ -135,7 +135,7 @@ export function Timeline() {
   const entries = history.entries.filter(entryTest({ find, wrong }));
   const isPartial = firstMs === completeMs && completeMs > sinceMs;
   const spans = [...new Set([...SPANS_MS, spanMs])].map(
-    (each) => [each === DEFAULT_SPAN_MS ? "" : `${each}`, lasting(each)] as const,
+    (each) => [each === DEFAULT_SPAN_MS ? "" : `${each}`, formatDuration(each)] as const,
   );
   return (
     <section class="box">

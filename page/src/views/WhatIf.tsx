@@ -1,9 +1,9 @@
-// Dry runs: the master's own code decides on a copy of the state, and nothing is done.
-import { Steps } from "../parts/plans";
-import { Answered, Choice } from "../parts/text";
+// Dry runs: the master's decision logic runs on a copy of the state, and changes nothing.
+import { Steps } from "../components/plans";
+import { Answered, Choice } from "../components/text";
+import { applications, hosts, rulesDigest } from "../state/cluster";
 import { useQuery } from "../state/query";
 import { go, linkWith, query } from "../state/route";
-import { applications, hosts, rulesDigest } from "../state/site";
 import { hostsDown } from "../state/summary";
 
 const CASES = [

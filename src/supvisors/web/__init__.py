@@ -1,1 +1,1 @@
-"""The HTTP door: a process beside the agent, for everything that does not speak ZeroMQ."""
+"""The HTTP server: a separate process for the REST API, event streams, hooks and the web UI."""

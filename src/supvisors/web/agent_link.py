@@ -1,7 +1,7 @@
-"""The door's end of the desk.
+"""The HTTP server's client for the agent's control socket.
 
-Invariants: every call has one outcome, and is never sent twice. A refusal tells whether the agent
-may have done it.
+Each call gets exactly one response and is never resent. The fault `UNAVAILABLE` means that the
+command did not run, and `NO_ANSWER` means that it may have run.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ from supvisors.shared.run_directory import locate
 from supvisors.system.log import Log
 from supvisors.web.problems import NO_ANSWER, HttpError
 
-#: How long the agent may take to begin a call, to answer it, and to answer one that waits.
+#: Timeouts for the agent to start a call, to finish it, and to finish a call that waits for
+#: processes.
 BEGIN_TIMEOUT_S: Final = 8.0
 CALL_TIMEOUT_S: Final = 15.0
 WAIT_TIMEOUT_S: Final = 620.0
@@ -41,23 +42,23 @@ NO_AGENT: Final = (
 
 
 class AgentLink:
-    """Connects to the agent, again and again.
+    """Sends calls to the agent, and reconnects whenever the connection is lost.
 
     Args:
-        heard: takes each board, and None when the agent is gone.
-        answer: performs the commands that the agent passes on; raises `HttpError`.
+        on_summary: called with each cluster summary, and with None on disconnection.
+        handle_request: runs a command that the agent forwards. It may raise `HttpError`.
     """
 
     def __init__(
         self,
         path: str,
-        heard: Callable[[SummaryUpdate | None], None],
-        answer: Callable[[ControlRequest], Awaitable[object]],
+        on_summary: Callable[[SummaryUpdate | None], None],
+        handle_request: Callable[[ControlRequest], Awaitable[object]],
         log: Log,
     ) -> None:
         self._path = path
-        self._heard = heard
-        self._answer = answer
+        self._on_summary = on_summary
+        self._handle_request = handle_request
         self._log = log
         self._writer: asyncio.StreamWriter | None = None
         self._ids = itertools.count(1)
@@ -65,16 +66,16 @@ class AgentLink:
         self._warnings: tuple[str, ...] = ()
 
     async def run(self) -> None:
-        """Keep the connection, for ever."""
-        async with asyncio.TaskGroup() as answers:
+        """Maintain the connection until the task is cancelled."""
+        async with asyncio.TaskGroup() as handlers:
             while True:
                 try:
                     reader, self._writer = await asyncio.open_unix_connection(
                         locate(self._path), limit=LINE_BYTES_MAX
                     )
-                    await self._hear(reader, self._writer, answers)
+                    await self._read_messages(reader, self._writer, handlers)
                 except (OSError, asyncio.IncompleteReadError, msgspec.DecodeError) as error:
-                    self._drop(error)
+                    self._disconnect(error)
                 await asyncio.sleep(RECONNECT_S)
 
     async def call(
@@ -85,70 +86,79 @@ class AgentLink:
         timeout_s: float = CALL_TIMEOUT_S,
         role: Role = Role.WATCH,
     ) -> ControlResponse:
-        """Return the outcome of a command, which may be a fault."""
+        """Send a command and return the response, which may be a fault."""
         number = next(self._ids)
         writer = self._writer
         if writer is None or writer.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
             return ControlResponse(number, fault=control_socket.UNAVAILABLE, text=NO_AGENT)
-        answer = self._calls[number] = asyncio.get_running_loop().create_future()
+        response: asyncio.Future[ControlResponse] = asyncio.get_running_loop().create_future()
+        self._calls[number] = response
         until_s = time.monotonic() + BEGIN_TIMEOUT_S
         _send(writer, ControlRequest(number, method, list(params), by, until_s, role))
         try:
-            await asyncio.wait([answer], timeout=timeout_s)
+            await asyncio.wait([response], timeout=timeout_s)
         finally:
             self._calls.pop(number, None)
-        return answer.result() if answer.done() else _unanswered(number)
+        return response.result() if response.done() else _no_response(number)
 
     async def ask(
-        self, method: str, *params: Any, shape: Any = Any, role: Role = Role.WATCH, by: str = ""
+        self,
+        method: str,
+        *params: Any,
+        result_type: Any = Any,
+        role: Role = Role.WATCH,
+        by: str = "",
     ) -> Any:
-        """Return the result of a query, as far as the role may see it.
+        """Send a query and return its decoded result. The agent filters the result by `role`.
 
         Raises:
-            HttpError: with its fault.
+            HttpError: the response is a fault.
         """
-        answer = await self.call(method, params, by, role=role)
-        if answer.fault:
-            raise HttpError(answer.fault, answer.text)
-        return msgspec.json.decode(answer.result, type=shape)
+        response = await self.call(method, params, by, role=role)
+        if response.fault:
+            raise HttpError(response.fault, response.text)
+        return msgspec.json.decode(response.result, type=result_type)
 
     def abandon(self) -> None:
-        """Wait for no answer any more, and tell the callers so."""
+        """Fail all pending calls with `NO_ANSWER`."""
         while self._calls:
-            number, answer = self._calls.popitem()
-            answer.set_result(_unanswered(number))
+            number, response = self._calls.popitem()
+            response.set_result(_no_response(number))
 
     def warn(self, warnings: tuple[str, ...]) -> None:
-        """Let `supvisors status` show these troubles of the door, and no others."""
+        """Replace the HTTP server's warnings in `supvisors status`."""
         if warnings != self._warnings and self._writer is not None:
             self._warnings = warnings
             _send(self._writer, HttpWarnings(warnings))
 
-    async def _hear(
-        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, answers: asyncio.TaskGroup
+    async def _read_messages(
+        self,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+        handlers: asyncio.TaskGroup,
     ) -> None:
         self._log.write("info", "connected to the agent")
         while True:
             match line := control_socket.decode_line(await reader.readuntil()):
                 case SummaryUpdate():
-                    self._heard(line)
+                    self._on_summary(line)
                 case ControlResponse() if line.id in self._calls:
                     self._calls.pop(line.id).set_result(line)
                 case ControlRequest():
-                    answers.create_task(self._perform(writer, line))
+                    handlers.create_task(self._respond(writer, line))
 
-    async def _perform(self, writer: asyncio.StreamWriter, call: ControlRequest) -> None:
+    async def _respond(self, writer: asyncio.StreamWriter, call: ControlRequest) -> None:
         try:
             _send(
                 writer,
                 ControlResponse(
-                    call.id, msgspec.Raw(control_socket.as_json(await self._answer(call)))
+                    call.id, msgspec.Raw(control_socket.as_json(await self._handle_request(call)))
                 ),
             )
         except HttpError as problem:
             _send(writer, ControlResponse(call.id, fault=problem.fault, text=problem.detail))
 
-    def _drop(self, error: Exception) -> None:
+    def _disconnect(self, error: Exception) -> None:
         if self._writer is None:
             return
         self._log.write(
@@ -158,10 +168,10 @@ class AgentLink:
         self._writer = None
         self._warnings = ()
         self.abandon()
-        self._heard(None)
+        self._on_summary(None)
 
 
-def _unanswered(number: int) -> ControlResponse:
+def _no_response(number: int) -> ControlResponse:
     text = (
         "the agent did not respond, so it is unknown whether the command ran. Hint: check "
         "'supvisors status' before you retry"

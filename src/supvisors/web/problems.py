@@ -1,4 +1,4 @@
-"""The refusals of the door, as RFC 9457 has them."""
+"""The error responses of the HTTP server, in the format of RFC 9457 (problem details)."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from typing import Final, TypedDict
 from supvisors.api.control_socket import UNAVAILABLE
 
 MEDIA_TYPE: Final = "application/problem+json"
-#: The fault of a call whose answer never came.
+#: The fault code for a call to which the agent did not respond.
 NO_ANSWER: Final = "NO_ANSWER"
 
-#: The status of each fault. Other faults of the agent or of Supervisor are conflicts, 409.
+#: The HTTP status of each fault code. All other faults map to 409 Conflict.
 STATUSES: Final = {
     "BAD_REQUEST": 400,
     "UNAUTHORIZED": 401,
@@ -52,7 +52,7 @@ class ProblemBody(TypedDict):
 
 
 class HttpError(Exception):
-    """A request that is refused."""
+    """An error that is sent to the client. `fault` determines the HTTP status."""
 
     def __init__(self, fault: str, detail: str, headers: Mapping[str, str] | None = None) -> None:
         super().__init__(detail)

@@ -1,7 +1,7 @@
-"""The door put together.
+"""Assembles and runs the components of the HTTP server.
 
-Invariants: an error in one of its own tasks ends the door, and supervisord starts it again. The
-door ends when its supervisord is gone.
+An error in a background task terminates the process, and supervisord restarts it. The server also
+stops when its supervisord has exited.
 """
 
 from __future__ import annotations
@@ -40,57 +40,60 @@ from supvisors.web.routes.live import LiveRoute
 from supvisors.web.routes.metrics import MetricsRoute
 from supvisors.web.routes.rest import RestRoutes
 from supvisors.web.routes.service import ServiceRoutes, asset_routes
-from supvisors.web.routes.streaming import StreamCarrier, race
+from supvisors.web.routes.streaming import StreamSender, race
 from supvisors.web.routes.table import LIVE_PATH, OTHER_ROUTES
-from supvisors.web.startup import ConfSection, HookReading, load_tls, open_port
+from supvisors.web.startup import ConfSection, HookConfigs, load_tls, open_port
 
 TICK_S: Final = 1.0
-#: At the end, the time for the last events to come in, and again for `end` to go out.
-FAREWELL_S: Final = 0.1
-FAREWELL_TURNS: Final = 20
+#: At shutdown, the time to receive the last events, and again to send the `end` messages.
+SHUTDOWN_GRACE_S: Final = 0.1
+SHUTDOWN_STEPS: Final = 20
 
 
 class HttpServer:
-    """The parts of one door.
+    """The HTTP server and its background tasks.
 
     Args:
-        desk: path of the agent's socket.
+        control_socket_path: the path of the agent's control socket.
     """
 
     def __init__(
         self,
         section: ConfSection,
         settings: HttpSettings,
-        hooks: HookReading,
-        desk: str,
+        hooks: HookConfigs,
+        control_socket_path: str,
         log: Log,
     ) -> None:
-        written = section.options.get("state_dir", "").strip()
-        state_dir = written if os.path.isabs(written) else None  # else the agent refuses it
+        configured_dir = section.options.get("state_dir", "").strip()
+        # the agent rejects a relative path
+        state_dir = configured_dir if os.path.isabs(configured_dir) else None
         self._settings = settings
         self._log = log
         self._section = section
         self._certificate: Certificate | None = None  # until the server listens
         self._retry = Retry("the HTTP server is not listening", log)
-        self._feed = feed = Feed(log, self._observe)
-        self._agent = AgentLink(desk, feed.hear, self._answer, log)
+        feed = Feed(log, self._observe)
+        self._feed = feed
+        self._agent = AgentLink(control_socket_path, feed.handle_summary, self._handle_request, log)
         self._hooks = HookDispatcher(hooks, feed, state_dir, log)
-        self._statistics = StatisticsHistory(self._agent, lambda: feed.board.address)
+        self._statistics = StatisticsHistory(self._agent, lambda: feed.summary.address)
         self._access = AccessControl(settings, TokenStore(state_dir) if state_dir else None, log)
-        self._carrier = StreamCarrier(self._access, log)
-        self._cuts: Counter[str] = Counter()
-        self._is_told_to_end = asyncio.Event()
+        self._sender = StreamSender(self._access, log)
+        self._dropped_connections: Counter[str] = Counter()
+        self._stop_requested = asyncio.Event()
 
     async def serve(self, port: socket.socket | None, supervisord_pid: int) -> None:
-        """Serve until the door is told to end, or its supervisord is gone.
+        """Serve until SIGTERM or SIGINT arrives, or until supervisord has exited.
 
         Args:
             port: the listening socket, or None if it could not be opened yet. Hooks are delivered
                 while the server retries.
         """
         for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, self._is_told_to_end.set)
-        gc.freeze()  # else each full collection stops the streams to look at all modules
+            asyncio.get_running_loop().add_signal_handler(number, self._stop_requested.set)
+        # Otherwise each full garbage collection would scan all modules and stall the streams.
+        gc.freeze()
         await race(
             self._listen(port),
             self._agent.run(),
@@ -98,7 +101,7 @@ class HttpServer:
             self._hooks.run(),
             self._statistics.run(),
             self._tick(supervisord_pid),
-            self._await_end(),
+            self._wait_for_stop(),
         )
         self._feed.close()
 
@@ -108,9 +111,10 @@ class HttpServer:
         tls, listening = await self._retry.run(
             lambda: (load_tls(section, settings), port or open_port(section, settings))
         )
-        self._certificate = certificate = Certificate(section, settings, tls, self._log)
+        certificate = Certificate(section, settings, tls, self._log)
+        self._certificate = certificate
         listener = HttpListener(
-            self._app(), lambda: certificate.context, settings.proxy, self._cuts
+            self._app(), lambda: certificate.context, settings.proxy, self._dropped_connections
         )
         self._log.write(
             "info", "HTTP server ready", [("version", __version__), ("url", settings.url)]
@@ -121,9 +125,9 @@ class HttpServer:
         feed = self._feed
         agent = self._agent
         access = self._access
-        carrier = self._carrier
+        sender = self._sender
         gateway = CommandGateway(agent, access, self._log)
-        events = EventRoutes(feed, agent, carrier)
+        events = EventRoutes(feed, agent, sender)
         service = ServiceRoutes(feed, access)
         handlers: dict[str, Handler] = {
             "stream_events": events.stream,
@@ -138,28 +142,28 @@ class HttpServer:
         }
         routes = [
             *(HttpRoute(r.method, r.path, r.role, handlers[r.name]) for r in OTHER_ROUTES),
-            *RestRoutes(gateway, agent, feed.ring, carrier).routes(),
+            *RestRoutes(gateway, agent, feed.ring, sender).routes(),
             *asset_routes(),
         ]
-        live = WebSocketRoute(LIVE_PATH, LiveRoute(feed, agent, gateway, access, carrier).serve)
+        live = WebSocketRoute(LIVE_PATH, LiveRoute(feed, agent, gateway, access, sender).serve)
         return HttpApp(routes, live, self._settings, access, self._log)
 
-    def _observe(self, news: Body | ClusterSummary) -> None:
-        self._hooks.observe(news)
+    def _observe(self, change: Body | ClusterSummary) -> None:
+        self._hooks.observe(change)
 
     def _counts(self) -> dict[str, Mapping[str, int]]:
         return {
-            "readers": self._carrier.readers,
-            "readers_ended_total": self._carrier.ended,
+            "readers": self._sender.readers,
+            "readers_ended_total": self._sender.ended,
             "http_refusals_total": self._access.refusals,
-            "http_connections_cut_total": self._cuts,
+            "http_connections_cut_total": self._dropped_connections,
             **{
                 f"hook_{what}_total": self._hooks.counts(what)
                 for what in ("sent", "failed", "dropped")
             },
         }
 
-    async def _answer(self, call: ControlRequest) -> object:
+    async def _handle_request(self, call: ControlRequest) -> object:
         match call.method, call.params:
             case "open_session", [str(role), str(user)]:
                 if self._retry.warnings:  # the link could lead to another process on our port
@@ -184,24 +188,24 @@ class HttpServer:
             await asyncio.sleep(TICK_S)
             if os.getppid() != supervisord_pid:
                 self._log.write("critical", "supervisord has exited; stopping the HTTP server")
-                self._is_told_to_end.set()
+                self._stop_requested.set()
             self._feed.tick()
-            self._hooks.observe(self._feed.board)
+            self._hooks.observe(self._feed.summary)
             warnings = self._retry.warnings
             if self._certificate is not None:
                 self._certificate.refresh()
                 warnings = self._certificate.warnings
             self._agent.warn((*warnings, *self._hooks.warnings()))
 
-    async def _await_end(self) -> None:
-        await self._is_told_to_end.wait()
-        await _farewell()
-        self._carrier.stop()
+    async def _wait_for_stop(self) -> None:
+        await self._stop_requested.wait()
+        await _let_pending_work_finish()
+        self._sender.stop()
         self._agent.abandon()
-        await _farewell()
+        await _let_pending_work_finish()
 
 
-async def _farewell() -> None:
-    """Wait in steps: on a busy host one sleep could be over before the loop has turned."""
-    for _ in range(FAREWELL_TURNS):
-        await asyncio.sleep(FAREWELL_S / FAREWELL_TURNS)
+async def _let_pending_work_finish() -> None:
+    """Sleep in steps. On a busy host, one sleep could end after a single loop iteration."""
+    for _ in range(SHUTDOWN_STEPS):
+        await asyncio.sleep(SHUTDOWN_GRACE_S / SHUTDOWN_STEPS)

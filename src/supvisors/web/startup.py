@@ -1,6 +1,6 @@
-"""The door's options and the files that they name, judged alike by the door and by `check`.
+"""Validates the HTTP server's options and the files that they refer to.
 
-Invariants: a mistake in a hook costs that hook alone.
+The server and `supvisors check` both use this module. An error in a hook disables only that hook.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ SECRET_BYTES_MAX: Final = 4096
 
 @dataclass(frozen=True)
 class ConfSection:
-    """One section, as the plugin collects it."""
+    """The options of one configuration section, as collected by the plugin."""
 
     name: str
     file: str
@@ -45,36 +45,36 @@ class ConfSection:
         self, option: str, problem: str, hint: str, *, is_temporary: bool = False
     ) -> ConfigError:
         value = self.options.get(option, "")
-        mistake = ConfigProblem(*self.where(option), option, value, problem, hint, self.name)
-        return ConfigError((replace(mistake, is_temporary=is_temporary),))
+        found = ConfigProblem(*self.where(option), option, value, problem, hint, self.name)
+        return ConfigError((replace(found, is_temporary=is_temporary),))
 
 
 @dataclass(frozen=True)
-class HookReading:
-    """The hooks that work, each with its secret, and the mistakes of the others by name."""
+class HookConfigs:
+    """The valid hooks with their signing secrets, and the errors of the invalid hooks by name."""
 
-    sound: list[tuple[HookSettings, bytes]] = field(default_factory=list)
+    valid: list[tuple[HookSettings, bytes]] = field(default_factory=list)
     broken: dict[str, tuple[ConfigProblem, ...]] = field(default_factory=dict)
 
 
-def read_sections(collected: Mapping[str, Mapping[str, Any]]) -> tuple[ConfSection, HookReading]:
-    """Return `[supvisors]` and the hooks, of the result of the plugin's `collect_http_options`."""
+def read_sections(collected: Mapping[str, Mapping[str, Any]]) -> tuple[ConfSection, HookConfigs]:
+    """Split the result of the plugin's `collect_http_options` into `[supvisors]` and the hooks."""
     sections = {name: ConfSection(name, **fields) for name, fields in collected.items()}
     main = sections.pop(SECTION)
-    hooks = HookReading()
+    hooks = HookConfigs()
     for name, section in sections.items():
         try:
-            hooks.sound.append(_read_hook(section))
+            hooks.valid.append(_read_hook(section))
         except ConfigError as error:
-            hooks.broken[name.partition(":")[2]] = error.mistakes
+            hooks.broken[name.partition(":")[2]] = error.problems
     return main, hooks
 
 
 def read_http(section: ConfSection) -> HttpSettings:
-    """Return the settings of the door.
+    """Return the settings of the HTTP server.
 
     Raises:
-        ConfigError: an option is wrong, or the extra is not installed.
+        ConfigError: an option is invalid, or the `http` extra is not installed.
     """
     settings = parse_http(section.options, section.problems, section.where)
     missing = [name for name in LIBRARIES if importlib.util.find_spec(name) is None]
@@ -86,10 +86,11 @@ def read_http(section: ConfSection) -> HttpSettings:
 
 
 def load_tls(section: ConfSection, settings: HttpSettings) -> ssl.SSLContext | None:
-    """Return the context of TLS 1.2 and later, None without a certificate.
+    """Return an SSL context for TLS 1.2 and later, or None if no certificate is configured.
 
     Raises:
-        ConfigError: a file cannot be read, others can read the key, or the two do not fit.
+        ConfigError: a file cannot be read, other users can read the key, or the key does not match
+            the certificate.
     """
     if settings.certificate is None:
         return None
@@ -112,7 +113,7 @@ def open_port(section: ConfSection, settings: HttpSettings) -> socket.socket:
     """Return the listening socket.
 
     Raises:
-        ConfigError: it cannot be opened; its cause is the `OSError`.
+        ConfigError: the port cannot be opened. The original error is its `__cause__`.
     """
     host = settings.host
     port = settings.port

@@ -1,1 +1,1 @@
-"""The door's knowledge of the site, and the streams that readers get of it."""
+"""The HTTP server's copy of the cluster state, and the event streams that clients read."""

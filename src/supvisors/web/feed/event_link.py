@@ -1,7 +1,6 @@
-"""A synchroniser on the agent's event port, read one message at a time.
+"""Reads the agent's event port in asyncio, one message at a time.
 
-Invariants: unprocessed messages are limited in bytes, and the rest waits in the agent. The
-synchroniser outlives the socket, and repairs what it missed in between.
+The queue of unprocessed messages is limited in bytes; further messages wait in the agent.
 """
 
 from __future__ import annotations
@@ -9,84 +8,77 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Iterable
 from typing import Any, Final
 
 import zmq
 
-from supvisors.client.eventsocket import LOCALHOST, connected, endpoint_of, set_topic
+from supvisors.client.eventsocket import LOCALHOST, endpoint_of
+from supvisors.client.sync_socket import SyncSocket
 from supvisors.system.log import Log
 from supvisors.wire import WireError
-from supvisors.wire.sync.outputs import Notification, Output, Subscribe, Unsubscribe
+from supvisors.wire.sync.outputs import Notification
 from supvisors.wire.sync.synchroniser import Synchroniser
 
-#: How long messages are read in a row before the loop may do something else.
-TURN_S: Final = 0.005
-#: ZeroMQ's own queue counts messages of any size, so it is kept short.
+#: How long to read without yielding to the event loop.
+READ_SLICE_S: Final = 0.005
+#: ZeroMQ limits its queue by message count and not by size, so it is kept short.
 SOCKET_QUEUE_LENGTH: Final = 32
-#: The memory of a queued frame, apart from its data.
+#: The memory overhead of a queued frame.
 FRAME_BYTES: Final = 64
 
 
 class EventLink:
-    """One client of the event port.
+    """A connection to the event port that returns a synchroniser's notifications.
 
     Args:
-        queue_bytes_max: how much is received ahead of the reader, to absorb a burst.
+        queue_bytes_max: how much to read ahead, to absorb bursts.
 
     Attributes:
-        received_s: when the last message came, on `time.monotonic`.
+        received_s: the `time.monotonic` value at the last message.
     """
 
     def __init__(
-        self, context: zmq.Context[Any], machine: Synchroniser, log: Log, queue_bytes_max: int
+        self, context: zmq.Context[Any], synchroniser: Synchroniser, log: Log, queue_bytes_max: int
     ) -> None:
         self._queue: deque[list[bytes]] = deque()
         self._free_bytes = queue_bytes_max
         self._context = context
-        self._machine = machine
+        self._synchroniser = synchroniser
         self._log = log
-        self._socket: zmq.Socket[bytes] | None = None
+        self._sync_socket = SyncSocket(synchroniser)
         self._fd = -1
-        self._topics: list[bytes] = []
-        self._news = asyncio.Event()
-        self._turn_s = 0.0
+        self._wakeup = asyncio.Event()
+        self._slice_start_s = 0.0
         self.received_s = 0.0
-        self._is_started = False
 
     def connect(self, port: int) -> None:
-        """Connect, with all subscriptions of before."""
+        """Connect to the local port, and restore any earlier subscriptions."""
         endpoint = endpoint_of(LOCALHOST, port)
-        self._socket = connected(self._context, endpoint, None, zmq.XSUB, SOCKET_QUEUE_LENGTH)
-        self._fd = int(self._socket.getsockopt(zmq.FD))
-        for topic in self._topics:
-            set_topic(self._socket, zmq.SUBSCRIBE, topic)
-        if not self._is_started:
-            self._is_started = True
-            self._perform(self._machine.start(time.monotonic()))
-        self._news.set()
+        socket = self._sync_socket.connect(self._context, endpoint, None, SOCKET_QUEUE_LENGTH)
+        self._fd = int(socket.getsockopt(zmq.FD))
+        self._sync_socket.start(time.monotonic())
+        self._wakeup.set()
 
     def close(self) -> None:
-        """Close the socket."""
-        if self._socket is not None:
+        """Close the socket and discard the queued messages."""
+        if self._sync_socket.socket is not None:
             asyncio.get_running_loop().remove_reader(self._fd)
-            self._socket.close()
-            self._socket = None
+            self._sync_socket.close()
         while self._queue:
             self._free_bytes += _size_of(self._queue.pop())
 
     async def read(self) -> list[Notification]:
-        """Wait for the next message; return what it tells, which may be nothing."""
-        if time.monotonic() > self._turn_s + TURN_S:
+        """Wait for the next message and return its notifications, which may be none."""
+        if time.monotonic() > self._slice_start_s + READ_SLICE_S:
             await asyncio.sleep(0)
-            self._turn_s = time.monotonic()
-        while (news := self.read_now()) is None:
+            self._slice_start_s = time.monotonic()
+        while (notifications := self.read_now()) is None:
             await self._wait()
-            self._turn_s = time.monotonic()
-        return news
+            self._slice_start_s = time.monotonic()
+        return notifications
 
     def read_now(self) -> list[Notification] | None:
-        """Return what the next message tells, None when none is there."""
+        """Return the notifications of the next message, or None if no message is waiting."""
         self._receive()
         if not self._queue:
             return None
@@ -94,7 +86,7 @@ class EventLink:
         self.received_s = time.monotonic()
         self._free_bytes += _size_of(frames)
         try:
-            return self._perform(self._machine.receive(self.received_s, frames))
+            return self._sync_socket.handle(self.received_s, frames)
         except WireError as error:
             self._log.write(
                 "warn", "dropped an invalid message from the event port", [("reason", error)]
@@ -102,48 +94,34 @@ class EventLink:
             return []
 
     def _receive(self) -> None:
+        socket = self._sync_socket.socket
         for _ in range(SOCKET_QUEUE_LENGTH):
-            if self._socket is None or self._free_bytes <= 0:
+            if socket is None or self._free_bytes <= 0:
                 return
-            if not int(self._socket.getsockopt(zmq.EVENTS)) & zmq.POLLIN.value:
+            if not int(socket.getsockopt(zmq.EVENTS)) & zmq.POLLIN.value:
                 return
-            self._queue.append(self._socket.recv_multipart(zmq.NOBLOCK))
+            self._queue.append(socket.recv_multipart(zmq.NOBLOCK))
             self._free_bytes -= _size_of(self._queue[-1])
 
     async def _wait(self) -> None:
-        self._news.clear()
+        self._wakeup.clear()
         loop = asyncio.get_running_loop()
-        socket = self._socket
-        due_s = self._machine.deadline
+        socket = self._sync_socket.socket
+        due_s = self._synchroniser.deadline
         if socket is None:
-            await self._news.wait()
+            await self._wakeup.wait()
             return
-        timer = loop.call_at(due_s, self._news.set) if due_s is not None else None
-        loop.add_reader(self._fd, self._news.set)
+        timer = loop.call_at(due_s, self._wakeup.set) if due_s is not None else None
+        loop.add_reader(self._fd, self._wakeup.set)
         try:
-            await self._news.wait()
+            await self._wakeup.wait()
         finally:
             if timer is not None:
                 timer.cancel()
-            if socket is self._socket:
+            if socket is self._sync_socket.socket:
                 loop.remove_reader(self._fd)
-        if self._socket is not None:
-            self._perform(self._machine.wake(time.monotonic()))
-
-    def _perform(self, outputs: Iterable[Output]) -> list[Notification]:
-        assert self._socket is not None, "the synchroniser rests without a socket"
-        news = []
-        for output in outputs:
-            match output:
-                case Subscribe(topic):
-                    self._topics.append(topic)
-                    set_topic(self._socket, zmq.SUBSCRIBE, topic)
-                case Unsubscribe(topic):
-                    self._topics = [each for each in self._topics if each != topic]
-                    set_topic(self._socket, zmq.UNSUBSCRIBE, topic)
-                case _:
-                    news.append(output)
-        return news
+        if self._sync_socket.socket is not None:
+            self._sync_socket.wake(time.monotonic())
 
 
 def _size_of(frames: list[bytes]) -> int:

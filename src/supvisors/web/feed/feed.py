@@ -1,7 +1,7 @@
-"""The door's mirror of the site, and the ring of its changes.
+"""Maintains a copy of the cluster state and a ring buffer of its changes.
 
-Invariants: the mirror is what the ring adds up to. The event port is heard only while the agent is
-at the desk. Any local user may take the port of an agent that is down.
+The state always corresponds to the head of the ring buffer. The event port is only read while the
+control socket is connected, because any local user could bind that port while the agent is down.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from supvisors.web import limits
 from supvisors.web.agent_link import NO_AGENT
 from supvisors.web.feed.event_link import EventLink
 from supvisors.web.feed.messages import (
-    NOWHERE,
+    NO_ID,
     StreamMessage,
     Subject,
     message_of,
@@ -37,27 +37,27 @@ from supvisors.web.problems import HttpError
 from supvisors.wire.sync.outputs import Event, Joined, Notification, Status
 from supvisors.wire.sync.synchroniser import Synchroniser
 
-#: An agent beats every second; after so long it counts as not heard.
+#: The agent sends a heartbeat every second. After this much silence, it is considered down.
 SILENCE_S: Final = 3.0
 
 
 class Feed:
-    """Follows the agent.
+    """Receives events and cluster summaries from the agent.
 
     Args:
-        observe: is told of each new status and board, after the mirror has it.
+        observe: called with each new status and summary, after the state is updated.
 
     Attributes:
-        counts: of the messages so far, by their event.
-        is_joined: the mirror is that of the agent at the desk.
+        counts: the number of messages so far, by type.
+        is_joined: whether `cluster` is synchronised with the currently connected agent.
     """
 
     def __init__(self, log: Log, observe: Callable[[Body | ClusterSummary], None]) -> None:
         self._log = log
         self._observe = observe
         self._context = zmq.Context()
-        self._machine = Synchroniser(secrets.token_hex(8))
-        self._link = EventLink(self._context, self._machine, log, limits.EVENT_QUEUE_BYTES_MAX)
+        self._synchroniser = Synchroniser(secrets.token_hex(8))
+        self._link = EventLink(self._context, self._synchroniser, log, limits.EVENT_QUEUE_BYTES_MAX)
         self._port: int | None = None
         self._replays = defaultdict[str, asyncio.Semaphore](
             lambda: asyncio.Semaphore(limits.REPLAYS_MAX)
@@ -65,53 +65,53 @@ class Feed:
         self._snapshots = asyncio.Lock()
         self._snapshot_due_s = 0.0
         self.ring = MessageRing()
-        self.cluster = self._machine.cluster
-        self.board = ClusterSummary()
+        self.cluster = self._synchroniser.cluster
+        self.summary = ClusterSummary()
         self.counts: Counter[str] = Counter()
         self.is_joined = False
 
     async def run(self) -> None:
-        """Follow the event port, for ever."""
+        """Read the event port until the task is cancelled."""
         try:
             while True:
-                self._take(await self._link.read())
+                self._handle_notifications(await self._link.read())
         finally:
             self._link.close()
 
     def close(self) -> None:
-        """Let go of ZeroMQ."""
+        """Destroy the ZeroMQ context."""
         self._context.destroy(linger=0)
 
-    def hear(self, update: SummaryUpdate | None) -> None:
-        """Take a board of the agent, or None when the agent is gone."""
+    def handle_summary(self, update: SummaryUpdate | None) -> None:
+        """Handle a cluster summary, or None when the control socket is disconnected."""
         if update is None:
-            while (news := self._link.read_now()) is not None:
-                self._take(news)
+            while (notifications := self._link.read_now()) is not None:
+                self._handle_notifications(notifications)
             self._link.close()
             self._port = None
             self.is_joined = False
         elif self._port is None:
             self._port = update.event_port
             self._link.connect(self._port)
-        self._show(self.board if update is None else update.board)
+        self._update_summary(self.summary if update is None else update.board)
 
     def tick(self) -> None:
-        """Notice an agent that is silent, and let readers look at their clocks."""
-        self._show(self.board)
+        """Detect a silent agent, and wake the readers so that they can check their timers."""
+        self._update_summary(self.summary)
         self.ring.wake()
 
     def check_joined(self) -> None:
-        """Raise `HttpError` while the mirror is stale."""
+        """Raise `HttpError` while the cluster state is stale."""
         if not self.is_joined:
             raise HttpError(UNAVAILABLE, NO_AGENT)
 
     def summary_message(self) -> StreamMessage:
-        """Return the board as a message; that of a silent agent passes every filter."""
-        data = as_json({"t": now_ms(), **msgspec.structs.asdict(self.board)})
-        return StreamMessage("board", data, Subject("board") if self.board.agent else None)
+        """Return the cluster summary as a message. If the agent is down, it passes all filters."""
+        data = as_json({"t": now_ms(), **msgspec.structs.asdict(self.summary)})
+        return StreamMessage("board", data, Subject("board") if self.summary.agent else None)
 
     async def snapshot(self, wanted: StreamFilter) -> StreamMessage:
-        """Return the statuses at the head of the ring; snapshots get half of the time at most."""
+        """Return the current statuses. Snapshots are throttled to half of the CPU time."""
         async with self._snapshots:
             await asyncio.sleep(self._snapshot_due_s - time.monotonic())
             began_s = time.thread_time()
@@ -120,8 +120,8 @@ class Feed:
             return StreamMessage("snapshot", data)
 
     @contextlib.asynccontextmanager
-    async def another_link(self, machine: Synchroniser, owner: str) -> AsyncIterator[EventLink]:
-        """Give a connection for a replay of a caller; raise `HttpError` when there is none."""
+    async def replay_link(self, synchroniser: Synchroniser, owner: str) -> AsyncIterator[EventLink]:
+        """Provide a separate connection for a replay, or raise `HttpError` if unavailable."""
         try:
             async with asyncio.timeout(limits.REPLAY_WAIT_S):
                 await self._replays[owner].acquire()
@@ -134,7 +134,7 @@ class Feed:
         try:
             self.check_joined()
             assert self._port is not None, "a joined feed has its port"
-            link = EventLink(self._context, machine, self._log, limits.REPLAY_QUEUE_BYTES_MAX)
+            link = EventLink(self._context, synchroniser, self._log, limits.REPLAY_QUEUE_BYTES_MAX)
             with contextlib.closing(link):
                 link.connect(self._port)
                 yield link
@@ -150,7 +150,7 @@ class Feed:
         }
         for body, facts in self.cluster.statuses():
             subject = subject_of(body)
-            if wanted.takes(subject):
+            if wanted.matches(subject):
                 raw = raw_body(body)
                 found[subject.header].append(
                     {"body": raw, "facts": facts} if subject.process else raw
@@ -160,34 +160,34 @@ class Feed:
                 "t": now_ms(),
                 **found,
                 "supvisors": next(iter(found["supvisors"]), None),
-                "board": self.board,
+                "board": self.summary,
             }
         )
 
-    def _take(self, news: list[Notification]) -> None:
-        journal = (self._machine.position or (NOWHERE,))[0]
-        for each in news:
-            if isinstance(each, Event) and journal != NOWHERE:
-                if each.record is None:  # a new agent tells again what its journal has
+    def _handle_notifications(self, notifications: list[Notification]) -> None:
+        journal = (self._synchroniser.position or (NO_ID,))[0]
+        for each in notifications:
+            if isinstance(each, Event) and journal != NO_ID:
+                if each.record is None:  # a restarted agent resends journaled events
                     continue
-                self.ring.reach(journal, each.record)
+                self.ring.advance_journal(journal, each.record)
             if not isinstance(each, Joined):
                 self._append(message_of(each))
             if isinstance(each, Status):
                 self._observe(each.body)
-        self.ring.reach(journal, self._machine.told)
-        if not self.board.agent:
-            self.is_joined = self._machine.is_current
-            self._show(self.board)
+        self.ring.advance_journal(journal, self._synchroniser.delivered)
+        if not self.summary.agent:
+            self.is_joined = self._synchroniser.is_current
+            self._update_summary(self.summary)
 
-    def _show(self, board: ClusterSummary) -> None:
-        is_heard = self.is_joined and time.monotonic() < self._link.received_s + SILENCE_S
-        before = self.board
-        self.board = msgspec.structs.replace(board, agent=is_heard)
-        if self.board != before:
+    def _update_summary(self, summary: ClusterSummary) -> None:
+        is_responding = self.is_joined and time.monotonic() < self._link.received_s + SILENCE_S
+        before = self.summary
+        self.summary = msgspec.structs.replace(summary, agent=is_responding)
+        if self.summary != before:
             message = self.summary_message()
             self._append(message if before.agent else message._replace(subject=None))
-            self._observe(self.board)
+            self._observe(self.summary)
 
     def _append(self, message: StreamMessage) -> None:
         self.counts[message.event] += 1

@@ -1,6 +1,6 @@
-"""The messages of a stream, and the ids by which a reader resumes.
+"""The messages of an event stream, and the IDs with which clients resume.
 
-Invariants: a body is that of the event interface, and is encoded once for all readers.
+Bodies have the format of the event interface. Each is encoded once for all clients.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ from supvisors.web.problems import HttpError
 from supvisors.wire import dialect1
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
 
-#: Stands for the stream in an id that only the journal can resume, and for a missing journal.
-NOWHERE: Final = "0"
+#: A placeholder for the stream in an ID that only the journal can resume, or for a missing journal.
+NO_ID: Final = "0"
 _ID: Final = re.compile(r"([\w-]{1,32})-([0-9]{1,15})~([\w-]{1,32})-([0-9]{1,15})", re.ASCII)
 
 
 class StreamId(NamedTuple):
-    """The place after a message: in the ring of one life of a door, and in a journal."""
+    """The position after a message, both in this process's ring buffer and in the journal."""
 
     stream: str
     number: int
@@ -41,10 +41,10 @@ class StreamId(NamedTuple):
 
 
 def parse_id(text: str) -> StreamId:
-    """Return the id of a text.
+    """Parse a message ID.
 
     Raises:
-        HttpError: it is none.
+        HttpError: the text is not a valid ID.
     """
     match = _ID.fullmatch(text)
     if match is None:
@@ -57,7 +57,7 @@ def parse_id(text: str) -> StreamId:
 
 
 class Subject(NamedTuple):
-    """The part of a message that filters look at; a field is empty where it does not apply."""
+    """The fields of a message that filters test. A field is empty if it does not apply."""
 
     header: str
     state: str = ""
@@ -67,12 +67,13 @@ class Subject(NamedTuple):
 
 
 class StreamMessage(NamedTuple):
-    """One message.
+    """One message of a stream.
 
     Attributes:
+        event: the message type.
         data: one line of JSON.
         subject: None for a message that passes every filter.
-        id: None where a reader keeps the id that it has.
+        id: None if the message does not change the client's position.
     """
 
     event: str
@@ -80,12 +81,12 @@ class StreamMessage(NamedTuple):
     subject: Subject | None = None
     id: StreamId | None = None
 
-    def at(self, place: StreamId | None) -> StreamMessage:
-        return StreamMessage(self.event, self.data, self.subject, place)
+    def at(self, position: StreamId | None) -> StreamMessage:
+        return StreamMessage(self.event, self.data, self.subject, position)
 
 
 def subject_of(body: Body) -> Subject:
-    """Return what a body is about."""
+    """Return the fields of a body that filters test."""
     header = dialect1.header_of(body)
     state = body.state.name
     match body:
@@ -105,16 +106,16 @@ def raw_body(body: Body) -> msgspec.Raw:
     return msgspec.Raw(dialect1.encode(body)[1])
 
 
-def message_of(news: Status | Event | Vanished | Gap | Missed) -> StreamMessage:
-    """Return the message that tells a notification of the event port."""
-    match news:
+def message_of(notification: Status | Event | Vanished | Gap | Missed) -> StreamMessage:
+    """Convert a notification from the event port to a stream message."""
+    match notification:
         case Event(body, source, facts, t):
             data = {"t": t, "source": source, "body": raw_body(body), "facts": facts}
             return StreamMessage("event", as_json(data), subject_of(body))
         case Status(status, facts, t):
             data = {"t": t, "body": raw_body(status)}
             data |= {"facts": facts} if isinstance(status, ProcessStatus) else {}
-            return StreamMessage(news.header, as_json(data), subject_of(status))
+            return StreamMessage(notification.header, as_json(data), subject_of(status))
         case Vanished(group, name):
             header = "process" if name else "application"
             subject = Subject(header, "", group, name and namespec(group, name))

@@ -1,7 +1,7 @@
-"""The stream of one reader: gap, snapshot, the past, then every change.
+"""Produces one client's stream: any initial gap, a snapshot, past events, then live changes.
 
-Invariants: the id of any message resumes without a hole and without a double. A reader that falls
-behind is ended, and never skipped.
+A client can resume from the ID of any message without losses or duplicates. If a client falls too
+far behind, its stream is closed; messages are never skipped.
 """
 
 from __future__ import annotations
@@ -15,20 +15,20 @@ from typing import Final
 from supvisors.api.control_socket import as_json
 from supvisors.web import limits
 from supvisors.web.feed.feed import Feed
-from supvisors.web.feed.messages import NOWHERE, StreamId, StreamMessage, message_of
+from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, message_of
 from supvisors.web.feed.replay import JournalReplay
 from supvisors.web.feed.selection import ReaderRequest, now_ms
 from supvisors.wire.sync.outputs import Gap
 
 HEARTBEAT_PERIOD_S: Final = 15.0
 BATCH_MESSAGES_MAX: Final = 500
-BEAT: Final = StreamMessage("beat", b"{}")
+HEARTBEAT: Final = StreamMessage("beat", b"{}")
 
 Batches = AsyncGenerator[list[StreamMessage], None]
 
 
 class StreamClosedError(Exception):
-    """The door ends a stream; `message` tells the reader why."""
+    """Closes a stream. `message` is the final message, which gives the client the reason."""
 
     def __init__(self, why: str, **facts: object) -> None:
         super().__init__(why)
@@ -37,47 +37,48 @@ class StreamClosedError(Exception):
 
 
 class FeedReader:
-    """The place of one reader; `owner` is the name of its caller."""
+    """Reads the feed for one client and tracks its position. `owner` is the caller's name."""
 
     def __init__(self, feed: Feed, owner: str, request: ReaderRequest) -> None:
         self._owner = owner
         self._feed = feed
         self._ring = feed.ring
         self._request = request
-        self._place: StreamId | None = None
-        #: the least that it was behind: a reader that resumes begins far back
-        self._best = (limits.RING_MESSAGES_MAX, limits.RING_BYTES_MAX)
+        self._position: StreamId | None = None
+        #: The smallest lag so far, in messages and bytes. Lag is measured against it, because a
+        #: client that resumes starts far behind.
+        self._smallest_lag = (limits.RING_MESSAGES_MAX, limits.RING_BYTES_MAX)
 
-    def check_pace(self) -> None:
-        """Raise `StreamClosedError` for a reader that has fallen behind."""
-        if self._place is None:
+    def check_lag(self) -> None:
+        """Raise `StreamClosedError` if the client has fallen too far behind."""
+        if self._position is None:
             return
-        count = self._ring.head.number - self._place.number
-        if not self._ring.holds(self._place):
+        count = self._ring.head.number - self._position.number
+        if not self._ring.can_resume_from(self._position):
             raise StreamClosedError("slow", behind=count)
-        size = self._ring.bytes_after(self._place.number)
-        self._best = min(self._best[0], count), min(self._best[1], size)
+        size = self._ring.bytes_after(self._position.number)
+        self._smallest_lag = min(self._smallest_lag[0], count), min(self._smallest_lag[1], size)
         if (
-            count - self._best[0] > limits.BEHIND_MESSAGES_MAX
-            or size - self._best[1] > limits.BEHIND_BYTES_MAX
+            count - self._smallest_lag[0] > limits.BEHIND_MESSAGES_MAX
+            or size - self._smallest_lag[1] > limits.BEHIND_BYTES_MAX
         ):
             raise StreamClosedError("slow", behind=count)
 
     async def batches(self) -> Batches:
-        """Yield the messages that pass the filter, for ever.
+        """Yield batches of the messages that pass the filter, indefinitely.
 
         Raises:
-            StreamClosedError: the reader is too slow.
-            HttpError: the journal cannot be read now.
+            StreamClosedError: the client is too slow.
+            HttpError: the journal is currently unavailable.
         """
         passes = self._request.filter.passes
-        beat_due_s = time.monotonic() + HEARTBEAT_PERIOD_S
+        heartbeat_due_s = time.monotonic() + HEARTBEAT_PERIOD_S
         async with aclosing(self._unfiltered()) as batches:
             async for batch in batches:
                 chosen = list(filter(passes, batch))
-                if time.monotonic() >= beat_due_s:
-                    beat_due_s = time.monotonic() + HEARTBEAT_PERIOD_S
-                    chosen.append(BEAT.at(batch[-1].id if batch else self._place))
+                if time.monotonic() >= heartbeat_due_s:
+                    heartbeat_due_s = time.monotonic() + HEARTBEAT_PERIOD_S
+                    chosen.append(HEARTBEAT.at(batch[-1].id if batch else self._position))
                 if chosen:
                     yield chosen
 
@@ -86,8 +87,8 @@ class FeedReader:
             await self._ring.wait()
             yield []
         after = self._request.after
-        if after is not None and self._ring.holds(after):
-            self._place = after
+        if after is not None and self._ring.can_resume_from(after):
+            self._position = after
         else:
             async with aclosing(self._join(after)) as batches:
                 async for batch in batches:
@@ -98,47 +99,48 @@ class FeedReader:
     async def _join(self, after: StreamId | None) -> Batches:
         request = self._request
         present = [await self._feed.snapshot(request.filter)] if request.snapshot else []
-        if not present and not self._feed.board.agent:
+        if not present and not self._feed.summary.agent:
             present = [self._feed.summary_message()]
-        self._place = head = self._ring.head
-        if after is not None and (after.journal != head.journal or head.journal == NOWHERE):
+        head = self._ring.head
+        self._position = head
+        if after is not None and (after.journal != head.journal or head.journal == NO_ID):
             after = None
             yield [message_of(Gap("event", 0, 0))]
         if not request.filter.wants("event") or (after is None and request.since_ms is None):
-            yield [message.at(head) for message in present or [BEAT]]
+            yield [message.at(head) for message in present or [HEARTBEAT]]
             return
         replay = JournalReplay(self._feed, self._owner, after, request.since_ms)
-        place = replay.place
+        position = replay.position
         async with aclosing(replay.pages()) as pages:
             async for page in pages:
                 if page and page[0].event == "gap":
-                    place = page[0].id or place
+                    position = page[0].id or position
                     yield [page.pop(0)]
                 if present or page:
-                    yield [*(message.at(place) for message in present), *page]
+                    yield [*(message.at(position) for message in present), *page]
                 present = []
-        assert replay.place is not None, "a replay that is over knows its place"
-        self._place = StreamId(head.stream, head.number, *replay.place[2:])
-        yield [BEAT.at(self._place)]
+        assert replay.position is not None, "a replay that is over knows its place"
+        self._position = StreamId(head.stream, head.number, *replay.position[2:])
+        yield [HEARTBEAT.at(self._position)]
 
     async def _live(self) -> list[StreamMessage]:
-        assert self._place is not None, "the reader has joined"
-        self.check_pace()
-        is_level = self._place.number == self._ring.head.number
-        await (self._ring.wait() if is_level else asyncio.sleep(0))
-        self.check_pace()
+        assert self._position is not None, "the reader has joined"
+        self.check_lag()
+        is_caught_up = self._position.number == self._ring.head.number
+        await (self._ring.wait() if is_caught_up else asyncio.sleep(0))
+        self.check_lag()
         batch = []
-        for message in self._ring.after(self._place.number, BATCH_MESSAGES_MAX):
-            before = self._place
-            place = message.id
-            assert place is not None, "the ring numbers its messages"
-            # a replay may have gone further in the journal than the ring had then
+        for message in self._ring.after(self._position.number, BATCH_MESSAGES_MAX):
+            before = self._position
+            position = message.id
+            assert position is not None, "the ring numbers its messages"
+            # Skip events that the replay has already delivered; it may have been ahead of the ring.
             is_replayed = (
-                NOWHERE != place.journal == before.journal and place.record <= before.record
+                NO_ID != position.journal == before.journal and position.record <= before.record
             )
-            if is_replayed and place.record < before.record:
-                place = place._replace(record=before.record)
-            self._place = place
+            if is_replayed and position.record < before.record:
+                position = position._replace(record=before.record)
+            self._position = position
             if not (is_replayed and message.event == "event"):
-                batch.append(message if place is message.id else message.at(place))
+                batch.append(message if position is message.id else message.at(position))
         return batch

@@ -1,6 +1,6 @@
-"""The process events of the past, read from the agent's journal for one reader.
+"""Replays past process events from the agent's journal for one client.
 
-Invariants: each record after the reader's place comes once and in order, or a gap stands for it.
+Each record after the client's position is delivered once and in order, or reported in a gap.
 """
 
 from __future__ import annotations
@@ -12,27 +12,28 @@ from typing import Final
 
 from supvisors.api.control_socket import UNAVAILABLE
 from supvisors.web.feed.feed import Feed
-from supvisors.web.feed.messages import NOWHERE, StreamId, StreamMessage, message_of
+from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, message_of
 from supvisors.web.problems import HttpError
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Notification
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import Cursor
 
-#: An id has no numbers of sources. The records before it give them, and so show a hole at the seam.
-LOOK_BACK_RECORDS: Final = 500
-#: How long the agent may take for a page.
+#: A message ID lacks the event numbers of each host. Reading this many earlier records restores
+#: them, so that events missed right after the ID are detected.
+OVERLAP_RECORDS: Final = 500
+#: The timeout for each page.
 PAGE_TIMEOUT_S: Final = 15.0
 
 
 class JournalReplay:
-    """One reading of the journal, up to its present end.
+    """One pass over the journal, up to its current end.
 
     Args:
-        owner: the name of the caller.
-        after: a place in the agent's journal; None to begin at `since_ms`.
+        owner: the caller's name, for the limit on concurrent replays.
+        after: the position to resume after, or None to start at `since_ms`.
 
     Attributes:
-        place: after all that was read; None while that is not known.
+        position: the position after the last record read, or None while it is unknown.
     """
 
     def __init__(
@@ -40,17 +41,17 @@ class JournalReplay:
     ) -> None:
         self._feed = feed
         self._owner = owner
-        self.place = None
+        self.position = None
         cursor = None
         if after is not None:
-            self.place = StreamId(NOWHERE, 0, after.journal, after.record)
+            self.position = StreamId(NO_ID, 0, after.journal, after.record)
             since_ms = None
-            cursor = Cursor(after.journal, max(0, after.record - LOOK_BACK_RECORDS), {})
-        self._machine = Synchroniser(secrets.token_hex(8), ["event"], cursor, since_ms)
+            cursor = Cursor(after.journal, max(0, after.record - OVERLAP_RECORDS), {})
+        self._synchroniser = Synchroniser(secrets.token_hex(8), ["event"], cursor, since_ms)
 
     async def pages(self) -> AsyncGenerator[list[StreamMessage]]:
-        """Yield the messages page by page; raise `HttpError` when the agent gives none."""
-        async with self._feed.another_link(self._machine, self._owner) as link:
+        """Yield the messages page by page. Raise `HttpError` if the agent does not respond."""
+        async with self._feed.replay_link(self._synchroniser, self._owner) as link:
             while not self._is_over():
                 page: list[StreamMessage] = []
                 try:
@@ -65,39 +66,41 @@ class JournalReplay:
                     )
                     raise HttpError(UNAVAILABLE, text) from None
                 yield page
-        if self.place is not None and self._is_known(self._machine.told + 1):
-            yield [message_of(Gap("event", 0, 0))]  # the reader knows more than this journal
-        self._reach(self._machine.told)
+        if self.position is not None and self._is_known(self._synchroniser.delivered + 1):
+            yield [message_of(Gap("event", 0, 0))]  # the client is ahead of this journal
+        self._advance_to(self._synchroniser.delivered)
 
     def _is_over(self) -> bool:
-        return self._machine.is_current and not self._machine.is_replaying
+        return self._synchroniser.is_current and not self._synchroniser.is_replaying
 
-    def _messages(self, news: list[Notification]) -> Iterator[StreamMessage]:
-        holes: list[StreamMessage] = []
-        for each in news:
+    def _messages(self, notifications: list[Notification]) -> Iterator[StreamMessage]:
+        gaps: list[StreamMessage] = []
+        for each in notifications:
             match each:
                 case Missed():
-                    holes.append(message_of(each))
+                    gaps.append(message_of(each))
                 case Event(record=int(record)):
                     if not self._is_known(record):
-                        yield from holes
-                        yield message_of(each).at(self._reach(record))
-                    holes.clear()
+                        yield from gaps
+                        yield message_of(each).at(self._advance_to(record))
+                    gaps.clear()
                 case Gap("event", _, 0):
                     yield message_of(Gap("event", 0, 0))
                 case Gap("event", first, last) if not self._is_known(last):
-                    first = max(first, self.place.record + 1 if self.place else 0)
-                    yield message_of(Gap("event", first, last)).at(self._reach(last))
-        yield from holes
+                    first = max(first, self.position.record + 1 if self.position else 0)
+                    yield message_of(Gap("event", first, last)).at(self._advance_to(last))
+        yield from gaps
 
     @property
     def _journal(self) -> str:
-        return (self._machine.position or (NOWHERE,))[0]
+        return (self._synchroniser.position or (NO_ID,))[0]
 
     def _is_known(self, record: int) -> bool:
-        place = self.place
-        return place is not None and place.journal == self._journal and record <= place.record
+        position = self.position
+        return (
+            position is not None and position.journal == self._journal and record <= position.record
+        )
 
-    def _reach(self, record: int) -> StreamId:
-        self.place = StreamId(NOWHERE, 0, self._journal, record)
-        return self.place
+    def _advance_to(self, record: int) -> StreamId:
+        self.position = StreamId(NO_ID, 0, self._journal, record)
+        return self.position

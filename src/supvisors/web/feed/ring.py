@@ -1,6 +1,6 @@
-"""The last messages of the door, numbered, for all readers together.
+"""A ring buffer of recent stream messages, shared by all clients.
 
-Invariants: numbers have no holes; the ring is bounded in messages and in bytes.
+Messages are numbered consecutively. The buffer is limited both in messages and in bytes.
 """
 
 from __future__ import annotations
@@ -10,70 +10,70 @@ import functools
 import secrets
 
 from supvisors.web import limits
-from supvisors.web.feed.messages import NOWHERE, StreamId, StreamMessage, Subject
+from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, Subject
 
 
 @functools.lru_cache(maxsize=2048)
 def _shared(subject: Subject | None) -> Subject | None:
-    """Return one object for equal subjects, which take as much memory as their messages."""
+    """Intern a subject, because separate copies would use as much memory as the messages."""
     return subject
 
 
 class MessageRing:
-    """The ring of one life of a door.
+    """The ring buffer. Its stream ID changes whenever the HTTP server starts.
 
     Attributes:
-        head: the place after all that was told.
+        head: the position after the newest message.
     """
 
     def __init__(self) -> None:
-        self.head = StreamId(secrets.token_hex(5), 0, NOWHERE, 0)
-        #: by number: the message, and how many bytes were appended before it
-        self._held: dict[int, tuple[StreamMessage, int]] = {}
+        self.head = StreamId(secrets.token_hex(5), 0, NO_ID, 0)
+        #: By message number: the message, and the total bytes appended before it.
+        self._entries: dict[int, tuple[StreamMessage, int]] = {}
         self._first = 1
         self._bytes = 0
-        self._news = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
-    def reach(self, journal: str, record: int) -> None:
-        """Take note that the events of a journal are told up to a record."""
+    def advance_journal(self, journal: str, record: int) -> None:
+        """Record that the events of a journal have been received up to `record`."""
         if journal != self.head.journal or record > self.head.record:
             self.head = StreamId(self.head.stream, self.head.number, journal, record)
 
     def append(self, message: StreamMessage) -> None:
-        """Number a message, and wake the readers."""
+        """Assign the next ID to a message, store it, and wake the readers."""
         stream, number, journal, record = self.head
         self.head = StreamId(stream, number + 1, journal, record)
-        data = bytes(memoryview(message.data))  # the encoder leaves room to grow behind its bytes
+        data = bytes(memoryview(message.data))  # copy, to free the encoder's spare capacity
         kept = StreamMessage(message.event, data, _shared(message.subject), self.head)
-        self._held[number + 1] = kept, self._bytes
+        self._entries[number + 1] = kept, self._bytes
         self._bytes += len(message.data)
         while (
-            len(self._held) > limits.RING_MESSAGES_MAX
+            len(self._entries) > limits.RING_MESSAGES_MAX
             or self.bytes_after(self._first - 1) > limits.RING_BYTES_MAX
         ):
-            del self._held[self._first]
+            del self._entries[self._first]
             self._first += 1
         self.wake()
 
     def wake(self) -> None:
-        """End the waiting of all readers."""
-        self._news.set()
-        self._news.clear()
+        """Wake all waiting readers."""
+        self._wakeup.set()
+        self._wakeup.clear()
 
     async def wait(self) -> None:
         """Wait for the next `append` or `wake`."""
-        await self._news.wait()
+        await self._wakeup.wait()
 
-    def holds(self, place: StreamId) -> bool:
-        """Tell whether all messages after a place are here."""
-        is_ours = place.stream == self.head.stream
-        return is_ours and self._first - 1 <= place.number <= self.head.number
+    def can_resume_from(self, position: StreamId) -> bool:
+        """Return whether the buffer still has all messages after `position`."""
+        is_ours = position.stream == self.head.stream
+        return is_ours and self._first - 1 <= position.number <= self.head.number
 
     def after(self, number: int, count_max: int) -> list[StreamMessage]:
-        """Return the next messages after a number that is held."""
+        """Return up to `count_max` messages after `number`, which must be a resumable position."""
         last = min(self.head.number, number + count_max)
-        return [self._held[each][0] for each in range(number + 1, last + 1)]
+        return [self._entries[each][0] for each in range(number + 1, last + 1)]
 
     def bytes_after(self, number: int) -> int:
-        """Return the size of all messages after a number that is held."""
-        return self._bytes - self._held[number + 1][1] if number < self.head.number else 0
+        """Return the size of all messages after `number`, which must be a resumable position."""
+        return self._bytes - self._entries[number + 1][1] if number < self.head.number else 0

@@ -1,6 +1,6 @@
-"""The filters of a reader, and its starting point.
+"""Parses the filters and the starting point of a stream request.
 
-Invariants: a gap or a removal passes wherever a message that it stands for could have passed.
+A gap or a removal passes a filter whenever the messages that it affects could have passed.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from supvisors.web.feed.messages import StreamId, StreamMessage, Subject, parse_
 from supvisors.web.problems import HttpError
 from supvisors.wire import HEADERS
 
-#: The keys of a query, each with its help.
+#: The query parameters, with their help texts.
 FILTER_KEYS: Final = {
     "header": "Return only these message types, separated by commas.",
     "application": "Return only messages about these applications.",
@@ -41,7 +41,7 @@ Query = Mapping[str, Sequence[str]]
 
 @dataclass(frozen=True, slots=True)
 class StreamFilter:
-    """The wanted messages. An empty set lets everything pass."""
+    """Selects the messages of a stream. An empty set matches everything."""
 
     headers: frozenset[str] = frozenset()
     applications: frozenset[str] = frozenset()
@@ -54,35 +54,37 @@ class StreamFilter:
         if subject is None:
             return True
         if message.event == "gap":
-            return self.wants(subject.header) and (not subject.addresses or self._is_there(subject))
+            return self.wants(subject.header) and (
+                not subject.addresses or self._matches_address(subject)
+            )
         if message.event == "removed":
-            return self.wants(subject.header) and self._is_named(subject)
-        return self.takes(subject)
+            return self.wants(subject.header) and self._matches_name(subject)
+        return self.matches(subject)
 
-    def takes(self, subject: Subject) -> bool:
+    def matches(self, subject: Subject) -> bool:
         return (
             self.wants(subject.header)
             and (not self.states or subject.state in self.states)
-            and self._is_named(subject)
-            and self._is_there(subject)
+            and self._matches_name(subject)
+            and self._matches_address(subject)
         )
 
     def wants(self, header: str) -> bool:
         return not self.headers or header in self.headers
 
-    def _is_named(self, subject: Subject) -> bool:
+    def _matches_name(self, subject: Subject) -> bool:
         if self.applications and subject.application not in self.applications:
             return False
         names = (subject.process, f"{subject.application}:*") if subject.process else ()
         return not self.processes or not self.processes.isdisjoint(names)
 
-    def _is_there(self, subject: Subject) -> bool:
+    def _matches_address(self, subject: Subject) -> bool:
         return not self.addresses or not self.addresses.isdisjoint(subject.addresses)
 
 
 @dataclass(frozen=True, slots=True)
 class ReaderRequest:
-    """The wishes of one reader. An id that can be resumed wins over `since_ms`."""
+    """The parameters of one stream. A resumable `after` takes precedence over `since_ms`."""
 
     filter: StreamFilter = StreamFilter()
     after: StreamId | None = None
@@ -93,13 +95,13 @@ class ReaderRequest:
 def parse_request(
     query: Query, own_keys: Collection[str], own_header: str = "board"
 ) -> ReaderRequest:
-    """Return the wishes in a query.
+    """Parse the query parameters of a stream request.
 
     Args:
-        own_keys, own_header: those that the route has beside the usual ones.
+        own_keys, own_header: the additional parameters and header that the route accepts.
 
     Raises:
-        HttpError: a key or a value is not known; it lists what there is.
+        HttpError: a parameter or a value is invalid. The message lists the valid ones.
     """
     check_known("filter", query, [*FILTER_KEYS, *START_KEYS, *own_keys])
     headers = [word for text in query.get("header", ()) for word in text.split(",")]
@@ -118,7 +120,7 @@ def parse_request(
 
 
 def check_known(what: str, given: Collection[str], known: Collection[str]) -> None:
-    """Raise `HttpError` for a word that is not known."""
+    """Raise `HttpError` if any value in `given` is not in `known`."""
     for word in given:
         if word not in known:
             raise HttpError(
@@ -127,7 +129,7 @@ def check_known(what: str, given: Collection[str], known: Collection[str]) -> No
 
 
 def single(query: Query, key: str) -> str:
-    """Return the one value of a key, '' without one; raise `HttpError` for several."""
+    """Return the value of a parameter, or '' if it is absent. Raise `HttpError` if it repeats."""
     values = query.get(key) or [""]
     if len(values) > 1:
         raise HttpError(
@@ -137,19 +139,19 @@ def single(query: Query, key: str) -> str:
 
 
 def flag(query: Query, key: str, default: str = "no") -> bool:
-    """Return yes or no; raise `HttpError` for another word."""
+    """Return the value of a boolean parameter, or raise `HttpError` if it is invalid."""
     word = single(query, key).lower() or default
     check_known(f"value of {key}", [word], ["yes", "no", "true", "false", "1", "0"])
     return word in ("yes", "true", "1")
 
 
 def now_ms() -> int:
-    """Return the POSIX time in ms."""
+    """Return the current Unix time in ms."""
     return time.time_ns() // 1_000_000
 
 
 def time_ms(query: Query, key: str) -> int | None:
-    """Return a time in POSIX ms, None without one; raise `HttpError` for another text."""
+    """Return a parameter as Unix time in ms, or None if absent. Raise `HttpError` if invalid."""
     text = single(query, key)
     if match := re.fullmatch(r"([0-9]{1,15})([smhd]?)", text):
         return max(0, now_ms() - int(match[1]) * _UNITS_MS[match[2]]) if match[2] else int(text)

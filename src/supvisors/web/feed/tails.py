@@ -1,6 +1,6 @@
-"""The output of a process as a stream.
+"""Streams the output of a process.
 
-Invariants: a tail that cannot read says why, and goes on at its place when it can.
+After a read error, the stream reports the error and later resumes at the same offset.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from supvisors.api.control_socket import as_json
 from supvisors.api.results import OutputBody
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.messages import StreamMessage
-from supvisors.web.feed.reader import BEAT, HEARTBEAT_PERIOD_S, Batches
+from supvisors.web.feed.reader import HEARTBEAT, HEARTBEAT_PERIOD_S, Batches
 from supvisors.web.problems import HttpError
 
 POLL_S: Final = 0.25
@@ -22,28 +22,28 @@ RETRY_S: Final = 1.0
 
 
 async def follow_output(agent: AgentLink, values: Mapping[str, Any], piece: OutputBody) -> Batches:
-    """Yield `output` for each piece and `problem` for each new obstacle, for ever.
+    """Yield an `output` message for each new chunk and a `problem` message for each new error.
 
     Args:
-        values: the parameters of `read_output`, in their order.
-        piece: its first result.
+        values: the parameters of `read_output`, in order.
+        piece: the result of the first `read_output` call.
     """
     yield [StreamMessage("output", as_json(piece))]
-    obstacle = ""
-    beat_s = time.monotonic()
+    last_error = ""
+    heartbeat_s = time.monotonic()
     while True:
-        await asyncio.sleep(RETRY_S if obstacle else 0 if piece["more"] else POLL_S)
-        if time.monotonic() >= beat_s + HEARTBEAT_PERIOD_S:
-            beat_s = time.monotonic()
-            yield [BEAT]
+        await asyncio.sleep(RETRY_S if last_error else 0 if piece["more"] else POLL_S)
+        if time.monotonic() >= heartbeat_s + HEARTBEAT_PERIOD_S:
+            heartbeat_s = time.monotonic()
+            yield [HEARTBEAT]
         values = {**values, "offset": piece["offset"], "file": piece["file"]}
         try:
             piece = await agent.ask("read_output", *values.values())
         except HttpError as problem:
-            if problem.detail != obstacle:
+            if problem.detail != last_error:
                 yield [StreamMessage("problem", as_json(problem.body()))]
-            obstacle = problem.detail
+            last_error = problem.detail
             continue
-        if piece["text"] or piece["gap"] or obstacle:
+        if piece["text"] or piece["gap"] or last_error:
             yield [StreamMessage("output", as_json(piece))]
-        obstacle = ""
+        last_error = ""

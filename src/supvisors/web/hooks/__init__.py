@@ -1,1 +1,1 @@
-"""Hooks: each happening of the site becomes one message to a URL or a command."""
+"""Hooks, which send notifications about the cluster to a URL or a command."""

@@ -1,10 +1,9 @@
-"""The happenings of the whole site, and the one host that tells them.
+"""Detects cluster-wide changes for hooks, and selects the one host that reports them.
 
-Invariants: every door notices each happening, and only the speaker's door tells it. A new speaker
-tells what the one before may have missed. The half state of an agent that starts is no happening.
-
-The speaker is the master. A site without a master needs its alarms most, so the first RUNNING
-address speaks then.
+Every HTTP server detects each change, but only the notifier sends it. The notifier is the master.
+If there is no master, alerts matter most, so the first RUNNING host takes over. A new notifier also
+sends the changes that its predecessor may have missed. The incomplete state of a starting agent is
+not reported.
 """
 
 from __future__ import annotations
@@ -22,31 +21,32 @@ from supvisors.web.hooks.notification import Notification, id_of
 from supvisors.wire import body_as_dict
 from supvisors.wire.sync.cluster import Cluster
 
-#: How long an election may take, until an address speaks without being the master.
+#: How long to wait for a new master before another host becomes the notifier.
 ELECTION_MS: Final = 10_000
-#: A speaker that is lost may not have delivered what happened so long before its last beat.
+#: A lost notifier may not have delivered changes from this long before its last heartbeat.
 OVERLAP_MS: Final = 5_000
-#: The board, which names the master, comes later than the statuses.
-BOARD_LAG_MS: Final = 1_000
-#: A warning counts when it stands so long, and is over when it stays away so long. The restart of
-#: an agent or of a door is shorter.
+#: The cluster summary, which names the master, can lag behind the statuses by this much.
+SUMMARY_LAG_MS: Final = 1_000
+#: A warning is reported once it has lasted `RAISE_MS`, and resolved once it has been absent for
+#: `CLEAR_MS`. A restart of the agent or the HTTP server takes less time.
 RAISE_MS: Final = 3_000
 CLEAR_MS: Final = 10_000
-HELD_MAX: Final = 1000
-#: A warning stays the same one while its counts and durations change.
+PENDING_MAX: Final = 1000
+#: Numbers are ignored when warnings are compared, because counts and durations change.
 _NUMBERS: Final = re.compile(r"(?<![^\s(])[0-9]+(?:\.[0-9]+)?(?![^\s),;:])")
 _WARNING: Final = "warnings "
 
 
 class ClusterWatch:
-    """Turns statuses and boards into happenings. Times are POSIX ms.
+    """Turns statuses and cluster summaries into notifications. Times are Unix times in ms.
 
     Args:
-        headers: those that any hook wants.
+        headers: the headers that at least one hook subscribes to.
 
     Attributes:
-        known: the last sentence about each object, to be kept over a restart of the door.
-        was_speaker: the last speaker is this host; nobody has told what its door then missed.
+        known: the last notification text for each object. The caller saves it across restarts.
+        was_notifier: whether this host was the most recent notifier. If so, no other host has
+            reported the changes that occurred while this HTTP server was down.
     """
 
     def __init__(
@@ -55,78 +55,82 @@ class ClusterWatch:
         headers: Collection[str],
         known: dict[str, str],
         *,
-        was_speaker: bool = False,
+        was_notifier: bool = False,
     ) -> None:
-        self.was_speaker = was_speaker
-        self._owes_difference = was_speaker
+        self.was_notifier = was_notifier
+        self._must_catch_up = was_notifier
         self._raised_ms: dict[str, int] = {}
-        #: of each object, the date of its last change and the number of changes with that date
+        #: For each object, the timestamp of its last change and the number of changes with it.
         self._changes: dict[str, tuple[int, int]] = {}
         self._cluster = cluster
         self._headers = headers
         self.known = known
         self._local = ""
-        self._speaker = ""
+        self._notifier = ""
         self._is_watching = False
-        self._led_ms: int | None = None
+        self._master_seen_ms: int | None = None
         self._missing_ms: dict[str, int] = {}
-        #: each with whether other hosts give it the same id
-        self._held: deque[tuple[Notification, bool]] = deque(maxlen=HELD_MAX)
+        #: Unsent notifications, each with whether other hosts compute the same ID for it.
+        self._pending: deque[tuple[Notification, bool]] = deque(maxlen=PENDING_MAX)
 
-    def take_status(self, now_ms: int, body: Body) -> list[Notification]:
-        """Return what this host has to tell after a status."""
+    def handle_status(self, now_ms: int, body: Body) -> list[Notification]:
+        """Process a status and return the notifications that this host must send."""
         if self._is_watching:
             self._compare(now_ms, body)
         return self._release()
 
-    def handle_summary(self, now_ms: int, board: ClusterSummary) -> list[Notification]:
-        """Return what this host has to tell after a board; it is given every second, too."""
-        self._local = board.address
-        if board.master or not board.agent or self._led_ms is None:
-            self._led_ms = now_ms
-        speaker = board.master or (self._first() if now_ms >= self._led_ms + ELECTION_MS else "")
-        self._change_speaker(now_ms, speaker if board.agent else "")
-        self._is_watching &= board.agent
-        if self._speaker and not self._is_watching:
+    def handle_summary(self, now_ms: int, summary: ClusterSummary) -> list[Notification]:
+        """Process a summary and return the notifications to send. Also call this every second."""
+        self._local = summary.address
+        if summary.master or not summary.agent or self._master_seen_ms is None:
+            self._master_seen_ms = now_ms
+        notifier = summary.master or (
+            self._fallback_notifier() if now_ms >= self._master_seen_ms + ELECTION_MS else ""
+        )
+        self._change_notifier(now_ms, notifier if summary.agent else "")
+        self._is_watching &= summary.agent
+        if self._notifier and not self._is_watching:
             self._is_watching = True
             for body, _ in self._cluster.statuses():
-                self._compare(now_ms, body, tells_new=False)
+                self._compare(now_ms, body, report_new=False)
         if self._is_watching and "warnings" in self._headers:
-            self._held.extend((each, False) for each in self._warnings(now_ms, board))
+            self._pending.extend((each, False) for each in self._warnings(now_ms, summary))
         return self._release()
 
-    def _first(self) -> str:
-        """Return the first RUNNING address, once this agent waits for none any more."""
+    def _fallback_notifier(self) -> str:
+        """Return the first RUNNING host by name, or '' while any host is still UNKNOWN."""
         states = {name: status.state for name, status in self._cluster.addresses.items()}
         running = [name for name, state in states.items() if state is AddressState.RUNNING]
         return "" if AddressState.UNKNOWN in states.values() else min(running, default="")
 
-    def _change_speaker(self, now_ms: int, speaker: str) -> None:
-        before = self._cluster.addresses.get(self._speaker) if speaker != self._speaker else None
-        self._speaker = speaker
+    def _change_notifier(self, now_ms: int, notifier: str) -> None:
+        before = self._cluster.addresses.get(self._notifier) if notifier != self._notifier else None
+        self._notifier = notifier
         if before is None:
             return
         end_ms = (
-            now_ms - BOARD_LAG_MS if before.state is AddressState.RUNNING else before.local_time_ms
+            now_ms - SUMMARY_LAG_MS
+            if before.state is AddressState.RUNNING
+            else before.local_time_ms
         )
-        untold = (
-            (happening, is_shared)
-            for happening, is_shared in self._held
-            if happening.t >= end_ms - (OVERLAP_MS if is_shared else 0)
+        unsent = (
+            (notification, is_shared)
+            for notification, is_shared in self._pending
+            if notification.t >= end_ms - (OVERLAP_MS if is_shared else 0)
         )
-        self._held = deque(untold, HELD_MAX)
+        self._pending = deque(unsent, PENDING_MAX)
 
     def _release(self) -> list[Notification]:
-        if not self._speaker:
+        if not self._notifier:
             return []
-        owes = self._owes_difference
-        self._owes_difference = False
-        self.was_speaker = self._speaker == self._local
-        if not self.was_speaker and not owes:
+        must_catch_up = self._must_catch_up
+        self._must_catch_up = False
+        self.was_notifier = self._notifier == self._local
+        if not self.was_notifier and not must_catch_up:
             return []
-        return [self._held.popleft()[0] for _ in range(len(self._held))]
+        return [self._pending.popleft()[0] for _ in range(len(self._pending))]
 
-    def _compare(self, now_ms: int, body: Body, *, tells_new: bool = True) -> None:
+    def _compare(self, now_ms: int, body: Body, *, report_new: bool = True) -> None:
         subject = subject_of(body)
         if subject.header not in self._headers or subject.state not in HOOK_STATES[subject.header]:
             return
@@ -135,18 +139,20 @@ class ClusterWatch:
         text = f"{name} is {subject.state}{_details(body)}"
         before = self.known.get(key)
         self.known[key] = text
-        if text != before and (tells_new or before is not None):
-            date = self._shared_date(body)
-            last_date, count = self._changes.get(key, (0, 0))
-            self._changes[key] = date, count + 1 if date == last_date else 1
-            mark = id_of(
-                subject.header, text, self._changes[key] if date else (self._local, now_ms)
+        if text != before and (report_new or before is not None):
+            timestamp = self._shared_timestamp(body)
+            last_timestamp, count = self._changes.get(key, (0, 0))
+            self._changes[key] = timestamp, count + 1 if timestamp == last_timestamp else 1
+            notification_id = id_of(
+                subject.header, text, self._changes[key] if timestamp else (self._local, now_ms)
             )
             data = {"t": now_ms, "body": body_as_dict(body)}
-            self._held.append((Notification(mark, now_ms, subject, text, data), bool(date)))
+            self._pending.append(
+                (Notification(notification_id, now_ms, subject, text, data), bool(timestamp))
+            )
 
-    def _shared_date(self, body: Body) -> int:
-        """Return a date of a change that all hosts know alike, 0 without one."""
+    def _shared_timestamp(self, body: Body) -> int:
+        """Return a timestamp of the change that is equal on all hosts, or 0 if there is none."""
         match body:
             case ProcessStatus():
                 return body.last_event_time_s
@@ -159,8 +165,8 @@ class ClusterWatch:
                 return body.remote_time_ms
         return 0
 
-    def _warnings(self, now_ms: int, board: ClusterSummary) -> Iterator[Notification]:
-        present = {_WARNING + _NUMBERS.sub("N", text): text for text in board.warnings}
+    def _warnings(self, now_ms: int, summary: ClusterSummary) -> Iterator[Notification]:
+        present = {_WARNING + _NUMBERS.sub("N", text): text for text in summary.warnings}
         missing = (key for key in self.known if key.startswith(_WARNING) and key not in present)
         self._missing_ms = {key: self._missing_ms.get(key, now_ms) for key in missing}
         over = [key for key, since_ms in self._missing_ms.items() if now_ms >= since_ms + CLEAR_MS]
@@ -172,8 +178,8 @@ class ClusterWatch:
             if is_new or key in self.known:
                 self.known[key] = text
         for state, text in changes:
-            mark = id_of("warnings", text, self._local, now_ms)
-            yield Notification(mark, now_ms, Subject("warnings", state), text)
+            notification_id = id_of("warnings", text, self._local, now_ms)
+            yield Notification(notification_id, now_ms, Subject("warnings", state), text)
 
 
 def _details(body: Body) -> str:

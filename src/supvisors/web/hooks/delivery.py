@@ -1,6 +1,7 @@
-"""One try to deliver one message, to a URL or to a command.
+"""Makes one attempt to deliver a hook message to a URL or a command.
 
-Invariants: a try is over by its timeout, and leaves no process then. No shell sees a name.
+At the timeout, the attempt's whole process group is killed. Commands run without a shell, so names
+in a notification cannot inject shell code.
 """
 
 from __future__ import annotations
@@ -23,21 +24,23 @@ from supvisors.web.hooks.notification import Notification, render
 from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection, safe_excerpt
 
 _POST: Final = (sys.executable, "-P", "-m", "supvisors.web.hooks.post")
-#: The end of standard error that a failure quotes.
+#: How much of the end of standard error is included in a failure reason.
 QUOTED_BYTES_MAX: Final = 200
 
 
 async def deliver(
-    hook: HookSettings, secret: bytes, happening: Notification, dropped: int
+    hook: HookSettings, secret: bytes, notification: Notification, dropped: int
 ) -> DeliveryFailure | None:
     """Make one attempt to deliver a message; return None if it succeeded."""
-    body, variables = render(hook, happening, dropped)
+    body, variables = render(hook, notification, dropped)
     signed = {"Signature": f"sha256={hmac.digest(secret, body, 'sha256').hex()}"} if secret else {}
     if hook.command:
         facts = {f"SUPVISORS_{name.upper()}": value for name, value in (variables | signed).items()}
         reason = await _run(hook.command, body, facts, hook.timeout_s)
         return DeliveryFailure(reason) if reason else None
-    headers = {f"Supvisors-{name}": value for name, value in {"Id": happening.id, **signed}.items()}
+    headers = {
+        f"Supvisors-{name}": value for name, value in {"Id": notification.id, **signed}.items()
+    }
     headers |= {"Content-Type": hook.content_type, "User-Agent": f"supvisors/{__version__}"}
     request = json.dumps([hook.url, headers | dict(hook.headers), body.decode(), hook.timeout_s])
     output = bytearray()
@@ -53,18 +56,18 @@ async def deliver(
 
 
 class _Child(asyncio.SubprocessProtocol):
-    """Waits for the exit, and not for the pipes: a mailer leaves a child behind that holds them."""
+    """Waits for the process to exit, not for its pipes, which a mailer's child may keep open."""
 
     def __init__(self, output: bytearray | None) -> None:
         self._output = output
-        self.said = b""
+        self.stderr_tail = b""
         self.exited = asyncio.Event()
 
     def pipe_data_received(self, fd: int, data: bytes) -> None:
         if fd == 1 and self._output is not None:
             self._output += data
         else:
-            self.said = (self.said + data)[-QUOTED_BYTES_MAX:]
+            self.stderr_tail = (self.stderr_tail + data)[-QUOTED_BYTES_MAX:]
 
     def process_exited(self) -> None:
         self.exited.set()
@@ -99,10 +102,10 @@ async def _run(
         return f"timed out after {timeout_s} s"
     finally:
         if not child.exited.is_set():
-            with contextlib.suppress(OSError):  # it has ended, or is another user's by now
+            with contextlib.suppress(OSError):  # it has exited or changed its user
                 os.killpg(transport.get_pid(), signal.SIGKILL)
                 await child.exited.wait()
         transport.close()
     status = transport.get_returncode()
-    said = printable(" ".join(child.said.decode(errors="replace").split()))
-    return (said or f"exit status {status}") if status else ""
+    stderr_tail = printable(" ".join(child.stderr_tail.decode(errors="replace").split()))
+    return (stderr_tail or f"exit status {status}") if status else ""

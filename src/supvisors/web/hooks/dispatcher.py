@@ -1,7 +1,7 @@
-"""All hooks of one door: gives each happening to the queues that it concerns.
+"""Routes notifications to the queues of the hooks whose filters they match.
 
-Invariants: a host tells the process events of its own supervisord, so one crash is one message.
-No receiver delays another one, or a stream.
+Each host reports only the process events of its own supervisord, so one crash produces one message.
+A slow receiver delays neither other hooks nor event streams.
 """
 
 from __future__ import annotations
@@ -20,54 +20,64 @@ from supvisors.config.hooks import HOOK_OPTIONS
 from supvisors.model import Body
 from supvisors.system.log import Log
 from supvisors.web.feed.feed import Feed
-from supvisors.web.feed.messages import NOWHERE, StreamMessage, Subject
+from supvisors.web.feed.messages import NO_ID, StreamMessage, Subject
 from supvisors.web.feed.reader import FeedReader, StreamClosedError
 from supvisors.web.feed.selection import ReaderRequest, StreamFilter, now_ms
 from supvisors.web.hooks.cluster_watch import ClusterWatch
 from supvisors.web.hooks.delivery import deliver
-from supvisors.web.hooks.notification import Notification, concerns, id_of, of_event
+from supvisors.web.hooks.notification import (
+    Notification,
+    id_of,
+    matches_hook,
+    notification_from_event,
+)
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.store import HookStore
 from supvisors.web.problems import HttpError
-from supvisors.web.startup import HookReading
+from supvisors.web.startup import HookConfigs
 
-#: The first door of a host looks back so far: programs begin, and fail, while it starts.
+#: On its first start, the server replays this much, because programs can fail while it starts.
 FIRST_LOOK_BACK_MS: Final = 10_000
-#: Gaps that follow each other so closely are one loss, seen in several ways.
+#: Gaps within this interval are treated as the same loss and reported once.
 SAME_GAP_MS: Final = 5_000
 _PLAIN_OPTIONS: Final = {option.name for option in HOOK_OPTIONS} - {"url", "command", "template"}
 
 
 class HookDispatcher:
-    """The hooks of one door."""
+    """Runs all hooks of this HTTP server."""
 
-    def __init__(self, hooks: HookReading, feed: Feed, state_dir: str | None, log: Log) -> None:
+    def __init__(self, hooks: HookConfigs, feed: Feed, state_dir: str | None, log: Log) -> None:
         self._feed = feed
         self._log = log
-        self._store = store = HookStore(state_dir, log)
+        store = HookStore(state_dir, log)
+        self._store = store
         self._since_ms = now_ms() - FIRST_LOOK_BACK_MS
         self._queues: dict[str, HookQueue] = {}
-        for hook, secret in hooks.sound:
+        for hook, secret in hooks.valid:
             backlog = store.state.backlogs.setdefault(hook.name, HookBacklog())
             send = partial(deliver, hook, secret)
             self._queues[hook.name] = HookQueue(hook, backlog, send, store.changed, log)
-        # only `check` shows a receiver: it may hold a secret, and the role `view` reads the log
+        # Omit URLs and commands, which may contain secrets, because the `view` role can read the
+        # log. Only `supvisors check` shows them.
         self._broken = {
-            name: " ".join(f"{each.option}: {each.problem}. {each.hint}." for each in mistakes)
-            for name, mistakes in hooks.broken.items()
+            name: " ".join(f"{each.option}: {each.problem}. {each.hint}." for each in problems)
+            for name, problems in hooks.broken.items()
         }
-        for mistake in (each for mistakes in hooks.broken.values() for each in mistakes):
-            is_plain = mistake.option in _PLAIN_OPTIONS
-            shown = mistake if is_plain else replace(mistake, value="")
+        for problem in (each for problems in hooks.broken.values() for each in problems):
+            is_plain = problem.option in _PLAIN_OPTIONS
+            shown = problem if is_plain else replace(problem, value="")
             log.write("error", "hook disabled by a configuration error", [("reason", shown)])
-        headers = {header for hook, _ in hooks.sound for header in hook.on}
+        headers = {header for hook, _ in hooks.valid for header in hook.on}
         self._forget_removed(headers)
-        was_speaker = store.state.speaker_pid == os.getppid()  # else the host was down as well
-        self._site = ClusterWatch(feed.cluster, headers, store.state.known, was_speaker=was_speaker)
+        # A different PID means that supervisord was down as well.
+        was_notifier = store.state.speaker_pid == os.getppid()
+        self._cluster_watch = ClusterWatch(
+            feed.cluster, headers, store.state.known, was_notifier=was_notifier
+        )
         self._gap_ms = 0
 
     async def run(self) -> None:
-        """Deliver, for ever."""
+        """Deliver notifications until the task is cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._store.run())
             for queue in self._queues.values():
@@ -82,23 +92,23 @@ class HookDispatcher:
                         [("reason", error)],
                     )
 
-    def observe(self, news: Body | ClusterSummary) -> None:
-        """Take a status or a board."""
+    def observe(self, change: Body | ClusterSummary) -> None:
+        """Queue the notifications that result from a status or a cluster summary."""
         if not self._queues:
             return
         state = self._store.state
         before = len(state.known), state.speaker_pid
-        if isinstance(news, ClusterSummary):
-            self._offer(self._site.handle_summary(now_ms(), news))
+        if isinstance(change, ClusterSummary):
+            self._enqueue(self._cluster_watch.handle_summary(now_ms(), change))
         else:
-            self._offer(self._site.take_status(now_ms(), news))
-        state.speaker_pid = os.getppid() if self._site.was_speaker else 0
+            self._enqueue(self._cluster_watch.handle_status(now_ms(), change))
+        state.speaker_pid = os.getppid() if self._cluster_watch.was_notifier else 0
         if (len(state.known), state.speaker_pid) != before:
             self._store.changed()
 
     def describe(self) -> list[HookBody]:
-        """Return all hooks, the refused ones too."""
-        sound = (
+        """Return the state of all hooks, including those disabled by a configuration error."""
+        valid = (
             HookBody(
                 name=name,
                 on=list(queue.hook.on),
@@ -111,20 +121,20 @@ class HookDispatcher:
             )
             for name, queue in self._queues.items()
         )
-        refused = (
+        disabled = (
             HookBody(
                 name=name, on=[], target="", waiting=0, sent=0, failed=0, dropped=0, problem=why
             )
             for name, why in self._broken.items()
         )
-        return sorted([*sound, *refused], key=lambda each: each["name"])
+        return sorted([*valid, *disabled], key=lambda each: each["name"])
 
     def counts(self, what: str) -> dict[str, int]:
-        """Return `sent`, `failed` or `dropped` of each hook."""
+        """Return the `sent`, `failed` or `dropped` counter of each hook."""
         return {name: queue.counts[what] for name, queue in self._queues.items()}
 
     def warnings(self) -> Iterator[str]:
-        """Yield what an operator should look at."""
+        """Yield the warnings to show in `supvisors status`."""
         yield from self._store.warnings
         yield from (
             f"hook {name} is disabled by a configuration error. "
@@ -139,7 +149,7 @@ class HookDispatcher:
                 )
 
     async def test(self, name: str) -> None:
-        """Send a test message, past filters and queue; raise `HttpError` when that fails."""
+        """Send a test message, bypassing filters and queue. Raise `HttpError` if it fails."""
         if name in self._broken:
             raise HttpError(
                 "FAILED", f"hook {name} is disabled by a configuration error: {self._broken[name]}"
@@ -148,7 +158,7 @@ class HookDispatcher:
             known = ", ".join(self._queues) or "none"
             raise HttpError("BAD_NAME", f"unknown hook '{name}'; configured hooks: {known}")
         queue = self._queues[name]
-        local = self._feed.board.address
+        local = self._feed.summary.address
         subject = Subject("test", addresses=(local,))
         text = f"test message from hook {name} on {local}"
         if problem := await queue.try_once(
@@ -157,7 +167,7 @@ class HookDispatcher:
             raise HttpError("FAILED", f"delivery to {queue.hook.target} failed: {problem}")
 
     def _forget_removed(self, headers: set[str]) -> None:
-        """A hook that is added again one day shall not tell the days in between."""
+        """Drop the state of removed hooks, so that adding one again does not report old changes."""
         state = self._store.state
         state.known = {k: text for k, text in state.known.items() if k.partition(" ")[0] in headers}
         for name in state.backlogs.keys() - self._queues.keys() - self._broken.keys():
@@ -174,30 +184,31 @@ class HookDispatcher:
         after = self._store.state.after
         while not feed.is_joined:
             await feed.ring.wait()
-        ours = StreamFilter(frozenset({"event"}), addresses=frozenset({feed.board.address}))
-        since_ms = self._since_ms if feed.ring.head.journal != NOWHERE else None
+        ours = StreamFilter(frozenset({"event"}), addresses=frozenset({feed.summary.address}))
+        since_ms = self._since_ms if feed.ring.head.journal != NO_ID else None
         reader = FeedReader(
             feed, "hook delivery", ReaderRequest(ours, after, since_ms, snapshot=False)
         )
         async with aclosing(reader.batches()) as batches:
             async for batch in batches:
                 for message in batch:
-                    self._take(message)
+                    self._handle_message(message)
 
-    def _take(self, message: StreamMessage) -> None:
+    def _handle_message(self, message: StreamMessage) -> None:
         is_new_gap = message.event == "gap" and abs(now_ms() - self._gap_ms) > SAME_GAP_MS
         if message.event == "event" or is_new_gap:
             self._gap_ms = now_ms() if is_new_gap else 0
-            self._offer([of_event(message, self._feed.board.address)])
-        if message.id is not None:  # without the ring's number, a quiet site writes nothing
-            self._store.state.after = message.id._replace(stream=NOWHERE, number=0)
+            self._enqueue([notification_from_event(message, self._feed.summary.address)])
+        # Omit the ring buffer position, so that the file is not rewritten while no events occur.
+        if message.id is not None:
+            self._store.state.after = message.id._replace(stream=NO_ID, number=0)
         if message.event == "beat":
             self._store.changed()
 
-    def _offer(self, happenings: Iterable[Notification]) -> None:
-        for happening in happenings:
-            if happening.subject.header != "event":
+    def _enqueue(self, notifications: Iterable[Notification]) -> None:
+        for notification in notifications:
+            if notification.subject.header != "event":
                 self._store.changed()
             for queue in self._queues.values():
-                if concerns(queue.hook, happening):
-                    queue.add(happening)
+                if matches_hook(queue.hook, notification):
+                    queue.add(notification)

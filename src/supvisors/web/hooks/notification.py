@@ -1,7 +1,7 @@
-"""A happening as a hook tells it: its id, its sentence, and the body of its message.
+"""Builds hook notifications and renders them as message bodies.
 
-Invariants: no value breaks out of a template: it has no control character, and is escaped
-for the media type.
+To prevent injection, template values have their control characters replaced and are escaped for the
+media type.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from supvisors.shared.plain_text import printable
 from supvisors.web.feed.messages import StreamMessage, Subject
 from supvisors.web.feed.selection import StreamFilter, now_ms
 
-#: Happenings that a summary quotes.
+#: The number of notifications that a rate limit summary quotes.
 QUOTED_MAX: Final = 10
 
 
@@ -31,10 +31,11 @@ class Notification(msgspec.Struct, frozen=True):
     """One message for a hook.
 
     Attributes:
-        id: the same whenever and wherever this happening is told.
-        t: POSIX ms.
-        data: as the stream of events has it.
-        count: of the happenings that it stands for.
+        id: an ID that receivers can use to detect duplicates. It is stable across retries and,
+            where possible, across hosts.
+        t: Unix time in ms.
+        data: the same data as in the event stream.
+        count: the number of notifications that this one represents.
     """
 
     id: str
@@ -46,12 +47,12 @@ class Notification(msgspec.Struct, frozen=True):
 
 
 def id_of(header: str, *parts: object) -> str:
-    """Return an id that fits a header line, whatever the names in it are."""
+    """Return an ID that is a hash of `parts`, and therefore safe in an HTTP header."""
     return f"{header}-{hashlib.sha256(as_json(parts)).hexdigest()[:20]}"
 
 
-def of_event(message: StreamMessage, local: str) -> Notification:
-    """Return the happening of a process event, or of a gap in those of this host."""
+def notification_from_event(message: StreamMessage, local: str) -> Notification:
+    """Return the notification for a process event, or for a gap in this host's events."""
     data = msgspec.json.decode(message.data)
     subject = message.subject
     if message.event == "gap" or subject is None:
@@ -73,59 +74,59 @@ def of_event(message: StreamMessage, local: str) -> Notification:
     return Notification(id_of("event", *data["source"]), data["t"], subject, text, data)
 
 
-def summary_of(happenings: Sequence[Notification]) -> Notification:
-    """Return one happening that stands for those above the rate."""
-    ids = [each.id for each in happenings]
-    count = sum(each.count for each in happenings)
-    quoted = "; ".join(each.text for each in happenings[-QUOTED_MAX:])
+def summary_of(notifications: Sequence[Notification]) -> Notification:
+    """Combine the notifications that exceed the rate limit into one."""
+    ids = [each.id for each in notifications]
+    count = sum(each.count for each in notifications)
+    quoted = "; ".join(each.text for each in notifications[-QUOTED_MAX:])
     text = f"{count} notifications exceeded the hook's rate limit; the most recent: {quoted}"
     subject = Subject("summary")
-    t_ms = happenings[-1].t
+    t_ms = notifications[-1].t
     return Notification(id_of("summary", ids), t_ms, subject, text, {"ids": ids}, count)
 
 
-def concerns(hook: HookSettings, happening: Notification) -> bool:
-    """Tell whether a happening passes the filters of a hook."""
-    subject = happening.subject
+def matches_hook(hook: HookSettings, notification: Notification) -> bool:
+    """Return whether a notification passes the filters of a hook."""
+    subject = notification.subject
     if subject.header == "gap":
         return "event" in hook.on and (not hook.address or subject.addresses[0] in hook.address)
     if hook.expected is not None and subject.state == "EXITED":
-        body = happening.data["body"]
+        body = notification.data["body"]
         if body.get("expected", body.get("expected_exit")) != hook.expected:
             return False
     names = (hook.on, hook.application, hook.process, hook.address, hook.state)
-    return StreamFilter(*map(frozenset, names)).takes(subject)
+    return StreamFilter(*map(frozenset, names)).matches(subject)
 
 
 def render(
-    hook: HookSettings, happening: Notification, dropped: int
+    hook: HookSettings, notification: Notification, dropped: int
 ) -> tuple[bytes, dict[str, str]]:
-    """Return the body of a message, and its variables.
+    """Return the body of a message and its template variables.
 
     Args:
-        dropped: how many happenings before it were given up.
+        dropped: the number of earlier notifications that were dropped.
     """
-    subject = happening.subject
+    subject = notification.subject
     values = {
-        "id": happening.id,
+        "id": notification.id,
         "hook": hook.name,
         "on": subject.header,
-        "text": happening.text
+        "text": notification.text
         + (f" [{dropped} earlier notification(s) were dropped]" if dropped else ""),
         "state": subject.state,
         "application": subject.application,
         "process": subject.process,
         "address": ", ".join(subject.addresses),
-        "time": datetime.fromtimestamp(happening.t // 1000, UTC).isoformat(),
+        "time": datetime.fromtimestamp(notification.t // 1000, UTC).isoformat(),
     }
     variables = {name: printable(value) for name, value in values.items()}
-    counts = {"count": happening.count, "dropped": dropped}
+    counts = {"count": notification.count, "dropped": dropped}
     if hook.media_type == FORM_TYPE:  # no final newline, which would be a part of the last value
         fields = [_form_field(each, variables) for each in hook.template.split("&")]
         text = "&".join(fields) if hook.template else urlencode({**variables, **counts})
         return text.encode(errors="replace"), variables
     if not hook.template:
-        return as_json({**variables, **counts, "data": happening.data}) + b"\n", variables
+        return as_json({**variables, **counts, "data": notification.data}) + b"\n", variables
     escaped = {name: _escape(value, hook.media_type) for name, value in variables.items()}
     return f"{Template(hook.template).substitute(escaped)}\n".encode(errors="replace"), variables
 

@@ -1,8 +1,8 @@
-"""The program that posts one message: URL, headers and body come as JSON on standard input.
+"""A helper program that sends one hook message by HTTP POST.
 
-Invariants: no redirect is followed; a connection error is one line on standard error.
-
-It is a process of its own, since only a process can be ended whatever a server or a resolver does.
+It reads the URL, headers, body and timeout as JSON from standard input. It is a separate process so
+that it can be killed when a server or the DNS resolver hangs. Redirects are not followed, and a
+connection error is printed as one line on standard error.
 
 If the receiver rejects the message, standard output has one line of JSON with the status and the
 headers `Retry-After` and `Date`, followed by the start of the response body.
@@ -45,9 +45,9 @@ def _write(data: bytes) -> None:
 
 
 def main() -> str | None:
-    """Post the message; return why that failed."""
+    """Send the message, and return the reason for a failure or None."""
     url, headers, body, timeout_s = json.load(sys.stdin)
-    signal.alarm(timeout_s + 1)  # the door may be killed meanwhile
+    signal.alarm(timeout_s + 1)  # in case the HTTP server is killed before it can stop us
     parts = urlsplit(url)
     credentials, _, host = parts.netloc.rpartition("@")
     if credentials:

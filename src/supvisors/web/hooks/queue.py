@@ -1,7 +1,7 @@
-"""The messages that wait for one hook: order, rate, retries.
+"""The delivery queue of one hook, with rate limiting and retries.
 
-Invariants: a message leaves the queue after its delivery. One that is given up or pushed out is
-counted, and the next message says so.
+A message stays in the queue until it is delivered or dropped. Dropped messages are counted, and the
+next delivered message includes the count.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ from supvisors.web.hooks.notification import Notification, summary_of
 from supvisors.web.hooks.rejection import DeliveryFailure
 
 WAITING_MAX: Final = 1000
-#: The pauses between tries are 1, 2, 4 … s, up to this one.
+#: The delay between attempts starts at 1 s and doubles up to this limit.
 PAUSE_MAX_S: Final = 60
 
 
 class HookBacklog(msgspec.Struct):
-    """The part of a queue that outlives the door.
+    """The part of a queue that is saved across restarts.
 
     Attributes:
-        dropped: happenings that were given up since the last delivery.
+        dropped: the number of notifications dropped since the last successful delivery.
     """
 
     waiting: list[Notification] = []
@@ -36,15 +36,16 @@ class HookBacklog(msgspec.Struct):
 
 
 class HookQueue:
-    """Delivers one message at a time.
+    """Delivers the messages of one hook in order, one at a time.
 
     Args:
-        deliver: tries once, given the number of dropped happenings; returns why it failed.
-        changed: is called when the backlog has changed.
+        deliver: makes one attempt, given a notification and the number of dropped ones. It returns
+            None on success.
+        changed: called when the backlog has changed.
 
     Attributes:
-        counts: `sent`, `failed` and `dropped`, in this life of the door.
-        problem: why the last try failed, '' when it did not.
+        counts: the `sent`, `failed` and `dropped` counters since the server started.
+        problem: the reason why the last attempt failed, or '' if it succeeded.
     """
 
     def __init__(
@@ -60,37 +61,38 @@ class HookQueue:
         self._deliver = deliver
         self._changed = changed
         self._log = log
-        self._news = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._sent_s: deque[float] = deque(maxlen=hook.rate[0])
         self._paused_until_s = 0.0
         self.counts: Counter[str] = Counter()
         self.problem = ""
 
-    def add(self, happening: Notification) -> None:
-        """Queue a message. In a full queue the oldest one goes that is not under way."""
+    def add(self, notification: Notification) -> None:
+        """Queue a message. If the queue is full, drop the oldest one that is not being sent."""
         waiting = self.backlog.waiting
-        waiting.append(happening)
+        waiting.append(notification)
         if len(waiting) > WAITING_MAX:
             self._drop(waiting.pop(1))
-        self._news.set()
+        self._wakeup.set()
         self._changed()
 
     async def run(self) -> None:
-        """Deliver, for ever."""
+        """Deliver messages until the task is cancelled."""
         while True:
             while not self.backlog.waiting:
-                self._news.clear()
-                await self._news.wait()
-            await self._keep_rate()
+                self._wakeup.clear()
+                await self._wakeup.wait()
+            await self._wait_for_rate_limit()
             await self._send(self.backlog.waiting[0])
             del self.backlog.waiting[0]
             self._changed()
 
-    async def try_once(self, happening: Notification) -> str:
-        """Deliver a message now; return why that failed."""
+    async def try_once(self, notification: Notification) -> str:
+        """Make one delivery attempt now, and return the reason for a failure or ''."""
         dropped = self.backlog.dropped
-        failure = await self._deliver(happening, dropped)
-        self.problem = problem = failure.reason if failure else ""
+        failure = await self._deliver(notification, dropped)
+        problem = failure.reason if failure else ""
+        self.problem = problem
         if failure and failure.retry_after_s:
             self._paused_until_s = time.monotonic() + failure.retry_after_s
         self.counts["failed" if problem else "sent"] += 1
@@ -103,7 +105,7 @@ class HookQueue:
             self._changed()
         return problem
 
-    async def _keep_rate(self) -> None:
+    async def _wait_for_rate_limit(self) -> None:
         count, period_s = self.hook.rate
         wait_s = self._sent_s[0] + period_s - time.monotonic() if len(self._sent_s) == count else 0
         if wait_s > 0:
@@ -113,20 +115,20 @@ class HookQueue:
                 self._changed()
         self._sent_s.append(time.monotonic())
 
-    async def _send(self, happening: Notification) -> None:
+    async def _send(self, notification: Notification) -> None:
         pause_s = 0
         for _ in range(1 + self.hook.retries):
             await asyncio.sleep(pause_s)
             # Retry-After applies to the receiver, so it also delays the following messages.
             while (wait_s := self._paused_until_s - time.monotonic()) > 0:
                 await asyncio.sleep(wait_s)
-            if not await self.try_once(happening):
+            if not await self.try_once(notification):
                 return
             pause_s = min(2 * pause_s or 1, PAUSE_MAX_S)
-        facts = [("hook", self.hook.name), ("id", happening.id), ("text", happening.text)]
+        facts = [("hook", self.hook.name), ("id", notification.id), ("text", notification.text)]
         self._log.write("error", "hook message dropped after the last retry", facts)
-        self._drop(happening)
+        self._drop(notification)
 
-    def _drop(self, happening: Notification) -> None:
-        self.backlog.dropped += happening.count
-        self.counts["dropped"] += happening.count
+    def _drop(self, notification: Notification) -> None:
+        self.backlog.dropped += notification.count
+        self.counts["dropped"] += notification.count

@@ -1,7 +1,8 @@
-"""The state of the hooks on disk, in `state_dir/hooks.json`.
+"""Saves the state of the hooks in `state_dir/hooks.json`.
 
-Invariants: the place in the journal and the queues are saved together, so that a kill repeats
-messages and loses none. A bad disk costs only that promise, and is told.
+The journal position and the queues are saved together, so a crash can repeat messages but not lose
+them. If the file cannot be written, delivery continues without this guarantee and a warning is
+shown.
 """
 
 from __future__ import annotations
@@ -26,12 +27,12 @@ SAVE_PERIOD_S: Final = 0.5
 
 
 class HookState(msgspec.Struct):
-    """All that outlives the door.
+    """The hook state that is saved across restarts.
 
     Attributes:
-        after: the last process event that the queues were offered.
+        after: the position of the last process event that was passed to the queues.
         known: see `ClusterWatch`.
-        speaker_pid: of supervisord, while this host is the speaker; else 0.
+        speaker_pid: the PID of supervisord while this host is the notifier, otherwise 0.
     """
 
     after: StreamId | None = None
@@ -44,10 +45,10 @@ class HookStore:
     """Loads the state, and saves it in the background.
 
     Args:
-        state_dir: None to keep nothing.
+        state_dir: the directory of the file, or None to save nothing.
 
     Attributes:
-        warnings: why the state is not saved.
+        warnings: the reason why saving fails, if it does.
     """
 
     def __init__(self, state_dir: str | None, log: Log) -> None:
@@ -60,11 +61,11 @@ class HookStore:
         self.warnings: tuple[str, ...] = ()
 
     def changed(self) -> None:
-        """Have the state saved soon."""
+        """Schedule a save."""
         self._is_changed.set()
 
     async def run(self) -> None:
-        """Save each change, and once more at the end."""
+        """Save after each change, and once more when the task is cancelled."""
         try:
             while True:
                 await self._is_changed.wait()
@@ -89,7 +90,7 @@ class HookStore:
                 "cannot read the saved hook state; queued messages are lost",
                 [("file", self._path), ("reason", error)],
             )
-            return HookState(StreamId("lost", 0, "lost", 0))  # the hooks are told a gap
+            return HookState(StreamId("lost", 0, "lost", 0))  # an unknown ID causes a gap
         return state
 
     def _save(self, data: bytes) -> None:

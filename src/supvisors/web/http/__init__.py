@@ -1,1 +1,1 @@
-"""HTTP below the routes: connections, deadlines, origins, callers."""
+"""The HTTP layer below the routes: connections, timeouts, origin checks and authentication."""

@@ -1,7 +1,7 @@
-"""The callers of the door and their roles: by token, by session, or anonymous on loopback.
+"""Authenticates callers by token or session, or as anonymous on loopback.
 
-Invariants: a missing, wrong, removed or expired token is refused in the same words and time. A
-valid token is never locked out by the failures of others.
+A missing, wrong, removed or expired token gets the same response after the same delay. Failed
+attempts by others never lock out a valid token.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from supvisors.web import limits
 from supvisors.web.http.origins import is_loopback
 from supvisors.web.problems import HttpError
 
-#: Every refusal of a token takes this long, whatever was looked up.
-REFUSAL_S: Final = 0.02
-#: Of tickets, of sessions, and of addresses whose refusals are counted.
+#: Every failed authentication takes this long, to prevent timing attacks.
+AUTH_FAILURE_DELAY_S: Final = 0.02
+#: The maximum number of tickets, of sessions, and of IP addresses with counted failures.
 ENTRIES_MAX: Final = 4096
 #: The web UI recognises a rejected token by the words "valid token" in a WebSocket close reason.
 NO_TOKEN: Final = (
@@ -36,26 +36,26 @@ NO_TOKEN: Final = (
     "'Authorization: Bearer TOKEN', or sign in with 'supvisors page'"
 )
 NO_TICKET: Final = "this link has expired or was already used. Hint: run 'supvisors page' again"
-#: A proxy that nobody declared makes all the world look like loopback.
+#: These headers reveal an undeclared proxy, behind which all clients appear to be on loopback.
 _PROXY_HEADERS: Final = ("forwarded", "x-forwarded-for", "x-real-ip", "via")
 
 _Value = TypeVar("_Value")
 
 
-class Expiring(Generic[_Value]):
-    """A bounded mapping whose entries end some time after they were put."""
+class ExpiringDict(Generic[_Value]):
+    """A mapping with a maximum size, whose entries expire `ttl_s` seconds after they are stored."""
 
     def __init__(
-        self, life_s: float, count_max: int, clock: Callable[[], float] = time.monotonic
+        self, ttl_s: float, count_max: int, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        self._life_s = life_s
+        self._ttl_s = ttl_s
         self._count_max = count_max
         self._clock = clock
         self._entries: dict[str, tuple[float, _Value]] = {}
 
     def put(self, key: str, value: _Value) -> None:
         self._entries.pop(key, None)
-        self._entries[key] = self._clock() + self._life_s, value
+        self._entries[key] = self._clock() + self._ttl_s, value
         while len(self._entries) > self._count_max or self.get(next(iter(self._entries))) is None:
             del self._entries[next(iter(self._entries))]
 
@@ -71,7 +71,7 @@ class Expiring(Generic[_Value]):
 
 @dataclass(frozen=True, slots=True)
 class HttpCaller:
-    """A caller whose role is known; `secret` is '' for an anonymous one."""
+    """An authenticated caller. `secret` is its token, or '' if it is anonymous."""
 
     name: str
     role: Role
@@ -79,7 +79,7 @@ class HttpCaller:
     secret: str = field(default="", repr=False)
 
     def require(self, role: Role) -> None:
-        """Raise `HttpError` when the role of this caller is too small."""
+        """Raise `HttpError` unless the caller has `role` or a higher one."""
         if not self.role.includes(role):
             hint = f"create a token with 'supvisors tokens add NAME --role {role}'"
             text = (
@@ -90,13 +90,13 @@ class HttpCaller:
 
 
 class AccessControl:
-    """Tokens, tickets and sessions. Sessions end with the door.
+    """Verifies tokens, and manages sign-in tickets and sessions, which are kept only in memory.
 
     Args:
-        tokens: None without `state_dir`.
+        tokens: the token store, or None if there is no `state_dir`.
 
     Attributes:
-        refusals: so far, by fault.
+        refusals: the number of failed authentications, by fault code.
     """
 
     def __init__(
@@ -110,15 +110,15 @@ class AccessControl:
         self._tokens = tokens
         self._log = log
         self._clock = clock
-        self._tickets = Expiring[tuple[str, Role]](limits.TICKET_LIFE_S, ENTRIES_MAX, clock)
-        self._sessions = Expiring[tuple[str, Role]](limits.SESSION_IDLE_S, ENTRIES_MAX, clock)
-        self._refused_s = Expiring[list[float]](60, ENTRIES_MAX, clock)
+        self._tickets = ExpiringDict[tuple[str, Role]](limits.TICKET_TTL_S, ENTRIES_MAX, clock)
+        self._sessions = ExpiringDict[tuple[str, Role]](limits.SESSION_IDLE_S, ENTRIES_MAX, clock)
+        self._failure_times_s = ExpiringDict[list[float]](60, ENTRIES_MAX, clock)
         self._anonymous_count = 0
         self.refusals: Counter[str] = Counter()
 
     async def identify(self, request: HTTPConnection, secret: str | None) -> HttpCaller:
-        """Return the caller that has a token or a session, or none; else raise `HttpError`."""
-        due_s = time.monotonic() + REFUSAL_S
+        """Return the caller for a token, or for None if anonymous. Raise `HttpError` if denied."""
+        due_s = time.monotonic() + AUTH_FAILURE_DELAY_S
         address = self._address_of(request)
         if secret is None:
             is_direct = not any(name in request.headers for name in _PROXY_HEADERS)
@@ -127,16 +127,16 @@ class AccessControl:
         elif (owner := self._use(secret)) is not None:
             return HttpCaller(*owner, address, secret)
         await asyncio.sleep(due_s - time.monotonic())
-        raise self._refuse(address, NO_TOKEN)
+        raise self._reject(address, NO_TOKEN)
 
     def confirm(self, caller: HttpCaller) -> None:
-        """Raise `HttpError` when the token or the session of a caller has ended meanwhile."""
+        """Raise `HttpError` if the caller's token or session is no longer valid."""
         if caller.secret and self._use(caller.secret) != (caller.name, caller.role):
             raise HttpError("UNAUTHORIZED", NO_TOKEN)
 
     @contextlib.contextmanager
     def serving(self, caller: HttpCaller) -> Iterator[None]:
-        """Count a request while it lasts; raise `HttpError` for one anonymous caller too many."""
+        """Count an active request. Raise `HttpError` if there are too many anonymous ones."""
         weight = 0 if caller.secret else 1
         if self._anonymous_count + weight > limits.ANONYMOUS_MAX:
             text = (
@@ -151,17 +151,17 @@ class AccessControl:
             self._anonymous_count -= weight
 
     def make_link(self, user: str, role: Role) -> str:
-        """Return a link with a new ticket. It is in the fragment, which reaches no log."""
+        """Return a sign-in link. Its ticket is in the URL fragment, so it never appears in logs."""
         ticket = secrets.token_urlsafe(16)
         self._tickets.put(digest_of(ticket), (user, role))
         return f"{self._settings.url}{self._settings.path}/#t={ticket}"
 
     def open_session(self, request: HTTPConnection, ticket: str) -> HttpCaller:
-        """Swap a ticket for a session; raise `HttpError` for a used or an old one."""
+        """Exchange a ticket for a session. Raise `HttpError` if the ticket is used or expired."""
         owner = self._tickets.pop(digest_of(ticket))
         address = self._address_of(request)
         if owner is None:
-            raise self._refuse(address, NO_TICKET)
+            raise self._reject(address, NO_TICKET)
         secret = f"svs_{secrets.token_urlsafe(32)}"
         self._sessions.put(digest_of(secret), owner)
         self._log.write(
@@ -170,7 +170,7 @@ class AccessControl:
         return HttpCaller(*owner, address, secret)
 
     def close_session(self, caller: HttpCaller) -> None:
-        """End the session of a caller, if it has one."""
+        """Invalidate the caller's session, if it has one."""
         self._sessions.pop(digest_of(caller.secret))
 
     def _use(self, secret: str) -> tuple[str, Role] | None:
@@ -183,19 +183,19 @@ class AccessControl:
 
     def _address_of(self, request: HTTPConnection) -> str:
         forwarded = request.headers.getlist("x-forwarded-for")
-        if self._settings.proxy and forwarded:  # only the last entry is the word of our proxy
+        if self._settings.proxy and forwarded:  # only the last entry comes from our proxy
             return forwarded[-1].rpartition(",")[2].strip()[:64]
         return request.client.host if request.client is not None else ""
 
-    def _refuse(self, address: str, text: str) -> HttpError:
+    def _reject(self, address: str, text: str) -> HttpError:
         now = self._clock()
-        times_s = [at_s for at_s in self._refused_s.get(address) or () if now < at_s + 60]
-        if len(times_s) >= limits.REFUSALS_PER_MINUTE_MAX:
+        times_s = [at_s for at_s in self._failure_times_s.get(address) or () if now < at_s + 60]
+        if len(times_s) >= limits.AUTH_FAILURES_PER_MINUTE_MAX:
             wait = {"Retry-After": str(math.ceil(times_s[0] + 60 - now))}
             text = f"{len(times_s)} failed authentication attempts within a minute; {text}"
             problem = HttpError("TOO_MANY_REQUESTS", text, wait)
         else:
-            self._refused_s.put(address, [*times_s, now])
+            self._failure_times_s.put(address, [*times_s, now])
             self._log.write("warn", "authentication failed", [("from", address)])
             problem = HttpError("UNAUTHORIZED", text)
         self.refusals[problem.fault] += 1

@@ -1,7 +1,8 @@
-"""The way of every request: origin, route, caller and role, then its handler.
+"""The ASGI application, which checks origin, route and role before it calls a handler.
 
-Invariants: no route is without its role, or without the word that it needs none. Routes match the
-path as it was sent, so that a name may hold any character. No CORS header and no cookie is sent.
+Every route must declare its role, or None if it is public. Routes match the path before
+percent-decoding, so that names can contain any character. The server sends no CORS headers and no
+cookies.
 """
 
 from __future__ import annotations
@@ -48,10 +49,11 @@ Handler = Callable[[Request], Awaitable[ASGIApp]]
 
 @dataclass(frozen=True, slots=True)
 class HttpRoute:
-    """One method on one path.
+    """The handler for one method and path.
 
     Attributes:
-        role: None for a route that tells nothing of the site; its request has no caller.
+        role: the required role. None marks a public route, which must reveal nothing about the
+            cluster and cannot use `caller_of`.
     """
 
     method: str
@@ -61,13 +63,13 @@ class HttpRoute:
 
 
 def caller_of(request: Request) -> HttpCaller:
-    """Return the caller of a route that has a role."""
+    """Return the authenticated caller of a route that requires a role."""
     caller: HttpCaller = request.scope["user"]
     return caller
 
 
 class _Path:
-    """The routes of one path."""
+    """Dispatches the requests for one path by method, and authenticates them."""
 
     def __init__(self, routes: Mapping[str, HttpRoute], access: AccessControl) -> None:
         self._routes = routes
@@ -84,7 +86,8 @@ class _Path:
         if route.role is None:
             await (await route.handle(request))(scope, receive, send)
             return
-        caller = scope["user"] = await self._access.identify(request, _bearer(request))
+        caller = await self._access.identify(request, _bearer(request))
+        scope["user"] = caller
         caller.require(route.role)
         with self._access.serving(caller):
             request.state.caller.append(caller)
@@ -95,7 +98,7 @@ class _Path:
 
 
 class HttpApp:
-    """The ASGI application of the door."""
+    """Routes requests, adds security headers, and converts exceptions to error responses."""
 
     def __init__(
         self,
@@ -131,11 +134,11 @@ class HttpApp:
             check_origin(request, self._settings)
             await self._router(scope, receive, send_safely)
             return
-        except (ClientDisconnect, asyncio.CancelledError):  # the caller has left, or the door ends
+        except (ClientDisconnect, asyncio.CancelledError):  # disconnect or shutdown
             return
         except HttpError as refused:
             problem = refused
-        except Exception:  # noqa: BLE001 - no request ends the door
+        except Exception:  # noqa: BLE001 - a request must never crash the server
             self._log.exception("internal error", [("path", scope["path"])])
             text = (
                 "internal error; please report it with the output of 'supervisorctl tail "

@@ -1,6 +1,6 @@
-"""The values in a request, read strictly, and JSON as a response.
+"""Parses and validates request parameters, and builds JSON responses.
 
-Invariants: a key that is unknown, doubled or of a wrong type is refused by its name.
+An unknown, duplicate or wrongly typed parameter causes an error that names it.
 """
 
 from __future__ import annotations
@@ -20,24 +20,24 @@ from supvisors.web import limits
 from supvisors.web.problems import HttpError
 
 JSON: Final = "application/json"
-#: Above it, readers of JSON round.
+#: Some JSON parsers round larger integers.
 INTEGER_MAX: Final = 2**53 - 1
 _KINDS: Final = {str: "a string", int: "an integer", bool: "true or false"}
-_NO_TEXT: Final = re.compile("[\ud800-\udfff]")
+_SURROGATE: Final = re.compile("[\ud800-\udfff]")
 
 
 def json_response(value: object, status: int = 200) -> Response:
-    """Return a value as a response."""
+    """Return a response with `value` encoded as JSON."""
     return Response(as_json(value) + b"\n", status, media_type=JSON)
 
 
 def query_of(request: Request) -> dict[str, list[str]]:
-    """Return the values of each key of the query."""
+    """Return the query string as a list of values for each key."""
     return parse_qs(request.scope["query_string"].decode("latin-1"), keep_blank_values=True)
 
 
 async def read_object(request: Request, bytes_max: int = limits.BODY_BYTES_MAX) -> dict[str, Any]:
-    """Return the JSON object of a request, an empty one for no body; raise `HttpError`."""
+    """Return the JSON object in a request body ({} if empty), or raise `HttpError`."""
     if request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
         text = f"a POST requires 'Content-Type: {JSON}'; with curl, use --json '{{}}'"
         raise HttpError("UNSUPPORTED_MEDIA_TYPE", text)
@@ -50,21 +50,23 @@ async def read_object(request: Request, bytes_max: int = limits.BODY_BYTES_MAX) 
 
 
 def parse_object(text: str) -> dict[str, Any]:
-    """Return the JSON object of a text; raise `HttpError` for anything else."""
+    """Parse a JSON object, or raise `HttpError` if the text is anything else."""
     try:
-        found = json.loads(text, object_pairs_hook=_without_doubles)
+        found = json.loads(text, object_pairs_hook=_without_duplicates)
     except (ValueError, RecursionError) as error:
-        raise incorrect(f"the request is not valid JSON ({error})") from None
+        raise parameter_error(f"the request is not valid JSON ({error})") from None
     if not isinstance(found, dict):
-        raise incorrect(
+        raise parameter_error(
             "the request must be a JSON object. Hint: send {} if there are no parameters"
         )
     return found
 
 
-def typed(parameters: Sequence[Parameter], query: Mapping[str, Sequence[str]]) -> dict[str, Any]:
-    """Return the values of a query, as integers where they shall be; raise `HttpError`."""
-    given = _without_doubles((key, value) for key, values in query.items() for value in values)
+def parse_query_values(
+    parameters: Sequence[Parameter], query: Mapping[str, Sequence[str]]
+) -> dict[str, Any]:
+    """Return one value per key, with integers converted. Raise `HttpError` for a duplicate key."""
+    given = _without_duplicates((key, value) for key, values in query.items() for value in values)
     for each in parameters:
         if each.kind is int and re.fullmatch(r"-?[0-9]{1,18}", given.get(each.name, "")):
             given[each.name] = int(given[each.name])
@@ -72,28 +74,28 @@ def typed(parameters: Sequence[Parameter], query: Mapping[str, Sequence[str]]) -
 
 
 def bind(parameters: Sequence[Parameter], given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the value of each parameter, in their order; raise `HttpError`."""
+    """Return all parameter values in order, with defaults. Raise `HttpError` for an invalid one."""
     names = [each.name for each in parameters]
     for key in given:
         if key not in names:
-            raise incorrect(
+            raise parameter_error(
                 f"unknown parameter '{key}'; valid parameters: {', '.join(names) or 'none'}"
             )
     values = {each.name: given.get(each.name, each.default) for each in parameters}
     for each, value in zip(parameters, values.values(), strict=True):
         if type(value) is not each.kind or (isinstance(value, int) and abs(value) > INTEGER_MAX):
-            raise incorrect(f"'{each.name}' must be {_KINDS[each.kind]}")
-        if isinstance(value, str) and _NO_TEXT.search(value):
-            raise incorrect(f"'{each.name}' is not valid UTF-8 text")
+            raise parameter_error(f"'{each.name}' must be {_KINDS[each.kind]}")
+        if isinstance(value, str) and _SURROGATE.search(value):
+            raise parameter_error(f"'{each.name}' is not valid UTF-8 text")
         if each.name == "args" and "\0" in str(value):
-            raise incorrect(
+            raise parameter_error(
                 "'args' contains a NUL character, which is not allowed in a command line"
             )
     return values
 
 
-def incorrect(text: str) -> HttpError:
-    """Return the refusal of a value."""
+def parameter_error(text: str) -> HttpError:
+    """Return the error for an invalid parameter."""
     return HttpError("INCORRECT_PARAMETERS", text)
 
 
@@ -103,10 +105,10 @@ def _check_size(size: int, bytes_max: int) -> None:
         raise HttpError("CONTENT_TOO_LARGE", text)
 
 
-def _without_doubles(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
+def _without_duplicates(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for key, value in pairs:
         if key in found:
-            raise incorrect(f"parameter '{key}' appears twice. Hint: specify it once")
+            raise parameter_error(f"parameter '{key}' appears twice. Hint: specify it once")
         found[key] = value
     return found

@@ -1,6 +1,7 @@
-"""The TLS certificate in force, read anew when its files change.
+"""Reloads the TLS certificate when its files change.
 
-Invariants: a renewal that is wrong, or half done, leaves the certificate before in force.
+If the new files are invalid or only one of them has been replaced, the previous certificate stays
+active.
 """
 
 from __future__ import annotations
@@ -15,11 +16,11 @@ from supvisors.web.startup import ConfSection, load_tls
 
 
 class Certificate:
-    """The context for new connections.
+    """The active TLS certificate.
 
     Attributes:
-        context: None for plain HTTP.
-        warnings: why the files are not in force.
+        context: the SSL context for new connections, or None for plain HTTP.
+        warnings: the reason why the current files could not be loaded, if any.
     """
 
     def __init__(
@@ -60,6 +61,6 @@ class Certificate:
 def _stamp(path: str) -> tuple[int, int] | None:
     try:
         info = os.stat(path)
-    except OSError:  # reading it tells why
+    except OSError:  # `load_tls` reports the error
         return None
     return info.st_ino, info.st_ctime_ns

@@ -1,9 +1,10 @@
-"""Accepts connections, within bounds, and hands them to uvicorn's protocol.
+"""Accepts connections, enforces the connection limits, and passes connections to uvicorn.
 
-Invariants: at a limit the oldest connection that serves no known caller makes room, so that
-strangers shut nobody out.
+At a limit, the oldest connection without an authenticated request is evicted, so unauthenticated
+clients cannot lock others out.
 
-`uvicorn.Server` is not used: it wakes ten times a second, and counts no TLS handshakes.
+`uvicorn.Server` is not used, because it wakes ten times a second and does not count connections
+during their TLS handshake.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ from supvisors.web import limits
 from supvisors.web.http.origins import is_loopback
 from supvisors.web.http.protocol import BoundedWebSocket, StrictHttp
 
-#: The pause when the system has no descriptor or no memory for a connection.
+#: The delay after `accept` fails for lack of file descriptors or memory.
 ACCEPT_RETRY_S: Final = 0.1
-#: Bytes that the kernel keeps unsent, so that the door notices a slow reader.
+#: Limits the unsent data in the kernel, so that a slow client is detected early.
 UNSENT_BYTES_MAX: Final = 128 * 1024
 # Linux's numbers for options that a Python built against old C headers has no names for.
 _TCP_USER_TIMEOUT: Final = getattr(socket, "TCP_USER_TIMEOUT", 18)
@@ -37,7 +38,7 @@ _TCP_NOTSENT_LOWAT: Final = getattr(socket, "TCP_NOTSENT_LOWAT", 25)
 def _set_tcp_options(sock: socket.socket) -> None:
     for option, value in (
         (socket.TCP_NODELAY, 1),
-        (_TCP_USER_TIMEOUT, limits.STANDSTILL_S * 1000),
+        (_TCP_USER_TIMEOUT, limits.SEND_TIMEOUT_S * 1000),
         (_TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX),
     ):
         # Sandboxed kernels reject some options. The connection works without them.
@@ -46,12 +47,13 @@ def _set_tcp_options(sock: socket.socket) -> None:
 
 
 class HttpListener:
-    """The connections of the door.
+    """Accepts and tracks the connections of the HTTP server.
 
     Args:
-        tls: returns the context for a new connection, None for plain HTTP.
-        has_proxy: all callers come from one address.
-        cuts: counts the connections that were cut or refused, by reason.
+        tls: returns the SSL context for a new connection, or None for plain HTTP.
+        has_proxy: whether all clients connect through a proxy, which disables the per-address
+            limit.
+        dropped_connections: counts the connections that were evicted or rejected, by reason.
     """
 
     def __init__(
@@ -59,11 +61,11 @@ class HttpListener:
         app: ASGIApp,
         tls: Callable[[], ssl.SSLContext | None],
         has_proxy: bool,
-        cuts: Counter[str],
+        dropped_connections: Counter[str],
     ) -> None:
         self._tls = tls
         self._has_proxy = has_proxy
-        self._cuts = cuts
+        self._dropped_connections = dropped_connections
         self._config = Config(
             app,
             http="h11",
@@ -82,7 +84,7 @@ class HttpListener:
         self._open: dict[socket.socket, tuple[str, StrictHttp]] = {}
 
     async def run(self, port: socket.socket) -> None:
-        """Accept connections, for ever."""
+        """Accept connections until the task is cancelled."""
         loop = asyncio.get_running_loop()
         port.setblocking(False)
         async with asyncio.TaskGroup() as handshakes:
@@ -90,31 +92,31 @@ class HttpListener:
                 try:
                     sock, (address, *_) = await loop.sock_accept(port)
                 except OSError:
-                    self._cuts["accept"] += 1
+                    self._dropped_connections["accept"] += 1
                     await asyncio.sleep(ACCEPT_RETRY_S)
                     continue
-                if self._make_room(address):
+                if self._admit(address):
                     protocol = StrictHttp(self._config, self._state)
                     self._open[sock] = address, protocol
                     handshakes.create_task(self._begin(sock, protocol))
                 else:
                     sock.close()
-                await asyncio.sleep(0)  # a flood of connections leaves time for the requests
+                await asyncio.sleep(0)  # let requests run during a flood of connections
 
-    def _make_room(self, address: str) -> bool:
+    def _admit(self, address: str) -> bool:
         self._open = {sock: each for sock, each in self._open.items() if sock.fileno() >= 0}
-        rivals = [sock for sock, (other, _) in self._open.items() if other == address]
+        candidates = [sock for sock, (other, _) in self._open.items() if other == address]
         is_shared = self._has_proxy or is_loopback(address)
-        if is_shared or len(rivals) < limits.CONNECTIONS_PER_ADDRESS_MAX:
+        if is_shared or len(candidates) < limits.CONNECTIONS_PER_ADDRESS_MAX:
             if len(self._open) < limits.CONNECTIONS_MAX:
                 return True
-            rivals = list(self._open)
-        self._cuts["limit"] += 1
-        oldest = next((sock for sock in rivals if not self._open[sock][1].is_busy), None)
+            candidates = list(self._open)
+        self._dropped_connections["limit"] += 1
+        oldest = next((sock for sock in candidates if not self._open[sock][1].is_busy), None)
         if oldest is None:
             return False
         del self._open[oldest]
-        with contextlib.suppress(OSError):  # its caller was faster
+        with contextlib.suppress(OSError):  # the client has already disconnected
             oldest.shutdown(socket.SHUT_RDWR)
         return True
 
@@ -127,4 +129,4 @@ class HttpListener:
                 lambda: protocol, sock, ssl=tls, ssl_handshake_timeout=timeout_s
             )
         except OSError:
-            self._cuts["handshake"] += 1
+            self._dropped_connections["handshake"] += 1

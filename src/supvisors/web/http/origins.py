@@ -1,6 +1,6 @@
-"""Keeps the pages of other sites out: DNS rebinding, cross-site requests and WebSockets.
+"""Protects against DNS rebinding, and against cross-site requests and WebSockets.
 
-Invariants: a refusal names what came, what is ours, and the option that would allow it.
+Each error names the received value, the expected value, and the option that would allow it.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ _MAPPED: Final = "::ffff:"
 
 
 def is_loopback(address: str) -> bool:
-    """Tell whether the IP address of a socket is one of loopback."""
+    """Return whether an IP address is a loopback address."""
     return bool(address) and ipaddress.ip_address(address.removeprefix(_MAPPED)).is_loopback
 
 
 def check_host(request: HTTPConnection, settings: HttpSettings) -> None:
     """Raise `HttpError` unless `Host` is a name of this server, to prevent DNS rebinding.
 
-    The port in `Host` does not count: a tunnel changes it, and rebinding needs a foreign name.
+    The port is ignored, because tunnels change it and a rebinding attack needs a foreign name.
     """
     host = request.headers.get("host", "").lower()
     reached = (request.scope.get("server") or (settings.host,))[0].removeprefix(_MAPPED)
@@ -39,7 +39,7 @@ def check_host(request: HTTPConnection, settings: HttpSettings) -> None:
 
 
 def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
-    """Raise `HttpError` for a request that a page of another site may have made."""
+    """Raise `HttpError` for a request that another website may have caused."""
     headers = request.headers
     scope = request.scope
     host = headers.get("host", "").lower()
@@ -59,10 +59,12 @@ def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
         )
     opens_page = (scope.get("method"), scope["path"]) == ("GET", "/")
     opens_page &= headers.get("sec-fetch-mode", "navigate") == "navigate"
-    site = headers.get("sec-fetch-site")
-    if site in ("cross-site", "same-site") and not opens_page:
+    fetch_site = headers.get("sec-fetch-site")
+    if fetch_site in ("cross-site", "same-site") and not opens_page:
         page = origin or headers.get("referer", "another website")
-        problem = f"cross-site request from '{page}' to {ours} rejected (Sec-Fetch-Site: {site})"
+        problem = (
+            f"cross-site request from '{page}' to {ours} rejected (Sec-Fetch-Site: {fetch_site})"
+        )
         raise HttpError(
             "FORBIDDEN",
             f"{problem}. Hint: type the URL in the address bar, or use this server's own web UI",

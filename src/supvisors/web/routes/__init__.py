@@ -1,1 +1,1 @@
-"""The routes of the door."""
+"""The request handlers of the HTTP server."""

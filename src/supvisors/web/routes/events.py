@@ -1,4 +1,4 @@
-"""The routes of events: the stream, and pages of the past."""
+"""The routes for the live event stream and for the paginated history."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from supvisors.web.http.app import caller_of
 from supvisors.web.http.bodies import query_of
 from supvisors.web.problems import HttpError
 from supvisors.web.routes.rest import compressed
-from supvisors.web.routes.streaming import OpenStream, StreamCarrier, format_of
+from supvisors.web.routes.streaming import OpenStream, StreamSender, format_of
 
 STREAM_KEYS: Final = {
     "snapshot": "Set to `no` to omit the initial snapshot of the cluster state.",
@@ -34,32 +34,32 @@ HISTORY_KEYS: Final = {
     "limit": "The maximum number of process events per page, up to 10000. The default is 1000.",
 }
 HISTORY_SINCE_MS: Final = 8 * 3_600_000
-#: Records that one answer looks at, however few pass its filter.
+#: The maximum number of records scanned for one response, however few match the filter.
 SCANNED_MAX: Final = 50_000
 
-#: An entry of the history, with its date in POSIX ms.
+#: A history item, with its Unix time in ms.
 _Entry = tuple[int, dict[str, Any]]
 
 
 class EventRoutes:
-    """The handlers."""
+    """The handlers for `/events` and `/history`."""
 
-    def __init__(self, feed: Feed, agent: AgentLink, carrier: StreamCarrier) -> None:
+    def __init__(self, feed: Feed, agent: AgentLink, sender: StreamSender) -> None:
         self._feed = feed
         self._agent = agent
-        self._carrier = carrier
+        self._sender = sender
 
     async def stream(self, request: Request) -> ASGIApp:
         query = query_of(request)
-        if last := request.headers.get("last-event-id"):  # a browser repeats its first URL
+        if last := request.headers.get("last-event-id"):  # a reconnecting browser reuses the URL
             query["after"] = [last]
         reader = FeedReader(
             self._feed, caller_of(request).name, selection.parse_request(query, STREAM_KEYS)
         )
         kind = format_of(request, query)
         self._feed.check_joined()
-        stream = OpenStream(caller_of(request), kind, reader.batches(), reader.check_pace)
-        return self._carrier.response(stream)
+        stream = OpenStream(caller_of(request), kind, reader.batches(), reader.check_lag)
+        return self._sender.response(stream)
 
     async def history(self, request: Request) -> ASGIApp:
         query = query_of(request)
@@ -76,14 +76,14 @@ class EventRoutes:
             # The link is relative, because a proxy may publish the API below any path.
             link = f"history?{urlencode(further, doseq=True)}"
             until_ms = rest[1]
-        entries += await self._happenings(wanted.filter, since_ms, until_ms)
+        entries += await self._history_entries(wanted.filter, since_ms, until_ms)
         items = [item for _, item in sorted(entries, key=lambda entry: entry[0])]
         return compressed(request, as_json({"items": items, "next": link}) + b"\n")
 
     async def _events(
         self, replay: JournalReplay, wanted: ReaderRequest, since_ms: int, until_ms: int, limit: int
     ) -> tuple[list[_Entry], tuple[StreamId, int] | None]:
-        """Return events and gaps; with place and date of the last one, if more may follow."""
+        """Return events and gaps, plus the ID and time of the last one if more may follow."""
         entries: list[_Entry] = []
         if not wanted.filter.wants("event"):
             return entries, None
@@ -101,28 +101,31 @@ class EventRoutes:
                         return entries, (message.id, max(t_ms, since_ms - 1))
         return entries, None
 
-    async def _happenings(self, wanted: StreamFilter, since_ms: int, until_ms: int) -> list[_Entry]:
+    async def _history_entries(
+        self, wanted: StreamFilter, since_ms: int, until_ms: int
+    ) -> list[_Entry]:
         if not wanted.wants("happening") or wanted.states:
             return []
-        margin_s = 60  # the agent counts back from the moment at which it reads the call
+        margin_s = 60  # the agent measures the age from when it receives the call
         found = await self._agent.ask(
             "get_history", (selection.now_ms() - since_ms) // 1000 + margin_s
         )
         return [
             (t_ms, {"event": "happening", "data": {"t": t_ms, **each}})
             for each in found
-            if since_ms <= (t_ms := each.pop("date_ms")) <= until_ms and _names(each, wanted)
+            if since_ms <= (t_ms := each.pop("date_ms")) <= until_ms
+            and _matches_names(each, wanted)
         ]
 
 
 def _item(message: StreamMessage) -> dict[str, Any]:
-    place = {"id": str(message.id)} if message.id is not None else {}
-    return {"event": message.event, **place, "data": msgspec.Raw(message.data)}
+    position = {"id": str(message.id)} if message.id is not None else {}
+    return {"event": message.event, **position, "data": msgspec.Raw(message.data)}
 
 
-def _names(happening: dict[str, Any], wanted: StreamFilter) -> bool:
-    """Tell whether the words of a happening name something of each filter."""
-    text = "{who} {what} {why}".format_map(happening)
+def _matches_names(entry: dict[str, Any], wanted: StreamFilter) -> bool:
+    """Return whether a history entry's text contains a name from each non-empty filter."""
+    text = "{who} {what} {why}".format_map(entry)
     words = {word.rstrip(":") for word in re.split(r"[\s,;()#]+", text)}
     groups = {word.partition(":")[0] for word in words}
     words |= groups | {f"{group}:*" for group in groups}

@@ -1,7 +1,7 @@
-"""The commands of HTTP and WebSocket callers on their way to the agent.
+"""Forwards the commands of HTTP and WebSocket clients to the agent.
 
-Invariants: an order goes on when its caller leaves, and has one line in the log. An order with a
-known `Idempotency-Key` gets the first outcome again.
+An action continues if its client disconnects, and is logged once. An action that repeats an
+`Idempotency-Key` gets the original outcome.
 """
 
 from __future__ import annotations
@@ -19,72 +19,74 @@ from supvisors.storage.tokens import digest_of
 from supvisors.system.log import Log
 from supvisors.web import limits
 from supvisors.web.agent_link import CALL_TIMEOUT_S, WAIT_TIMEOUT_S, AgentLink
-from supvisors.web.http.access import AccessControl, Expiring, HttpCaller
-from supvisors.web.http.bodies import incorrect
+from supvisors.web.http.access import AccessControl, ExpiringDict, HttpCaller
+from supvisors.web.http.bodies import parameter_error
 from supvisors.web.problems import HttpError
 
 
 class CommandGateway:
-    """Its methods take the parameters in their order, and raise `HttpError`."""
+    """Runs commands for callers. The methods expect `values` in order, and raise `HttpError`."""
 
     def __init__(self, agent: AgentLink, access: AccessControl, log: Log) -> None:
         self._agent = agent
         self._access = access
         self._log = log
-        self._orders: set[asyncio.Task[ControlResponse]] = set()
-        self._by_key = Expiring[tuple[str, asyncio.Task[ControlResponse]]](
-            limits.IDEMPOTENCY_LIFE_S, limits.IDEMPOTENCY_KEYS_MAX
+        self._pending_actions: set[asyncio.Task[ControlResponse]] = set()
+        self._by_key = ExpiringDict[tuple[str, asyncio.Task[ControlResponse]]](
+            limits.IDEMPOTENCY_TTL_S, limits.IDEMPOTENCY_KEYS_MAX
         )
 
-    async def ask(self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any]) -> Any:
-        """Return the result of a question, as a value for `as_json`."""
+    async def run_query(
+        self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any]
+    ) -> Any:
+        """Run a read-only command, and return its result as raw JSON."""
         by = f"{caller.name} by http"
         return await self._agent.ask(
-            spec.name, *values.values(), shape=msgspec.Raw, role=caller.role, by=by
+            spec.name, *values.values(), result_type=msgspec.Raw, role=caller.role, by=by
         )
 
-    async def order(
+    async def run_action(
         self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any], key: str = ""
     ) -> OutcomeBody:
-        """Return the outcome of an order; it has no `done` when the work has only begun."""
-        self._access.confirm(caller)  # its body may have taken seconds
+        """Run an action and return its outcome, which lacks `done` if it is still in progress."""
+        self._access.confirm(caller)  # the token may have expired while the body was read
         own_key = digest_of(f"{caller.name} {key}")
         content = digest_of(repr((spec.name, values)))
         first_content, task = self._by_key.get(own_key) or (content, None)
         if first_content != content:
-            raise incorrect(
+            raise parameter_error(
                 "this Idempotency-Key was already used for a different request. Hint: use a new key"
             )
         if task is None or (task.done() and task.result().fault == UNAVAILABLE):
             task = asyncio.create_task(self._send(caller, spec, values))
-            self._orders.add(task)
-            task.add_done_callback(self._orders.discard)
+            self._pending_actions.add(task)
+            task.add_done_callback(self._pending_actions.discard)
             if key:
                 self._by_key.put(own_key, (content, task))
-        answer = await asyncio.shield(task)
-        if answer.fault == "ABNORMAL_TERMINATION":
+        response = await asyncio.shield(task)
+        if response.fault == "ABNORMAL_TERMINATION":
             return OutcomeBody(
-                request=answer.request, done=False, fault=answer.fault, detail=answer.text
+                request=response.request, done=False, fault=response.fault, detail=response.text
             )
-        if answer.fault not in ("", NOT_SAVED):
-            raise HttpError(answer.fault, answer.text)
-        outcome = OutcomeBody(request=answer.request)
-        if values.get("wait", not spec.only_begins):
+        if response.fault not in ("", NOT_SAVED):
+            raise HttpError(response.fault, response.text)
+        outcome = OutcomeBody(request=response.request)
+        if values.get("wait", not spec.is_asynchronous):
             outcome["done"] = True
-        if answer.fault == NOT_SAVED:
+        if response.fault == NOT_SAVED:
             outcome["saved"] = False
-            outcome["detail"] = answer.text
+            outcome["detail"] = response.text
         elif spec.result is str:
-            outcome["detail"] = msgspec.json.decode(answer.result)
+            outcome["detail"] = msgspec.json.decode(response.result)
         elif spec.result is not None:
-            outcome["result"] = msgspec.json.decode(answer.result)
+            outcome["result"] = msgspec.json.decode(response.result)
         return outcome
 
     async def _send(
         self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any]
     ) -> ControlResponse:
         timeout_s = WAIT_TIMEOUT_S if values.get("wait", True) else CALL_TIMEOUT_S
-        answer = await self._agent.call(
+        response = await self._agent.call(
             spec.name, list(values.values()), f"{caller.name} by http", timeout_s, caller.role
         )
         facts = {
@@ -93,8 +95,8 @@ class CommandGateway:
             "from": caller.address,
             "command": spec.name,
             **{name: value for name, value in values.items() if name != "args"},
-            "outcome": answer.fault or "OK",
-            "request": answer.request,
+            "outcome": response.fault or "OK",
+            "request": response.request,
         }
         self._log.write("info", "API command", facts.items())
-        return answer
+        return response

@@ -1,7 +1,7 @@
-"""The WebSocket of a page: watches, tails and commands on one connection.
+"""The WebSocket API, which multiplexes event streams, output tails and commands.
 
-Invariants: nothing is served before the first message has named the caller. Every answer has the id
-of its request. Conflation drops old statuses, and never an event.
+The first message must authenticate the caller. Every response has the ID of its request. Conflation
+drops outdated statuses, but never process events.
 """
 
 from __future__ import annotations
@@ -29,35 +29,35 @@ from supvisors.web.http import bodies
 from supvisors.web.http.access import AccessControl, HttpCaller
 from supvisors.web.problems import HttpError
 from supvisors.web.routes.gateway import CommandGateway
-from supvisors.web.routes.streaming import CHECK_PERIOD_S, OpenStream, StreamCarrier, race
+from supvisors.web.routes.streaming import CHECK_PERIOD_S, OpenStream, StreamSender, race
 
 SUBPROTOCOL: Final = "supvisors.v1"
 FRAME_PERIOD_S: Final = 1 / 60
-#: Close codes: that of RFC 6455 for a binary frame; ours are 4000 plus a status of HTTP.
+#: Close codes: RFC 6455's code for a binary frame, and the base to which an HTTP status is added.
 UNSUPPORTED_DATA = 1003
 OWN_CODES = 4000
-#: The verbs, each with the other keys that it takes. `by` is ignored: the token names the caller.
-_VERBS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": (), "ping": ()}
+#: The other keys that each action accepts. `by` is ignored, as the token identifies the caller.
+_ACTIONS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": (), "ping": ()}
 _STATUSES: Final = frozenset({"supvisors", "address", "application", "process", "board"})
 
 
 class _BinaryFrameError(Exception):
-    """The caller sent something else than text."""
+    """The client sent a frame that is not text."""
 
 
 @dataclass(frozen=True)
 class LiveRoute:
-    """The route, with the parts that its connections use."""
+    """The WebSocket route, with the components that its connections share."""
 
     feed: Feed
     agent: AgentLink
     gateway: CommandGateway
     access: AccessControl
-    carrier: StreamCarrier
+    sender: StreamSender
 
     async def serve(self, socket: WebSocket) -> None:
-        """Serve one connection to its end."""
-        with contextlib.suppress(WebSocketDisconnect, OSError):  # the caller has left
+        """Serve one connection until it closes."""
+        with contextlib.suppress(WebSocketDisconnect, OSError):  # the client disconnected
             await socket.accept(
                 SUBPROTOCOL if SUBPROTOCOL in socket.scope["subprotocols"] else None
             )
@@ -102,9 +102,9 @@ class _Connection:
         role = self._caller.role
         needs = {spec.name: spec.role for spec in ROUTED.values() if not role.includes(spec.role)}
         hello = {"name": name, "role": role, "needs": needs, "version": __version__}
-        await self._tell(None, "hello", hello)
+        await self._send_event(None, "hello", hello)
         try:
-            await race(self._hear(), self._check())
+            await race(self._read_requests(), self._check())
         finally:
             for task in filter(_is_stream, self._requests.values()):
                 task.cancel()
@@ -114,7 +114,7 @@ class _Connection:
             await asyncio.sleep(CHECK_PERIOD_S)
             self._parts.access.confirm(self._caller)
 
-    async def _hear(self) -> None:
+    async def _read_requests(self) -> None:
         while True:
             text = await _receive(self._socket)
             number = None
@@ -122,32 +122,32 @@ class _Connection:
             try:
                 request = bodies.parse_object(text)
                 number = _id_of(request)
-                await self._take(number, request)
+                await self._handle_request(number, request)
             except HttpError as problem:
-                await self._tell(number, "error", problem.body())
-            await asyncio.sleep(0)  # a caller that never pauses leaves time for the others
+                await self._send_event(number, "error", problem.body())
+            await asyncio.sleep(0)  # keep a busy client from starving the others
 
-    async def _take(self, number: int, request: Mapping[str, Any]) -> None:
-        verb = next((verb for verb in _VERBS if verb in request), None)
-        if verb is None:
-            raise bodies.incorrect(
-                f"the request has no action. Hint: include one of these keys: {', '.join(_VERBS)}"
+    async def _handle_request(self, number: int, request: Mapping[str, Any]) -> None:
+        action = next((action for action in _ACTIONS if action in request), None)
+        if action is None:
+            raise bodies.parameter_error(
+                f"the request has no action. Hint: include one of these keys: {', '.join(_ACTIONS)}"
             )
-        selection.check_known("key", request, ["id", verb, *_VERBS[verb]])
+        selection.check_known("key", request, ["id", action, *_ACTIONS[action]])
         self._requests = {n: task for n, task in self._requests.items() if not task.done()}
-        if verb == "ping":  # a browser shows its scripts no ping of RFC 6455
-            await self._tell(number, "result", {"t": selection.now_ms()})
-        elif verb == "end":
+        if action == "ping":  # browser scripts cannot see WebSocket ping frames
+            await self._send_event(number, "result", {"t": selection.now_ms()})
+        elif action == "end":
             if (task := self._requests.get(number)) is not None:
                 if not _is_stream(task):
-                    raise bodies.incorrect(
+                    raise bodies.parameter_error(
                         "a command cannot be cancelled. Hint: wait for its result"
                     )
                 task.cancel()
                 await asyncio.wait([task])
             await self._send(number, [StreamClosedError("asked").message])
         elif number in self._requests:
-            raise bodies.incorrect(
+            raise bodies.parameter_error(
                 f"request id {number} is already in use. Hint: choose another id"
             )
         elif len(self._requests) >= limits.SOCKET_REQUESTS_MAX:
@@ -158,16 +158,16 @@ class _Connection:
             raise HttpError("TOO_MANY_REQUESTS", text)
         else:
             self._requests[number] = asyncio.create_task(
-                self._perform(number, verb, request), name=verb
+                self._perform(number, action, request), name=action
             )
 
-    async def _perform(self, number: int, verb: str, request: Mapping[str, Any]) -> None:
-        perform = {"watch": self._watch, "tail": self._tail, "do": self._do}[verb]
+    async def _perform(self, number: int, action: str, request: Mapping[str, Any]) -> None:
+        perform = {"watch": self._watch, "tail": self._tail, "do": self._do}[action]
         try:
             with self._parts.access.serving(self._caller):
                 await perform(number, request)
         except HttpError as problem:
-            await self._tell(number, "error", problem.body())
+            await self._send_event(number, "error", problem.body())
 
     async def _watch(self, number: int, request: Mapping[str, Any]) -> None:
         query = {
@@ -183,11 +183,12 @@ class _Connection:
         async def write(batch: list[StreamMessage]) -> None:
             sent = conflated(batch) if conflates else batch
             await self._send(number, sent)
-            # nobody reads a row that changes twice in a frame, and each frame costs the page
+            # Send at most once per display frame, and less often if statuses change faster, because
+            # rendering is expensive for the web UI.
             await asyncio.sleep(FRAME_PERIOD_S * (2 if len(sent) < len(batch) else 1))
 
-        stream = OpenStream(self._caller, "websocket", reader.batches(), reader.check_pace)
-        await self._parts.carrier.carry(stream, write)
+        stream = OpenStream(self._caller, "websocket", reader.batches(), reader.check_lag)
+        await self._parts.sender.send_stream(stream, write)
 
     async def _tail(self, number: int, request: Mapping[str, Any]) -> None:
         spec = self._allowed("read_output")
@@ -195,24 +196,26 @@ class _Connection:
         values = bodies.bind(spec.parameters, _object(request, "tail"))
         batches = follow_output(agent, values, await agent.ask(spec.name, *values.values()))
         stream = OpenStream(self._caller, "websocket", batches)
-        await self._parts.carrier.carry(stream, lambda batch: self._send(number, batch))
+        await self._parts.sender.send_stream(stream, lambda batch: self._send(number, batch))
 
     async def _do(self, number: int, request: Mapping[str, Any]) -> None:
         spec = self._allowed(str(request["do"]))
         gateway = self._parts.gateway
         values = bodies.bind(spec.parameters, _object(request, "params"))
-        if spec.acts:
-            result = await gateway.order(self._caller, spec, values, str(request.get("key") or ""))
+        if spec.is_mutating:
+            result = await gateway.run_action(
+                self._caller, spec, values, str(request.get("key") or "")
+            )
         else:
-            result = await gateway.ask(self._caller, spec, values)
-        await self._tell(number, "result", result)
+            result = await gateway.run_query(self._caller, spec, values)
+        await self._send_event(number, "result", result)
 
     def _allowed(self, name: str) -> CommandSpec:
         selection.check_known("command", [name], ROUTED)
         self._caller.require(ROUTED[name].role)
         return ROUTED[name]
 
-    async def _tell(self, number: int | None, event: str, data: object) -> None:
+    async def _send_event(self, number: int | None, event: str, data: object) -> None:
         await self._send(number, [StreamMessage(event, as_json(data))])
 
     async def _send(self, number: int | None, batch: list[StreamMessage]) -> None:
@@ -221,7 +224,7 @@ class _Connection:
             | ({"after": str(each.id)} if each.id is not None else {})
             for each in batch
         )
-        # `_hear` notices a caller that has left, or that uvicorn has closed, and ends all
+        # `_read_requests` detects a closed connection and cancels the streams.
         with contextlib.suppress(WebSocketDisconnect, RuntimeError):
             await self._socket.send_text(as_json(list(items)).decode())
 
@@ -239,7 +242,7 @@ def conflated(batch: list[StreamMessage]) -> list[StreamMessage]:
 
 
 def _is_stream(task: asyncio.Task[None]) -> bool:
-    """A command is none: it counts towards the limits until the agent has answered."""
+    """Return False for a command, which cannot be cancelled and counts until the agent responds."""
     return task.get_name() != "do"
 
 
@@ -261,12 +264,12 @@ async def _close(socket: WebSocket, code: int, reason: str) -> None:
 def _id_of(request: Mapping[str, Any]) -> int:
     number = request.get("id")
     if type(number) is not int or abs(number) > bodies.INTEGER_MAX:
-        raise bodies.incorrect("'id' must be an integer")
+        raise bodies.parameter_error("'id' must be an integer")
     return number
 
 
 def _object(request: Mapping[str, Any], key: str) -> dict[str, Any]:
     found = request.get(key, {})
     if not isinstance(found, dict):
-        raise bodies.incorrect(f"'{key}' must be an object")
+        raise bodies.parameter_error(f"'{key}' must be an object")
     return found

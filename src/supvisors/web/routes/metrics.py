@@ -1,7 +1,7 @@
-"""The metrics for Prometheus.
+"""The Prometheus metrics.
 
-Invariants: a series of one process exists only on its own host. Without the agent, only the
-series of the door are told: a stale state is no state.
+Each host exports per-process series only for its own processes. While the agent is down, only the
+HTTP server's own metrics are exported, to avoid reporting a stale state.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from supvisors.wire import HEADERS
 from supvisors.wire.sync.cluster import Cluster
 
 MEDIA_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
-#: Below the 10 s that Prometheus gives a scrape.
+#: Shorter than Prometheus's default scrape timeout of 10 s.
 AGENT_TIMEOUT_S: Final = 8.0
 
-#: Each metric without the prefix `supvisors_`: its labels, and its help.
+#: The labels and help text of each metric, by name without the prefix `supvisors_`.
 METRICS: Final = {
     "info": (
         "address version",
@@ -133,15 +133,15 @@ class _Scrape(Collector):
 
 
 def exposition(samples: Iterable[Sample]) -> bytes:
-    """Return samples in the text format, with CPU and memory of the door itself."""
+    """Return samples in Prometheus's text format, plus this process's CPU and memory metrics."""
     return generate_latest(_Scrape(samples))
 
 
-def cluster_samples(cluster: Cluster, board: ClusterSummary) -> Iterator[Sample]:
-    """Yield the series of the whole site."""
-    yield "is_master", board.master == board.address
-    yield "warnings", len(board.warnings)
-    yield "conflicts", len(board.conflicts)
+def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sample]:
+    """Yield the cluster-wide samples."""
+    yield "is_master", summary.master == summary.address
+    yield "warnings", len(summary.warnings)
+    yield "conflicts", len(summary.conflicts)
     if cluster.supvisors is not None:
         yield from (("state", s is cluster.supvisors.state, s.name) for s in SupvisorsState)
     for name, address in cluster.addresses.items():
@@ -161,7 +161,7 @@ def cluster_samples(cluster: Cluster, board: ClusterSummary) -> Iterator[Sample]
 
 
 def host_samples(measured: AgentMetrics) -> Iterator[Sample]:
-    """Yield the series of this host."""
+    """Yield the samples of this host."""
     for application, name, is_up, restarts, exit_code in measured.processes:
         yield "process_up", is_up, application, name
         yield "process_restarts_total", restarts, application, name
@@ -188,10 +188,10 @@ def _nats_samples(nats: NatsMetrics) -> Iterator[Sample]:
 
 
 class MetricsRoute:
-    """The handler.
+    """The handler for `/metrics`.
 
     Args:
-        counts: returns the door's own metrics by name, each by the value of its one label.
+        counts: returns the HTTP server's own metrics, as values by metric name and label value.
     """
 
     def __init__(
@@ -205,23 +205,23 @@ class MetricsRoute:
     async def scrape(self, request: Request) -> ASGIApp:
         async with self._one_at_a_time:
             samples = list(self._samples(await self._measure()))
-            # 10,000 processes take a while, in which the streams go on
+            # Formatting 10,000 processes is slow, so use a thread to keep the streams running.
             return compressed(request, await asyncio.to_thread(exposition, samples), MEDIA_TYPE)
 
     async def _measure(self) -> AgentMetrics | None:
-        if not self._feed.board.agent:
+        if not self._feed.summary.agent:
             return None
-        answer = await self._agent.call(GET_METRICS, timeout_s=AGENT_TIMEOUT_S)
-        return None if answer.fault else msgspec.json.decode(answer.result, type=AgentMetrics)
+        response = await self._agent.call(GET_METRICS, timeout_s=AGENT_TIMEOUT_S)
+        return None if response.fault else msgspec.json.decode(response.result, type=AgentMetrics)
 
     def _samples(self, measured: AgentMetrics | None) -> Iterator[Sample]:
         feed = self._feed
-        yield "info", 1, feed.board.address, __version__
+        yield "info", 1, feed.summary.address, __version__
         yield "agent_up", measured is not None
         yield "gaps_total", feed.counts["gap"]
         yield from (("events_total", feed.counts[header], header) for header in HEADERS)
         for name, counts in self._counts().items():
             yield from ((name, count, label) for label, count in counts.items())
         if measured is not None:
-            yield from cluster_samples(feed.cluster, feed.board)
+            yield from cluster_samples(feed.cluster, feed.summary)
             yield from host_samples(measured)

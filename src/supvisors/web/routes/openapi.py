@@ -1,4 +1,4 @@
-"""The OpenAPI 3.1 document, read off the tables of commands and of other routes."""
+"""Generates the OpenAPI 3.1 document from the command table and the route table."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _Json = dict[str, Any]
 
 
 def document() -> _Json:
-    """Return the whole document."""
+    """Return the OpenAPI document."""
     schemas: _Json = {}
     paths: dict[str, _Json] = {}
     specs: list[CommandSpec | RouteSpec] = [*ROUTED.values(), *OTHER_ROUTES]
@@ -74,7 +74,7 @@ def _security(role: Role | None) -> list[_Json]:
 def _command(spec: CommandSpec, schemas: _Json) -> _Json:
     in_path = [_parameter(each, "path") for each in spec.parameters if spec.is_in_path(each)]
     others = [each for each in spec.parameters if not spec.is_in_path(each)]
-    if not spec.acts:
+    if not spec.is_mutating:
         results = {JSON: spec.result}
         if spec.name == "read_output":
             others = [*others, *_FOLLOW]
@@ -85,14 +85,14 @@ def _command(spec: CommandSpec, schemas: _Json) -> _Json:
         }
     statuses = (
         {}
-        if spec.only_begins
+        if spec.is_asynchronous
         else {
             "200": (
                 "The command has finished. `done` is true if it succeeded and false if it failed."
             )
         }
     )
-    if spec.only_begins or any(each.name == "wait" for each in others):
+    if spec.is_asynchronous or any(each.name == "wait" for each in others):
         statuses["202"] = "The command was accepted and continues in the background."
     return {
         "parameters": [*in_path, _parameter(_KEY, "header")],
@@ -142,7 +142,7 @@ def _body(parameters: Sequence[Parameter]) -> _Json:
 
 
 def _response(description: str, results: Mapping[str, Any], schemas: _Json) -> _Json:
-    """Return a response, and add the named shapes in it to `schemas`."""
+    """Return an OpenAPI response object, and add the named types that it uses to `schemas`."""
     shapes, named = msgspec.json.schema_components(
         results.values(), ref_template="#/components/schemas/{name}"
     )

@@ -1,6 +1,6 @@
-"""The routes of the door itself: sessions, health, the OpenAPI document, the files of its page.
+"""The routes for sessions, health checks, the OpenAPI document and the web UI's files.
 
-Invariants: only the files of `ASSETS` are ever opened, and none through a link.
+Only the files in `ASSETS` are ever opened, and symbolic links are not followed.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ ASSET_GZIP_LEVEL: Final = 6
 
 
 def asset_routes(directory: str = STATIC) -> list[HttpRoute]:
-    """Return a route for each file of the page."""
+    """Return a route for each file of the web UI."""
     return [
         HttpRoute("GET", path, None, functools.partial(_asset, os.path.join(directory, name), kind))
         for path, (name, kind) in ASSETS.items()
@@ -48,14 +48,14 @@ def asset_routes(directory: str = STATIC) -> list[HttpRoute]:
 
 
 @functools.lru_cache(len(ASSETS))
-def _packed(content: bytes) -> bytes:
-    """Anybody may ask for these files, so each is compressed only once."""
+def _compress_once(content: bytes) -> bytes:
+    """Compress a file and cache the result, because unauthenticated clients can request it."""
     return gzip.compress(content, ASSET_GZIP_LEVEL)
 
 
 async def _asset(path: str, media_type: str, request: Request) -> ASGIApp:
     try:
-        return compressed(request, read_whole(path, ASSET_BYTES_MAX), media_type, _packed)
+        return compressed(request, read_whole(path, ASSET_BYTES_MAX), media_type, _compress_once)
     except OSError as error:
         text = (
             f"{os.path.basename(path)} cannot be read ({error.strerror}). Hint: reinstall Supvisors"
@@ -64,7 +64,7 @@ async def _asset(path: str, media_type: str, request: Request) -> ASGIApp:
 
 
 class ServiceRoutes:
-    """The handlers."""
+    """The handlers for sessions, health checks and the OpenAPI document."""
 
     def __init__(self, feed: Feed, access: AccessControl) -> None:
         self._feed = feed
@@ -94,13 +94,13 @@ class ServiceRoutes:
 
     async def readiness(self, _request: Request) -> ASGIApp:
         self._feed.check_joined()
-        if not self._feed.board.agent:
+        if not self._feed.summary.agent:
             text = (
                 f"the agent has sent nothing for at least {SILENCE_S:g} s. Hint: check "
                 "'supervisorctl status supvisors'"
             )
             raise HttpError(UNAVAILABLE, text)
-        if not self._feed.board.master:
+        if not self._feed.summary.master:
             raise HttpError(
                 UNAVAILABLE, "this host has no master. Hint: run 'supvisors status' to see why"
             )

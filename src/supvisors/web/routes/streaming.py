@@ -1,7 +1,7 @@
-"""Carries streams to their readers, and ends them in words.
+"""Sends streams to clients, and closes them with a final message that gives the reason.
 
-Invariants: a stream is checked twice a second, also while its reader takes nothing. Every stream
-that the door ends is counted, and gets `end` if its reader still reads.
+Each stream's token and lag are checked twice a second, even while the client is not reading. Every
+stream that the server closes is counted.
 """
 
 from __future__ import annotations
@@ -31,21 +31,21 @@ Write = Callable[[list[StreamMessage]], Awaitable[None]]
 
 @dataclass(frozen=True, slots=True)
 class OpenStream:
-    """A stream with its reader.
+    """A stream and the caller that receives it.
 
     Attributes:
         kind: `sse`, `ndjson` or `websocket`.
-        check_pace: raises `StreamClosedError` when the reader has fallen behind.
+        check_lag: raises `StreamClosedError` if the client has fallen too far behind.
     """
 
     caller: HttpCaller
     kind: str
     batches: Batches
-    check_pace: Callable[[], None] = lambda: None
+    check_lag: Callable[[], None] = lambda: None
 
 
 async def race(*works: Coroutine[Any, Any, None]) -> None:
-    """Run all until the first one ends, and end as that one does."""
+    """Run coroutines until one finishes, cancel the others, and propagate its exception, if any."""
     tasks = [asyncio.create_task(work) for work in works]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -58,7 +58,7 @@ async def race(*works: Coroutine[Any, Any, None]) -> None:
 
 
 def format_of(request: Request, query: Query) -> str:
-    """Return `sse` or `ndjson`, by the key `format`, else by `Accept`; raise `HttpError`."""
+    """Return `sse` or `ndjson`, as selected by `format` or else `Accept`, or raise `HttpError`."""
     accepted = "ndjson" if MEDIA_TYPES["ndjson"] in request.headers.get("accept", "") else "sse"
     chosen = single(query, "format") or accepted
     check_known("format", [chosen], MEDIA_TYPES)
@@ -67,22 +67,22 @@ def format_of(request: Request, query: Query) -> str:
 
 def as_sse(message: StreamMessage) -> bytes:
     """Return a message as a server-sent event."""
-    place = f"id: {message.id}\n" if message.id is not None else ""
-    return b"%bdata: %b\n\n" % (f"event: {message.event}\n{place}".encode(), message.data)
+    position = f"id: {message.id}\n" if message.id is not None else ""
+    return b"%bdata: %b\n\n" % (f"event: {message.event}\n{position}".encode(), message.data)
 
 
 def as_ndjson(message: StreamMessage) -> bytes:
     """Return a message as a line of JSON."""
-    place = f'"id":"{message.id}",' if message.id is not None else ""
-    return b'{%b"data":%b}\n' % (f'"event":"{message.event}",{place}'.encode(), message.data)
+    position = f'"id":"{message.id}",' if message.id is not None else ""
+    return b'{%b"data":%b}\n' % (f'"event":"{message.event}",{position}'.encode(), message.data)
 
 
-class StreamCarrier:
-    """All streams of the door.
+class StreamSender:
+    """Sends and counts all open streams.
 
     Attributes:
-        readers: at this moment, by kind.
-        ended: so far, by reason.
+        readers: the number of open streams, by kind.
+        ended: the number of streams that the server has closed, by reason.
     """
 
     def __init__(self, access: AccessControl, log: Log) -> None:
@@ -93,11 +93,11 @@ class StreamCarrier:
         self.ended = Counter(dict.fromkeys(["slow", "token", "agent"], 0))
 
     def stop(self) -> None:
-        """End all streams: the door ends."""
+        """Close all streams, because the server is shutting down."""
         self._stopping.set()
 
-    async def carry(self, stream: OpenStream, write: Write) -> None:
-        """Write a stream until the door ends it."""
+    async def send_stream(self, stream: OpenStream, write: Write) -> None:
+        """Write a stream until the server closes it, and then write its `end` message."""
         self.readers[stream.kind] += 1
         try:
             await race(_pump(stream, write), self._check(stream), self._await_stop())
@@ -119,7 +119,7 @@ class StreamCarrier:
         frame = as_sse if stream.kind == "sse" else as_ndjson
         headers = [
             (b"content-type", MEDIA_TYPES[stream.kind].encode()),
-            (b"x-accel-buffering", b"no"),  # else nginx holds messages back
+            (b"x-accel-buffering", b"no"),  # disables response buffering in nginx
             (b"connection", b"close"),
         ]
 
@@ -131,8 +131,8 @@ class StreamCarrier:
             if scope["method"] == "GET":
                 if stream.kind == "sse":
                     await write(b"retry: 1000\n\n")
-                carrying = self.carry(stream, lambda batch: write(b"".join(map(frame, batch))))
-                await race(carrying, _until_caller_leaves(receive))
+                sending = self.send_stream(stream, lambda batch: write(b"".join(map(frame, batch))))
+                await race(sending, _until_caller_leaves(receive))
             await write(b"", more=False)
 
         return respond
@@ -140,7 +140,7 @@ class StreamCarrier:
     async def _check(self, stream: OpenStream) -> None:
         while True:
             await asyncio.sleep(CHECK_PERIOD_S)
-            stream.check_pace()
+            stream.check_lag()
             try:
                 self._access.confirm(stream.caller)
             except HttpError as problem:

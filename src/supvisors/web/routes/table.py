@@ -1,4 +1,4 @@
-"""The routes that are no commands, with their roles. The router and OpenAPI are read off it."""
+"""The table of routes that are not commands. The router and the OpenAPI document both use it."""
 
 from __future__ import annotations
 
@@ -52,12 +52,12 @@ class HistoryPage(TypedDict):
 
 @dataclass(frozen=True, slots=True)
 class RouteSpec:
-    """One row.
+    """The description of one route.
 
     Attributes:
-        role: None for a route that everybody may call.
-        results: the type of the answer, by media type; none for the status 204.
-        keys: of its query, each with its help.
+        role: the required role, or None for a public route.
+        results: the response type for each media type; empty for status 204.
+        keys: the query parameters, with their help texts.
     """
 
     name: str

@@ -1,4 +1,4 @@
-// Shows the routes, and calls them with the token of the page. Every text becomes a text node.
+// Lists the routes and calls them with the web UI's token. Text is only inserted as text nodes.
 const SESSION = `${new URL(".", location.href).pathname.slice(1)}supvisors.session`;
 
 async function get(path) {

@@ -1,9 +1,9 @@
-// The filter of a view. It is a part of the link, always in sight, and says how much it hides.
+// The filter bar of a view. The filter is stored in the URL, and the bar counts the hidden rows.
 import type { ComponentChildren } from "preact";
+import { applications, hosts, showNotice } from "../state/cluster";
 import type { Filter } from "../state/entries";
+import { formatNumber, pluralize, printable } from "../state/format";
 import { go, linkWith, query } from "../state/route";
-import { applications, hosts, tell } from "../state/site";
-import { counted, figure, printable } from "../state/words";
 import { Choice } from "./text";
 
 const NO_FILTER: Required<Filter> = {
@@ -19,7 +19,7 @@ const FILTER_KEYS = Object.keys(NO_FILTER) as (keyof Filter)[];
 /** Returns a text that changes exactly when the filter does. */
 export const filterScope = () => FILTER_KEYS.map((key) => query.value[key] ?? "").join("\n");
 
-export const toggleWrong = () => go(linkWith({ wrong: query.value.wrong ? "" : "1" }));
+export const toggleProblemsOnly = () => go(linkWith({ wrong: query.value.wrong ? "" : "1" }));
 
 function Key({
   name,
@@ -43,9 +43,9 @@ function Key({
 async function copy(rows: unknown[][]): Promise<void> {
   try {
     await navigator.clipboard.writeText(printable(rows.map((row) => row.join("\t")).join("\n")));
-    tell(`${counted(rows.length, "row")} copied.`);
+    showNotice(`${pluralize(rows.length, "row")} copied.`);
   } catch (error) {
-    tell(`Could not copy to the clipboard: ${error}`);
+    showNotice(`Could not copy to the clipboard: ${error}`);
   }
 }
 
@@ -55,9 +55,9 @@ interface FilterBarProps {
   hasPlaces?: boolean;
   shown: number;
   all: number;
-  /** The door has filtered too, and nobody has counted the rest. */
+  /** The server has filtered too, so the number of hidden rows is unknown. */
   hidesMore?: boolean;
-  /** Returns all rows that pass, for the clipboard: the browser can only select those in sight. */
+  /** Returns all matching rows for the clipboard, as the browser can only select rendered rows. */
   rows: () => unknown[][];
   children?: ComponentChildren;
 }
@@ -94,9 +94,9 @@ export function FilterBar({
       </div>
       <div class="line">
         <p class="tally">
-          {figure(shown)} {hidesMore ? "matching" : `of ${figure(all)}`}
+          {formatNumber(shown)} {hidesMore ? "matching" : `of ${formatNumber(all)}`}
           {(hidesMore || shown < all) && (
-            <b> · {hidesMore ? "all others" : figure(all - shown)} hidden</b>
+            <b> · {hidesMore ? "all others" : formatNumber(all - shown)} hidden</b>
           )}
         </p>
         {filterScope().trim() && (
@@ -104,7 +104,7 @@ export function FilterBar({
             Clear filter
           </a>
         )}
-        <button type="button" class="small" aria-pressed={!!wrong} onClick={toggleWrong}>
+        <button type="button" class="small" aria-pressed={!!wrong} onClick={toggleProblemsOnly}>
           Only problems
         </button>
         <button type="button" class="small" onClick={() => copy(rows())}>

@@ -1,4 +1,4 @@
-// A table of any length. Only the rows in sight exist, and the cursor is a name, never a position.
+// A virtualised table. Only visible rows are rendered, and the cursor is a row key, not an index.
 
 import { signal } from "@preact/signals";
 import {
@@ -28,16 +28,18 @@ interface GridProps {
   columns: readonly string[];
   keys: readonly string[];
   Cells: FunctionComponent<{ name: string }>;
-  /** Returns the `show` of the detail that a row opens, "" for none. */
+  /** Returns the `show` value of the detail panel that a row opens, or "" for none. */
   subjectOf: (key: string) => string;
   /** Changes with the filter. */
   scope?: string;
   empty: ComponentChildren;
   isTall?: boolean;
-  /** New rows come at the top. They wait while the list is held, or scrolled.
-   * The row of the cursor shows its whole text. */
+  /**
+   * New rows appear at the top, but not while the list is in use or scrolled. The row under the
+   * cursor shows its full text.
+   */
   isFeed?: boolean;
-  /** Is told the keys that are shown. */
+  /** Called with the keys in their displayed order. */
   onShown?: (keys: readonly string[]) => void;
 }
 
@@ -49,7 +51,7 @@ export function Cell({ children, title }: { children?: ComponentChildren; title?
   );
 }
 
-/** Returns the box that scrolls, the indexes in sight, and the height of a row. */
+/** Returns the scrolling element, the visible row indexes, and the row height in pixels. */
 function useWindow(count: number, rowRem: (isNarrow: boolean) => number) {
   const box = useRef<HTMLDivElement>(null);
   const [isNarrow, setNarrow] = useState(true);
@@ -115,7 +117,7 @@ export function Grid({
   const at = useMemo(() => shown.indexOf(cursor), [shown, cursor]);
   const indexes = at < 0 || inSight.includes(at) ? inSight : [...inSight, at].sort((a, b) => a - b);
 
-  // rows that come or go above the window leave the rows in it where they are
+  // Keep the visible rows in place when rows are added or removed above them.
   const before = useRef(shown);
   useLayoutEffect(() => {
     if (box.current && isScrolled) {

@@ -1,4 +1,4 @@
-// The token of this browser, and the few calls that go over plain HTTP.
+// This browser's session token, and the calls that use plain HTTP instead of the WebSocket.
 import { stored } from "./stored";
 import type { Problem } from "./types";
 
@@ -7,14 +7,14 @@ export const token = stored("session");
 const WRONG_TOKEN =
   "this token is invalid, has expired, or belongs to another host; check 'supvisors tokens list'";
 
-/** The fault of a call whose connection broke. An order may have been carried out all the same. */
-export const CUT: Problem = {
+/** The error for a call whose connection was lost. A command may still have run. */
+export const CONNECTION_LOST: Problem = {
   fault: "NO_ANSWER",
   detail: "the connection to the HTTP server was lost",
 };
 
-/** A call that the door refused, or did not answer. */
-export class Refusal extends Error {
+/** The server rejected a call or did not respond. */
+export class ApiError extends Error {
   readonly fault: string;
 
   constructor({ fault, detail }: Problem) {
@@ -23,7 +23,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Returns the JSON of a route below `api/v1/`; throws `Refusal`. */
+/** Calls a route under `api/v1/` and returns its JSON. Throws `ApiError` on failure. */
 export async function call<T>(
   path: string,
   init: RequestInit = {},
@@ -33,27 +33,27 @@ export async function call<T>(
     "Content-Type": "application/json",
     ...(secret && { Authorization: `Bearer ${encodeURI(secret)}` }),
   };
-  const cut = () => Promise.reject(new Refusal(CUT));
+  const cut = () => Promise.reject(new ApiError(CONNECTION_LOST));
   const response = await fetch(`api/v1/${path}`, { ...init, headers }).catch(cut);
   const body = response.status === 204 ? null : await response.json().catch(cut);
-  if (!response.ok) throw new Refusal(body);
+  if (!response.ok) throw new ApiError(body);
   return body;
 }
 
-/** Signs in with a token, or with the ticket of a link. A wrong one throws, and changes nothing. */
+/** Signs in with a token, or the ticket of a link. An invalid one throws and changes nothing. */
 export async function signIn(secret: string, isTicket = false): Promise<void> {
   if (isTicket) {
     const body = JSON.stringify({ ticket: secret });
     token.value = (await call<{ token: string }>("session", { method: "POST", body })).token;
   } else {
     await call("me", {}, secret).catch(({ fault, message }) => {
-      throw new Refusal({ fault, detail: fault === "UNAUTHORIZED" ? WRONG_TOKEN : message });
+      throw new ApiError({ fault, detail: fault === "UNAUTHORIZED" ? WRONG_TOKEN : message });
     });
     token.value = secret;
   }
 }
 
-/** Forgets the token at once, then ends the session in the door; throws `Refusal`. */
+/** Discards the token, then ends the session on the server. Throws `ApiError` on failure. */
 export async function signOut(): Promise<void> {
   const secret = token.value;
   token.value = "";

@@ -1,10 +1,10 @@
-// Values as text, in the words of the command line.
-import type { ExitFacts } from "../door/types";
+// Formats values as text, in the same way as the command line.
+import type { ExitFacts } from "../api/types";
 
 const HIDDEN = /[^\P{Cc}\n\t]|[\p{Bidi_Control}\u2028\u2029\u200b\ufeff]/gu;
 const CONTROL_PICTURES = 0x2400;
 
-/** Returns a text with signs in the place of characters that hide or reorder their neighbours. */
+/** Replaces control and bidirectional formatting characters with visible symbols. */
 export function printable(text: string): string {
   return text.replace(HIDDEN, (char) => {
     const code = char.charCodeAt(0);
@@ -14,24 +14,24 @@ export function printable(text: string): string {
   });
 }
 
-/** Orders names by their numbers: p9 before p10. */
+/** Compares names in natural order: p9 before p10. */
 export const byName = new Intl.Collator("en", { numeric: true }).compare;
 
-export const figure = new Intl.NumberFormat("en").format;
+export const formatNumber = new Intl.NumberFormat("en").format;
 
 /** Returns "1 host" or "2 hosts". */
-export const counted = (count: number, one: string, many = `${one}s`) =>
-  `${figure(count)} ${count === 1 ? one : many}`;
+export const pluralize = (count: number, one: string, many = `${one}s`) =>
+  `${formatNumber(count)} ${count === 1 ? one : many}`;
 
 /** Returns the first names of a list, and how many follow. */
-export function listed(names: readonly string[], most = 4): string {
+export function formatList(names: readonly string[], most = 4): string {
   return (
     names.slice(0, most).join(", ") +
-    (names.length > most ? ` and ${figure(names.length - most)} more` : "")
+    (names.length > most ? ` and ${formatNumber(names.length - most)} more` : "")
   );
 }
 
-export function lasting(durationMs: number): string {
+export function formatDuration(durationMs: number): string {
   const seconds = Math.max(0, Math.floor(durationMs / 1000));
   if (seconds < 120) return `${seconds} s`;
   if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
@@ -46,7 +46,7 @@ export function size(bytes: number): string {
   return `${value.toFixed(power && value < 10 ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
 }
 
-/** Returns "2026-01-31 12:00:00", in the zone of the reader or in UTC. */
+/** Returns "2026-01-31 12:00:00", in the user's time zone or in UTC. */
 export function dateText(dateMs: number, isUtc: boolean): string {
   const shiftMs = isUtc ? 0 : new Date(dateMs).getTimezoneOffset() * 60_000;
   return new Date(dateMs - shiftMs).toJSON()?.slice(0, 19).replace("T", " ") ?? "no date";

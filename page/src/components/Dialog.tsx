@@ -1,4 +1,4 @@
-// A modal dialog of the browser, which traps the focus and gives it back.
+// A native modal dialog, which traps the focus and restores it on closing.
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 

@@ -1,7 +1,7 @@
-// Plans of the engine: the steps of a dry run, and the progress of a real one.
-import type { DryRun, Plan } from "../door/types";
-import { processes, revision } from "../state/site";
-import { figure, listed } from "../state/words";
+// Displays plans: the steps of a dry run, and the progress of a running plan.
+import type { DryRun, Plan } from "../api/types";
+import { processes, revision } from "../state/cluster";
+import { formatList, formatNumber } from "../state/format";
 
 const ORDERS_MAX = 200;
 
@@ -13,7 +13,9 @@ export function Steps({ run }: { run: DryRun }) {
           {text}
         </p>
       ))}
-      {run.down.length > 0 && <p class="problem">Not running afterwards: {listed(run.down, 20)}</p>}
+      {run.down.length > 0 && (
+        <p class="problem">Not running afterwards: {formatList(run.down, 20)}</p>
+      )}
       {run.orders.length ? (
         <table>
           <thead>
@@ -40,7 +42,7 @@ export function Steps({ run }: { run: DryRun }) {
       )}
       {run.orders.length > ORDERS_MAX && (
         <p>
-          {figure(run.orders.length - ORDERS_MAX)} more actions are not shown. Run{" "}
+          {formatNumber(run.orders.length - ORDERS_MAX)} more actions are not shown. Run{" "}
           <code>supvisors what-if</code> to list them all.
         </p>
       )}
@@ -53,7 +55,7 @@ export function Steps({ run }: { run: DryRun }) {
   );
 }
 
-/** Returns the step that a plan is at, and the processes that wait for their turn. */
+/** Describes the current step of a plan and the processes that are still waiting. */
 export function progressText({ verb, active, waiting }: Plan): string {
   void revision.value;
   const now = active.map(
@@ -62,8 +64,8 @@ export function progressText({ verb, active, waiting }: Plan): string {
   // While a plan stops, a process may wait to be stopped or, in a restart, to be started again.
   const next = verb === "start" ? "then: start" : "waiting:";
   const parts = [
-    now.length && `now: ${verb} ${listed(now)}`,
-    waiting.length && `${next} ${listed(waiting)}`,
+    now.length && `now: ${verb} ${formatList(now)}`,
+    waiting.length && `${next} ${formatList(waiting)}`,
   ];
   return parts.filter(Boolean).join(" · ");
 }

@@ -1,62 +1,62 @@
-// The buttons of one subject, and their confirmations. An act keeps the name that it was pressed for.
+// The action buttons of one object, and their confirmations. An action keeps its original target.
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { caller } from "../door/socket";
-import { Dialog } from "../parts/Dialog";
-import { Steps } from "../parts/plans";
-import { Answered, Sentence } from "../parts/text";
+import { caller } from "../api/socket";
+import { Dialog } from "../components/Dialog";
+import { Steps } from "../components/plans";
+import { Answered, Sentence } from "../components/text";
+import { clusterSummary, freshness, isJoined } from "../state/cluster";
 import { useQuery } from "../state/query";
-import { board, freshness, isJoined } from "../state/site";
-import type { Act } from "./catalogue";
-import { give, Orders } from "./orders";
+import type { Action } from "./catalogue";
+import { SentCommands, sendCommand } from "./commands";
 
-/** A key has pressed a button of a place. A link never does: it could come from anybody. */
+/** The action requested by a keyboard shortcut. Links never trigger one, as they are untrusted. */
 export const pressedByKey = signal<{ place: string; label: string } | null>(null);
 
-/** Returns why this caller cannot give a command, else "". */
-export function lackOfRole(command: string): string {
+/** Returns why the user's role does not permit a command, or "" if it does. */
+export function missingRoleReason(command: string): string {
   const role = caller.value?.needs[command];
   return role
     ? `requires the role ${role}, but you have ${caller.value?.role}; sign in with 'supvisors page --role ${role}'`
     : "";
 }
 
-/** The second half of a double click may land on a button that the first half brought there. */
+/** Ignores the second click of a double click, which may hit a button that has just appeared. */
 const isDeliberate = (event: MouseEvent) => event.detail < 2;
 
-interface ActBarProps {
+interface ActionBarProps {
   place: string;
-  acts: Act[];
-  /** Why none of them can be done. */
+  actions: Action[];
+  /** Why all actions are disabled. */
   off?: string | false;
-  /** The acts are not final yet; a key waits for that. */
+  /** The actions may still change, so a keyboard shortcut waits. */
   isLoading?: boolean;
 }
 
-export function ActBar({ place, acts, off, isLoading }: ActBarProps) {
+export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   const [asked, setAsked] = useState("");
   const [tried, setTried] = useState("");
-  const whyOff = (act: Act) =>
+  const disabledReason = (action: Action) =>
     (!isJoined.value && "not connected to the agent") ||
-    lackOfRole(act.command) ||
+    missingRoleReason(action.command) ||
     off ||
     (isLoading && "the rules are still loading") ||
-    act.off ||
+    action.off ||
     "";
-  const find = (label: string) => acts.find((act) => act.label === label);
-  // a letter is pressed by mistake more easily than a button, so even a start asks then
-  const press = (act: Act, asks = !!act.follows) => {
-    setTried(whyOff(act) && act.label);
-    if (whyOff(act)) return;
-    setAsked(asks ? act.label : "");
-    if (!asks) give(act, place);
+  const find = (label: string) => actions.find((action) => action.label === label);
+  // Keys are easy to press by accident, so a shortcut always asks for confirmation.
+  const press = (action: Action, asks = !!action.consequence) => {
+    setTried(disabledReason(action) && action.label);
+    if (disabledReason(action)) return;
+    setAsked(asks ? action.label : "");
+    if (!asks) sendCommand(action, place);
   };
   useLayoutEffect(() => {
     const pressed = pressedByKey.value;
     if (pressed?.place !== place || (isLoading && isJoined.value)) return;
     pressedByKey.value = null;
-    const act = find(pressed.label);
-    if (act && !asked) press(act, true);
+    const action = find(pressed.label);
+    if (action && !asked) press(action, true);
   }, [pressedByKey.value, isLoading, isJoined.value]);
   useLayoutEffect(
     () => () => {
@@ -66,11 +66,14 @@ export function ActBar({ place, acts, off, isLoading }: ActBarProps) {
   );
 
   const confirming = find(asked);
-  const offs = acts.filter(whyOff);
+  const offs = actions.filter(disabledReason);
   const blocked =
-    offs.find((act) => act.label === tried) ?? offs.find((act) => whyOff(act) !== act.off);
-  const reason = blocked && whyOff(blocked);
-  const labels = acts.filter((act) => whyOff(act) === reason).map((act) => act.label);
+    offs.find((action) => action.label === tried) ??
+    offs.find((action) => disabledReason(action) !== action.off);
+  const reason = blocked && disabledReason(blocked);
+  const labels = actions
+    .filter((action) => disabledReason(action) === reason)
+    .map((action) => action.label);
   const Confirmation = confirming?.dryRun || confirming?.phrase ? InDialog : InPlace;
   return (
     <div
@@ -78,52 +81,52 @@ export function ActBar({ place, acts, off, isLoading }: ActBarProps) {
       onKeyDownCapture={(event) => event.repeat && event.key === "Enter" && event.preventDefault()}
     >
       <div class="controls">
-        {acts.map((act) => (
+        {actions.map((action) => (
           <button
             type="button"
-            key={act.label}
-            aria-disabled={!!whyOff(act)}
-            title={whyOff(act)}
-            onClick={(event) => isDeliberate(event) && press(act)}
+            key={action.label}
+            aria-disabled={!!disabledReason(action)}
+            title={disabledReason(action)}
+            onClick={(event) => isDeliberate(event) && press(action)}
           >
-            {act.label}
+            {action.label}
           </button>
         ))}
       </div>
       <p class="reason">
         {reason && (
           <Sentence
-            text={`${labels.length < acts.length ? `${labels.join(", ")} unavailable` : "Unavailable"}: ${reason}`}
+            text={`${labels.length < actions.length ? `${labels.join(", ")} unavailable` : "Unavailable"}: ${reason}`}
           />
         )}
       </p>
       {confirming && (
         <Confirmation
           key={asked}
-          act={confirming}
-          off={whyOff(confirming)}
-          end={(act) => {
+          action={confirming}
+          off={disabledReason(confirming)}
+          end={(action) => {
             setAsked("");
-            if (act) give(act, place);
+            if (action) sendCommand(action, place);
           }}
         />
       )}
-      <Orders at={(each) => each === place} />
+      <SentCommands at={(each) => each === place} />
     </div>
   );
 }
 
 interface ConfirmationProps {
-  act: Act;
+  action: Action;
   off: string;
-  /** Takes the confirmed act, or nothing. */
-  end: (act?: Act) => void;
+  /** Called with the confirmed action, or without an argument on cancel. */
+  end: (action?: Action) => void;
 }
 
-function Buttons({ act, off, end }: ConfirmationProps) {
+function Buttons({ action, off, end }: ConfirmationProps) {
   return (
     <div class="controls">
-      <button type="button" autofocus={!!act.dryRun} onClick={() => end()}>
+      <button type="button" autofocus={!!action.dryRun} onClick={() => end()}>
         Cancel
       </button>
       <button
@@ -131,9 +134,9 @@ function Buttons({ act, off, end }: ConfirmationProps) {
         class="danger"
         aria-disabled={!!off}
         title={off}
-        onClick={(event) => !off && isDeliberate(event) && end(act)}
+        onClick={(event) => !off && isDeliberate(event) && end(action)}
       >
-        {act.title}
+        {action.title}
       </button>
     </div>
   );
@@ -154,24 +157,24 @@ function InPlace(props: ConfirmationProps) {
     <div
       class="confirm"
       role="alertdialog"
-      aria-label={`${props.act.title}?`}
+      aria-label={`${props.action.title}?`}
       aria-describedby="follows"
       ref={box}
       onKeyDown={onKeyDown}
     >
       <p id="follows">
-        {props.act.follows ?? "The process starts on a host that its rule allows."}
+        {props.action.consequence ?? "The process starts on a host that its rule allows."}
       </p>
       <Buttons {...props} />
     </div>
   );
 }
 
-function InDialog({ act, off, end }: ConfirmationProps) {
+function InDialog({ action, off, end }: ConfirmationProps) {
   const [typed, setTyped] = useState("");
   const [more, setMore] = useState({});
-  const [command = "plan_", params] = act.dryRun ?? [];
-  const { conflicts, intents, master, rules } = board.value;
+  const [command = "plan_", params] = action.dryRun ?? [];
+  const { conflicts, intents, master, rules } = clusterSummary.value;
   const version = JSON.stringify([conflicts, intents, master, rules]);
   const steps = useQuery(command, params ? { ...params, ...more } : null, {
     everyMs: 5000,
@@ -179,16 +182,16 @@ function InDialog({ act, off, end }: ConfirmationProps) {
   });
   const [conflictsSeen] = useState(conflicts);
   const hasGrown =
-    act.command === "conciliate" && conflicts.some((name) => !conflictsSeen.includes(name));
+    action.command === "conciliate" && conflicts.some((name) => !conflictsSeen.includes(name));
   const whyNot =
     off ||
     (hasGrown && "a new conflict has appeared; cancel and review the list again") ||
     (params && !steps.value && !steps.problem && "the preview is still loading") ||
-    (typed.trim() === (act.phrase ?? "") ? "" : `type ${act.phrase} first`);
+    (typed.trim() === (action.phrase ?? "") ? "" : `type ${action.phrase} first`);
   return (
-    <Dialog title={`${act.title}?`} close={() => end()}>
-      <p>{act.follows}</p>
-      {"at_a_time" in act.params && (
+    <Dialog title={`${action.title}?`} close={() => end()}>
+      <p>{action.consequence}</p>
+      {"at_a_time" in action.params && (
         <label>
           Processes at a time
           <input
@@ -206,10 +209,10 @@ function InDialog({ act, off, end }: ConfirmationProps) {
           <Answered answer={steps}>{(run) => <Steps run={run} />}</Answered>
         </div>
       )}
-      {act.phrase && (
+      {action.phrase && (
         <label class="phrase">
           <span>
-            Type <code>{act.phrase}</code> to confirm
+            Type <code>{action.phrase}</code> to confirm
           </span>
           <input
             autocomplete="off"
@@ -218,13 +221,17 @@ function InDialog({ act, off, end }: ConfirmationProps) {
             onKeyDown={(event) => {
               if (event.key !== "Enter" || whyNot) return;
               event.preventDefault();
-              end(act);
+              end(action);
             }}
             onInput={(event) => setTyped(event.currentTarget.value)}
           />
         </label>
       )}
-      <Buttons act={{ ...act, params: { ...act.params, ...more } }} off={whyNot} end={end} />
+      <Buttons
+        action={{ ...action, params: { ...action.params, ...more } }}
+        off={whyNot}
+        end={end}
+      />
       <p class="reason">
         {whyNot
           ? `Unavailable: ${whyNot}`

@@ -1,10 +1,10 @@
-// Values in the local storage of the browser. All tabs of one door share them.
+// Values in the browser's local storage, shared by all tabs of one server.
 import { type Signal, signal } from "@preact/signals";
 
 /** "" or a sub-path such as "alpha/". A proxy may publish several hosts under one origin. */
 const BASE = new URL(".", location.href).pathname.slice(1);
 
-/** Returns a signal that outlives the tab; "" stands for no value. */
+/** Returns a signal that is persisted in local storage; "" means no value. */
 export function stored(name: string): Signal<string> {
   const key = `${BASE}supvisors.${name}`;
   const value = signal("");

@@ -1,9 +1,9 @@
-// Nothing moves under the pointer: a list keeps its order while it is pointed at, or has the keys.
+// Freezes the order of a list while it is hovered or has keyboard focus, so that rows do not move.
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { figure } from "../state/words";
+import { formatNumber } from "../state/format";
 
-/** Returns whether an element is in use, and the handlers that it needs for that. */
+/** Returns whether an element is hovered or has keyboard focus, and the handlers to attach. */
 export function useHold() {
   const [isPointed, setPointed] = useState(false);
   const [hasKeys, setKeys] = useState(false);
@@ -18,9 +18,10 @@ export function useHold() {
 }
 
 /**
- * Returns the keys to show, and how many of them are out of place.
- * A held list keeps what has left. With `appends`, newcomers stand at its end, which moves nothing.
- * Another `scope` is the reader's own change, and is obeyed at once.
+ * Returns the keys to show, and a note on how many are out of place.
+ *
+ * A held (frozen) list keeps removed keys. With `appends`, new keys are added at the end, which
+ * moves nothing. A new `scope` means that the user changed the filter, and applies immediately.
  */
 export function useHeldOrder(
   keys: readonly string[],
@@ -43,7 +44,7 @@ export function useHeldOrder(
     return {
       shown,
       note: moved
-        ? `${appends ? "sorting" : "updates"} paused: ${figure(moved)} ${appends ? "out of order" : "new"}`
+        ? `${appends ? "sorting" : "updates"} paused: ${formatNumber(moved)} ${appends ? "out of order" : "new"}`
         : "",
     };
   }, [keys, isHeld, scope]);
@@ -56,7 +57,7 @@ interface HeldListProps {
   empty?: ComponentChildren;
 }
 
-/** A short list of items of any height. While it is held, heights stay, and leavers are struck out. */
+/** A short list. While it is in use, row heights are frozen and removed items are struck out. */
 export function HeldList({ label, class: kind, items, empty }: HeldListProps) {
   const [isHeld, handlers] = useHold();
   const { shown, note } = useHeldOrder([...items.keys()], isHeld, label);

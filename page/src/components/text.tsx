@@ -1,10 +1,10 @@
-// The smallest parts: states, names, dates, sentences.
+// Small text components: states, names, times and messages.
 import type { ComponentChildren } from "preact";
-import { siteNowMs, tickMs } from "../door/socket";
+import { serverNowMs, tickMs } from "../api/socket";
+import { applications, hosts, isJoined, processes } from "../state/cluster";
+import { dateText, formatDuration, pieces, SHAPES, type Tone, toneOf } from "../state/format";
 import type { Answer } from "../state/query";
 import { type Kind, linkToDetail, zone } from "../state/route";
-import { applications, hosts, isJoined, processes } from "../state/site";
-import { dateText, lasting, pieces, SHAPES, type Tone, toneOf } from "../state/words";
 
 /** A state as shape, word and colour. */
 export function State({ name, tone = toneOf(name) }: { name: string; tone?: Tone }) {
@@ -15,7 +15,7 @@ export function State({ name, tone = toneOf(name) }: { name: string; tone?: Tone
   );
 }
 
-/** A link to a detail. In a grid, Tab passes it by: the arrows move there. */
+/** A link to a detail panel. In a grid, Tab skips it because the arrow keys navigate there. */
 export function Name({ kind, name, inGrid }: { kind: Kind; name: string; inGrid?: boolean }) {
   return (
     <a class="name" href={linkToDetail(`${kind}:${name}`)} tabIndex={inGrid ? -1 : undefined}>
@@ -30,7 +30,7 @@ export function kindOf(word: string): Kind | undefined {
   return applications.peek(word) && "application";
 }
 
-/** A sentence of the agent, with links for the names and its commands set apart. */
+/** A message from the agent, with names as links and shell commands as code. */
 export function Sentence({ text }: { text: string }) {
   return (
     <>
@@ -40,7 +40,7 @@ export function Sentence({ text }: { text: string }) {
         ) : (
           pieces(part).map((word, place) => {
             const kind = kindOf(word);
-            // applications have names such as "start" or "rules": only the subject is taken for one
+            // An application may be named "start" or "rules", so link one only as the first word.
             return kind && (kind !== "application" || !place) ? (
               <Name kind={kind} name={word} />
             ) : (
@@ -58,7 +58,7 @@ export function clockText(dateMs: number): string {
   const isUtc = zone.value === "utc";
   const text = dateText(dateMs, isUtc);
   return (
-    text.slice(text.startsWith(dateText(siteNowMs(), isUtc).slice(0, 10)) ? 11 : 5) +
+    text.slice(text.startsWith(dateText(serverNowMs(), isUtc).slice(0, 10)) ? 11 : 5) +
     (isUtc ? "Z" : "")
   );
 }
@@ -67,15 +67,15 @@ export function Clock({ dateMs }: { dateMs: number }) {
   return <time title={`${dateText(dateMs, true)} UTC`}>{clockText(dateMs)}</time>;
 }
 
-/** The time since a date; 0 stands for never. */
+/** The time elapsed since a timestamp. Renders nothing for 0, which means never. */
 export function Age({ dateMs }: { dateMs: number }) {
   void tickMs.value;
   return dateMs ? (
-    <time title={`${dateText(dateMs, true)} UTC`}>{lasting(siteNowMs() - dateMs)}</time>
+    <time title={`${dateText(dateMs, true)} UTC`}>{formatDuration(serverNowMs() - dateMs)}</time>
   ) : null;
 }
 
-/** Shows an answer, or why there is none. */
+/** Renders a query result, its error, or a loading message. */
 export function Answered<T>({
   answer,
   children,
@@ -117,7 +117,7 @@ interface ChoiceProps {
   choose: (value: string) => void;
 }
 
-/** A labelled select. A value from a link stays visible, also when it is no option. */
+/** A labelled select. A value from the URL is shown even if it is not one of the options. */
 export function Choice({ label, value = "", options, choose }: ChoiceProps) {
   const pairs = options.map((each) => (typeof each === "string" ? [each, each] : each));
   if (!pairs.some(([key]) => key === value)) pairs.push([value, value]);

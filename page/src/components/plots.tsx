@@ -1,13 +1,13 @@
-// Plots, drawn by uPlot. Each has its number in words beside it.
+// Plots drawn with uPlot. Each also shows its current value as text.
 import { useLayoutEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
 import type { Entry } from "../state/entries";
 
 const HISTORY_MS = 600_000;
-/** The door samples every 5 s; a longer pause is drawn as a hole. */
-const HOLE_MS = 16_000;
+/** The server samples every 5 s; an interval longer than this is drawn as a gap. */
+const GAP_MS = 16_000;
 const BARS = 90;
-// these have a contrast of 3:1 in both looks
+// These colours have a contrast of 3:1 in both themes.
 const BLUE = "#3b82e0";
 const RED = "#e5484d";
 
@@ -48,7 +48,7 @@ function Plot({
   return <div class="plot" role="img" aria-label={label} ref={box} />;
 }
 
-/** One quantity of a sample. `top` is the least upper end of its plot. */
+/** One plotted quantity of a sample. The y axis extends at least to `top`. */
 export interface Measure<Sample> {
   label: string;
   of: (sample: Sample) => number;
@@ -56,7 +56,9 @@ export interface Measure<Sample> {
   top: number;
 }
 
-/** Ten minutes of a quantity, and its last value unless that is old. `nowMs` is of the samples' clock. */
+/**
+ * Plots ten minutes of a quantity, with its last value if recent. `nowMs` is on the samples' clock.
+ */
 export function Sparkline<Sample extends { date_ms: number }>({
   measure,
   samples,
@@ -74,11 +76,11 @@ export function Sparkline<Sample extends { date_ms: number }>({
   };
   let lastMs = 0;
   for (const sample of samples) {
-    if (lastMs && sample.date_ms - lastMs > HOLE_MS) add(lastMs + 1, null);
+    if (lastMs && sample.date_ms - lastMs > GAP_MS) add(lastMs + 1, null);
     lastMs = sample.date_ms;
     add(lastMs, measure.of(sample));
   }
-  const last = nowMs - lastMs < HOLE_MS ? values.at(-1) : null;
+  const last = nowMs - lastMs < GAP_MS ? values.at(-1) : null;
   return (
     <div class="spark">
       <span class="quiet">{measure.label}</span>

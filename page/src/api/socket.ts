@@ -1,41 +1,41 @@
-// The one WebSocket of a tab. It comes back by itself, and never sends an order twice.
+// The tab's WebSocket connection. It reconnects automatically, and never resends a command.
 import { batch, signal } from "@preact/signals";
-import { CUT, Refusal, token } from "./session";
+import { ApiError, CONNECTION_LOST, token } from "./session";
 import type { Caller, Message, Params, Results } from "./types";
 
 const PING_PERIOD_MS = 1000;
-/** A cable that is pulled closes nothing: so many periods without any message count as a cut. */
+/** Reconnect after this many periods of silence, as a network failure may not close the socket. */
 const SILENT_PERIODS_MAX = 10;
 const RETRY_MAX_MS = 5000;
-/** The door takes 16 requests at a time; the rest is for streams and orders. */
-const QUESTIONS_MAX = 4;
+/** The server allows 16 concurrent requests; the rest are reserved for streams and commands. */
+const QUERIES_MAX = 4;
 const UNAUTHORIZED = 4401;
 
 export const phase = signal<"connecting" | "open" | "cut" | "locked">("connecting");
 export const caller = signal<Caller | null>(null);
-/** The reason of the last cut, and the time of the next try. */
+/** The reason for the last disconnection, and the time of the next attempt. */
 export const retry = signal({ why: "", atMs: 0 });
-/** The door has refused the token that worked before. */
+/** The server has rejected a token that was valid before. */
 export const isTokenLost = signal(false);
-/** When the last answered ping was sent. So a backlog on a slow line counts as age. */
+/** When the last answered ping was sent, so that a backlog on a slow link counts as staleness. */
 export const confirmedMs = signal(0);
-/** The clock of the browser, once a second. */
+/** The browser's time, updated once a second. */
 export const tickMs = signal(Date.now());
 
 const handlers = new Map<number, (message: Message) => void>();
 const waiting: (() => void)[] = [];
 let socket: WebSocket | null = null;
 let lastId = 0;
-let questions = 0;
+let runningQueries = 0;
 let failures = 0;
 let silentPeriods = 0;
 let aheadMs = 0;
 let retryTimer = 0;
 
-/** Returns the POSIX ms of the door's host, whatever the clock of the browser says. */
-export const siteNowMs = () => Date.now() + aheadMs;
+/** Returns the server's estimated Unix time in ms, even if the browser's clock is wrong. */
+export const serverNowMs = () => Date.now() + aheadMs;
 
-/** Connects, and again for every other token. */
+/** Connects, reconnects whenever the token changes, and starts the ping timer. */
 export function keepConnected(): void {
   token.subscribe(connect);
   document.addEventListener("visibilitychange", ping);
@@ -53,7 +53,7 @@ export function connect(): void {
   const auth = token.peek();
   socket = new WebSocket(url, "supvisors.v1");
   socket.onopen = () => send(auth ? { auth } : { anonymous: true });
-  socket.onmessage = ({ data }) => batch(() => JSON.parse(data).forEach(hear));
+  socket.onmessage = ({ data }) => batch(() => JSON.parse(data).forEach(handleMessage));
   socket.onclose = ({ code, reason }) => {
     if (code !== UNAUTHORIZED || !reason.includes("valid token")) retryLater(reason);
     else if (!auth) drop("locked");
@@ -64,7 +64,7 @@ export function connect(): void {
   };
 }
 
-function hear(message: Message & { id: number }): void {
+function handleMessage(message: Message & { id: number }): void {
   silentPeriods = 0;
   if (message.event === "hello") {
     failures = 0;
@@ -85,7 +85,7 @@ function ping(): void {
   request({ ping: true }, ({ event, data }) => {
     if (event !== "result") return;
     confirmedMs.value = sentMs;
-    // the door read its clock between question and answer: keep our guess unless it contradicts that
+    // The server read its clock during the round trip. Clamp the estimated offset to that range.
     const { t } = data as { t: number };
     aheadMs = Math.min(Math.max(aheadMs, t - Date.now()), t - sentMs);
   });
@@ -98,7 +98,7 @@ function drop(next: "connecting" | "cut" | "locked"): void {
   socket = null;
   silentPeriods = 0;
   phase.value = next;
-  for (const handle of handlers.values()) handle({ event: "error", data: CUT });
+  for (const handle of handlers.values()) handle({ event: "error", data: CONNECTION_LOST });
   handlers.clear();
 }
 
@@ -113,19 +113,19 @@ function send(value: object): void {
   if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(value));
 }
 
-/** Sends a request, whose last message is `result`, `error` or `end`. Returns how to end a stream. */
+/** Sends a request, which ends with `result`, `error` or `end`. Returns a cancel function. */
 function request(body: object, handle: (message: Message) => void): () => void {
   const id = ++lastId;
   if (phase.peek() === "open") {
     handlers.set(id, handle);
     send({ id, ...body });
   } else {
-    handle({ event: "error", data: CUT });
+    handle({ event: "error", data: CONNECTION_LOST });
   }
   return () => handlers.delete(id) && send({ id, end: true });
 }
 
-/** Keeps a stream open: after `error` or `end` it is asked for again. Returns how to end it. */
+/** Keeps a stream open, requesting it again after `error` or `end`. Returns a cancel function. */
 export function follow(body: () => object, handle: (message: Message) => void): () => void {
   let timer = 0;
   let end: () => void;
@@ -142,28 +142,28 @@ export function follow(body: () => object, handle: (message: Message) => void): 
   };
 }
 
-/** Returns the result of a command; throws `Refusal`. */
+/** Runs a command and returns its result. Throws `ApiError` on failure. */
 export function perform<T>(command: string, params: Params): Promise<T> {
   return new Promise((resolve, reject) => {
     request({ do: command, params }, (message) =>
-      message.event === "error" ? reject(new Refusal(message.data)) : resolve(message.data as T),
+      message.event === "error" ? reject(new ApiError(message.data)) : resolve(message.data as T),
     );
   });
 }
 
-/** The same for a question, which waits for its turn. An aborted one is not sent. */
+/** Runs a read-only command, with limited concurrency. It is not sent if aborted while queued. */
 export async function ask<C extends keyof Results>(
   command: C,
   params: Params,
   abort: AbortSignal,
 ): Promise<Results[C]> {
-  while (questions >= QUESTIONS_MAX) await new Promise<void>((go) => waiting.push(go));
-  questions++;
+  while (runningQueries >= QUERIES_MAX) await new Promise<void>((go) => waiting.push(go));
+  runningQueries++;
   try {
     abort.throwIfAborted();
     return await perform(command, params);
   } finally {
-    questions--;
+    runningQueries--;
     waiting.pop()?.(); // the newest first: a click does not wait behind the plots of many hosts
   }
 }

@@ -1,38 +1,38 @@
-// Every act of the page, with the weight of its confirmation. Roles come from the door.
-import type { Params } from "../door/types";
-import { board, processes, seenBy } from "../state/site";
+// All actions of the web UI and the confirmation that each needs. The server defines the roles.
+import type { Params } from "../api/types";
+import { clusterSummary, processes, seenBy } from "../state/cluster";
+import { formatList } from "../state/format";
 import { intents } from "../state/summary";
-import { listed } from "../state/words";
 
-export interface Act {
+export interface Action {
   label: string;
-  /** The act with its target: "Stop shop:web". */
+  /** The action and its target: "Stop shop:web". */
   title: string;
   command: string;
   params: Params;
-  /** One sentence of what follows. An act without one needs no confirmation. */
-  follows?: string;
+  /** Describes the effect. An action without this text needs no confirmation. */
+  consequence?: string;
   /** The dry run whose steps a dialog shows. */
   dryRun?: [`plan_${string}`, Params];
-  /** The reader has to type this. */
+  /** The text that the user must type to confirm. */
   phrase?: string;
-  /** Why the act makes no sense now. */
+  /** Why the action is currently disabled. */
   off?: string | false;
 }
 
-const about = (target: string, acts: Omit<Act, "title">[]): Act[] =>
-  acts.map((act) => ({ ...act, title: `${act.label} ${target}` }));
+const about = (target: string, actions: Omit<Action, "title">[]): Action[] =>
+  actions.map((action) => ({ ...action, title: `${action.label} ${target}` }));
 
-/** Returns why agents and doors take no order from here: it would hit all hosts at once. */
-export const whyOwn = (name: string) =>
+/** Returns why Supvisors' own programs have no actions: they would affect all hosts at once. */
+export const builtInReason = (name: string) =>
   /^supvisors(_http)?(:|$)/.test(name) &&
   "this program is part of Supvisors; use supervisorctl on its host";
 
 const STAYS_STOPPED = "It stays stopped until an operator starts it.";
 
-export function processActs(namespec: string, isRequired: boolean): Act[] {
+export function processActions(namespec: string, isRequired: boolean): Action[] {
   const params = { namespec };
-  const where = listed(processes.get(namespec)?.body.addresses ?? []);
+  const where = formatList(processes.get(namespec)?.body.addresses ?? []);
   const wanted = intents.value.get(`process ${namespec}`)?.wanted;
   const disabled = wanted === "disabled" && "the process is disabled";
   const stops = where ? `The process stops on ${where}.` : "The process is not running.";
@@ -46,13 +46,13 @@ export function processActs(namespec: string, isRequired: boolean): Act[] {
       command: "restart_process",
       params,
       off: disabled,
-      follows: `${stops} It then starts on a host that its rule allows.`,
+      consequence: `${stops} It then starts on a host that its rule allows.`,
     },
     {
       label: "Stop",
       command: "stop_process",
       params,
-      follows: `${stops} ${STAYS_STOPPED}${failure}`,
+      consequence: `${stops} ${STAYS_STOPPED}${failure}`,
     },
     {
       label: "Enable",
@@ -65,17 +65,17 @@ export function processActs(namespec: string, isRequired: boolean): Act[] {
       command: "disable",
       params,
       off: disabled,
-      follows:
+      consequence:
         "The process cannot be started until you enable it. If it is running, it keeps running.",
     },
   ]);
 }
 
-/** An application without a rule has no order: its processes are addressed as `group:*`. */
-export function applicationActs(name: string, isManaged: boolean): Act[] {
+/** An application without a rule has no start sequence, so it is addressed as `group:*`. */
+export function applicationActions(name: string, isManaged: boolean): Action[] {
   const namespec = `${name}:*`;
   const rolling = { namespec, at_a_time: 1 };
-  const act = (verb: string): Pick<Act, "command" | "params" | "dryRun"> => ({
+  const action = (verb: string): Pick<Action, "command" | "params" | "dryRun"> => ({
     command: `${verb}_${isManaged ? "application" : "process"}`,
     params: isManaged ? { name } : { namespec },
     dryRun: [`plan_${verb}`, { name: isManaged ? name : namespec }],
@@ -83,30 +83,30 @@ export function applicationActs(name: string, isManaged: boolean): Act[] {
   return about(name, [
     {
       label: "Start",
-      ...act("start"),
-      follows: "Processes that are already running are not affected.",
+      ...action("start"),
+      consequence: "Processes that are already running are not affected.",
     },
     {
       label: "Rolling restart",
       command: "rolling_restart",
       params: rolling,
       dryRun: ["plan_rolling_restart", rolling],
-      follows:
+      consequence:
         "The processes restart in batches. If one fails, the remaining batches are not restarted.",
     },
     {
       label: "Restart",
-      ...act("restart"),
-      follows: "All processes stop before the first one starts again.",
+      ...action("restart"),
+      consequence: "All processes stop before the first one starts again.",
     },
-    { label: "Stop", ...act("stop"), follows: STAYS_STOPPED },
+    { label: "Stop", ...action("stop"), consequence: STAYS_STOPPED },
   ]);
 }
 
-export function hostActs(name: string): Act[] {
+export function hostActions(name: string): Action[] {
   const params = { name };
   const isDrained = intents.value.has(`address ${name}`);
-  const isFenced = board.value.fenced.includes(name);
+  const isFenced = clusterSummary.value.fenced.includes(name);
   const own = name === seenBy.value && "a host cannot fence itself; use the web UI of another host";
   return about(name, [
     {
@@ -115,7 +115,7 @@ export function hostActs(name: string): Act[] {
       params,
       off: isDrained && "the host is already drained",
       dryRun: ["plan_drain", params],
-      follows:
+      consequence:
         "Managed programs are moved off this host, and none starts on it until you undrain it.",
     },
     { label: "Undrain", command: "undrain", params, off: !isDrained && "the host is not drained" },
@@ -125,7 +125,7 @@ export function hostActs(name: string): Act[] {
       params,
       off: own || (isFenced && "the host is already fenced"),
       phrase: name,
-      follows:
+      consequence:
         "All other hosts disconnect from this host. Its programs keep running, and the rules may start second copies on other hosts.",
     },
     {
@@ -133,33 +133,33 @@ export function hostActs(name: string): Act[] {
       command: "unfence",
       params,
       off: !isFenced && "the host is not fenced",
-      follows:
+      consequence:
         "The host rejoins the cluster. A program that runs both there and on another host becomes a conflict.",
     },
   ]);
 }
 
-export function siteActs(): Act[] {
+export function clusterActions(): Action[] {
   const stops = "Every program on every host stops, in the order that the rules define.";
   return [
     {
       label: "Reload rules",
       command: "reload_rules",
-      follows: "The rules file of this host is installed on all hosts.",
+      consequence: "The rules file of this host is installed on all hosts.",
     },
     {
       label: "Restart cluster",
       command: "restart",
       phrase: `restart cluster of ${seenBy.value}`,
-      follows: `${stops} Then every supervisord restarts.`,
+      consequence: `${stops} Then every supervisord restarts.`,
     },
     {
       label: "Shut down cluster",
       command: "shutdown",
       phrase: `shut down cluster of ${seenBy.value}`,
-      follows: `${stops} Then every supervisord exits. You cannot start them again from the web UI.`,
+      consequence: `${stops} Then every supervisord exits. You cannot start them again from the web UI.`,
     },
-  ].map((act) => ({ ...act, title: act.label, params: {} }));
+  ].map((action) => ({ ...action, title: action.label, params: {} }));
 }
 
 /** Label, strategy, and what it does to each conflict. */
@@ -175,15 +175,15 @@ export const CONCILIATIONS = [
   ["Stop all", "STOP", "Stops all copies."],
 ] as const;
 
-export function conflictActs(): Act[] {
-  const off = !board.value.conflicts.length && "there are no conflicts";
-  return CONCILIATIONS.map(([label, strategy, follows]) => ({
+export function conflictActions(): Action[] {
+  const off = !clusterSummary.value.conflicts.length && "there are no conflicts";
+  return CONCILIATIONS.map(([label, strategy, consequence]) => ({
     label,
     title: `Resolve conflicts: ${label.toLowerCase()}`,
     command: "conciliate",
     params: { strategy },
     dryRun: ["plan_conciliate", { strategy }],
-    follows,
+    consequence,
     off,
   }));
 }

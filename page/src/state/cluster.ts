@@ -1,23 +1,23 @@
-// The mirror of the site. Every connection begins with a snapshot, so nothing old survives a cut.
+// The UI's copy of the cluster state. Every connection starts with a snapshot that replaces it.
 import { batch, computed, effect, signal, untracked } from "@preact/signals";
-import { caller, confirmedMs, follow, phase, siteNowMs, tickMs } from "../door/socket";
+import { caller, confirmedMs, follow, phase, serverNowMs, tickMs } from "../api/socket";
 import type {
   AddressBody,
   ApplicationBody,
-  Board,
+  ClusterSummary,
   Message,
   ProcessStatus,
   Snapshot,
-} from "../door/types";
+} from "../api/types";
 import { type Entry, entryOfEvent, entryOfGap } from "./entries";
 import { Table } from "./table";
 
-/** Rows show a change at once. Counts, filters and orders follow within this time. */
+/** Rows show a change immediately. Counts, filters and sort orders update within this time. */
 const SETTLE_MS = 250;
 const QUIET_MS = 3000;
 const RECENT_MAX = 1000;
 
-const NO_BOARD: Board = {
+const EMPTY_SUMMARY: ClusterSummary = {
   address: "",
   agent: false,
   stream: "",
@@ -35,33 +35,33 @@ const NO_BOARD: Board = {
 export const hosts = new Table<AddressBody>();
 export const applications = new Table<ApplicationBody>();
 export const processes = new Table<ProcessStatus>();
-export const siteState = signal("UNKNOWN");
-export const board = signal(NO_BOARD);
-/** Rises after changes of statuses; readers of `Table.peek` depend on it. */
+export const clusterState = signal("UNKNOWN");
+export const clusterSummary = signal(EMPTY_SUMMARY);
+/** Incremented after statuses change. Callers of `Table.peek` depend on it to re-render. */
 export const revision = signal(0);
-/** The last live events, for a site that keeps no journal. */
+/** The latest live events, for a cluster without a journal. */
 export const recentEntries: Entry[] = [];
 /** Each of these gets every batch of live events. */
 export const entryListeners = new Set<(entries: Entry[]) => void>();
-/** Why the door gives no stream although it answers, else "". */
+/** Why the server is reachable but provides no stream, or "". */
 export const streamProblem = signal("");
-/** One line about the page itself, until the reader closes it or follows a link. */
+/** A message about the UI itself, shown until the user closes it or follows a link. */
 export const notice = signal<{ text: string; atMs: number } | null>(null);
-/** The last moment at which all was known to be true, on the clock of the browser. */
+/** The last time at which the data was known to be current, on the browser's clock. */
 export const freshMs = signal(0);
 
-/** When the last status came, and how old it was. A starved door answers pings, and tells old news. */
+/** The arrival time and age of the last status. An overloaded server lags, yet answers pings. */
 export const lastStatus = { atMs: 0, lagMs: 0 };
 
 const hasSnapshot = signal(false);
-/** Of the agent. A new one may have fewer addresses, which only a snapshot tells. */
+/** Counts agent restarts. Each needs a new snapshot, because hosts may have been removed. */
 const restarts = signal(0);
 
-/** The agent is heard, so questions and orders can reach it. */
-export const isJoined = computed(() => hasSnapshot.value && board.value.agent);
-export const seenBy = computed(() => board.value.address);
-export const master = computed(() => board.value.master);
-export const rulesDigest = computed(() => board.value.rules);
+/** Whether the agent is reachable for queries and commands. */
+export const isJoined = computed(() => hasSnapshot.value && clusterSummary.value.agent);
+export const seenBy = computed(() => clusterSummary.value.address);
+export const master = computed(() => clusterSummary.value.master);
+export const rulesDigest = computed(() => clusterSummary.value.rules);
 
 export const freshness = computed(() => {
   if (phase.value !== "open") return phase.value;
@@ -72,8 +72,8 @@ export const freshness = computed(() => {
     : "live";
 });
 
-export function tell(text: string): void {
-  notice.value = { text, atMs: siteNowMs() };
+export function showNotice(text: string): void {
+  notice.value = { text, atMs: serverNowMs() };
 }
 
 const namespecOf = ({ body }: ProcessStatus) => `${body.application_name}:${body.process_name}`;
@@ -96,42 +96,42 @@ function settle(): void {
   });
 }
 
-function takeEvent(entry: Entry): void {
+function queueEvent(entry: Entry): void {
   const before = unsettled.at(-1);
-  if (before?.kind === "gap") before.dateMs = Math.min(before.dateMs, entry.dateMs); // it has no date of its own
+  if (before?.kind === "gap") before.dateMs = Math.min(before.dateMs, entry.dateMs); // a gap has no timestamp
   unsettled.push(entry);
 }
 
-function takeBoard(next: Board): void {
-  board.value = next;
+function applySummary(next: ClusterSummary): void {
+  clusterSummary.value = next;
   if (!next.agent) return;
   if (lastStream && lastStream !== next.stream) {
-    tell(`The agent on ${next.address} was restarted.`);
+    showNotice(`The agent on ${next.address} was restarted.`);
     restarts.value++;
   }
   lastStream = next.stream;
 }
 
-function takeSnapshot(snapshot: Snapshot): void {
+function applySnapshot(snapshot: Snapshot): void {
   hosts.replace(snapshot.address, (body) => body.address_name);
   applications.replace(snapshot.application, (body) => body.application_name);
   processes.replace(snapshot.process, namespecOf);
-  siteState.value = snapshot.supvisors?.statename ?? "UNKNOWN";
-  takeBoard(snapshot.board);
+  clusterState.value = snapshot.supvisors?.statename ?? "UNKNOWN";
+  applySummary(snapshot.board);
   settle();
 }
 
-function take({ event, data }: Message): void {
+function applyMessage({ event, data }: Message): void {
   if (event === "process" || event === "address") {
     lastStatus.atMs = Date.now();
-    lastStatus.lagMs = siteNowMs() - data.t;
+    lastStatus.lagMs = serverNowMs() - data.t;
   }
   switch (event) {
     case "process":
       processes.set(namespecOf(data), data);
       break;
     case "event":
-      takeEvent(entryOfEvent(data));
+      queueEvent(entryOfEvent(data));
       break;
     case "application":
       applications.set(data.body.application_name, data.body);
@@ -140,20 +140,20 @@ function take({ event, data }: Message): void {
       hosts.set(data.body.address_name, data.body);
       break;
     case "supvisors":
-      siteState.value = data.body.statename;
+      clusterState.value = data.body.statename;
       break;
     case "board":
-      takeBoard(data);
+      applySummary(data);
       break;
     case "removed":
       if (data.process) processes.set(`${data.application}:${data.process}`, undefined);
       else applications.set(data.application, undefined);
       break;
     case "gap":
-      if (data.header === "event") unsettled.push(entryOfGap(data, siteNowMs()));
+      if (data.header === "event") unsettled.push(entryOfGap(data, serverNowMs()));
       break;
     case "snapshot":
-      takeSnapshot(data);
+      applySnapshot(data);
       hasSnapshot.value = true;
       streamProblem.value = "";
       break;
@@ -162,23 +162,25 @@ function take({ event, data }: Message): void {
       hasSnapshot.value = false;
       streamProblem.value = data.detail ?? "";
       if (event === "end" && data.why === "slow")
-        tell("The web UI could not keep up with the events, so it reloaded the cluster state.");
+        showNotice(
+          "The web UI could not keep up with the events, so it reloaded the cluster state.",
+        );
   }
   settleTimer ||= setTimeout(settle, SETTLE_MS);
 }
 
-/** Follows the site for as long as the tab lives. */
-export function mirrorSite(): void {
+/** Keeps the cluster state up to date for the lifetime of the tab. */
+export function mirrorCluster(): void {
   effect(() => {
     void restarts.value;
     hasSnapshot.value = false;
     streamProblem.value = "";
-    if (phase.value === "open") return follow(() => ({ watch: { conflate: true } }), take);
+    if (phase.value === "open") return follow(() => ({ watch: { conflate: true } }), applyMessage);
     if (phase.value === "locked")
       untracked(() =>
-        takeSnapshot({
+        applySnapshot({
           supvisors: null,
-          board: NO_BOARD,
+          board: EMPTY_SUMMARY,
           address: [],
           application: [],
           process: [],
@@ -192,16 +194,16 @@ export function mirrorSite(): void {
 
 let firstVersion: string | undefined;
 
-/** The door runs another version than when this page was loaded. */
+/** Whether the server's version has changed since this page was loaded. */
 export const isOutdated = computed(() => {
   firstVersion ??= caller.value?.version;
   return firstVersion !== caller.value?.version;
 });
 
-/** Clocks that are less apart count as one: the way of a heartbeat looks the same. */
+/** Smaller clock offsets are ignored, because they look the same as heartbeat latency. */
 const CLOCKS_APART_MS = 2000;
 
-/** Returns how far the clock of a host is ahead of the clock of the door's host. */
+/** Returns how far a host's clock is ahead of the server's clock, in ms. */
 export function clockAheadMs(host = ""): number {
   const { remote_time = 0, local_time = 0 } = hosts.peek(host) ?? {};
   return Math.abs(remote_time - local_time) < CLOCKS_APART_MS ? 0 : remote_time - local_time;

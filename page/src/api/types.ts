@@ -1,9 +1,9 @@
-// The shapes that the door sends. Sources: docs/http-api.md and supvisors/api/results.py.
+// The types that the HTTP server sends. See docs/http-api.md and supvisors/api/results.py.
 
 export interface AddressBody {
   address_name: string;
   statename: string;
-  /** POSIX ms on the clock of that host, and on ours; 0 for never. */
+  /** Unix time in ms of the last heartbeat, on that host's clock and the local one; 0 if none. */
   remote_time: number;
   local_time: number;
   loading: number;
@@ -42,7 +42,7 @@ export interface ProcessStatus {
 }
 
 export interface ProcessEvent {
-  /** POSIX ms of its publication. */
+  /** Unix time of publication, in ms. */
   t: number;
   source: [address: string, boot: string, number: number];
   body: {
@@ -80,7 +80,7 @@ export interface Intent {
   why: string;
 }
 
-export interface Board {
+export interface ClusterSummary {
   address: string;
   agent: boolean;
   stream: string;
@@ -97,7 +97,7 @@ export interface Board {
 
 export interface Snapshot {
   supvisors: { statename: string } | null;
-  board: Board;
+  board: ClusterSummary;
   address: AddressBody[];
   application: ApplicationBody[];
   process: ProcessStatus[];
@@ -107,7 +107,7 @@ export interface Caller {
   name: string;
   role: string;
   version: string;
-  /** The role for each command that this caller may not give. */
+  /** The required role for each command that this caller may not run. */
   needs: Record<string, string>;
 }
 
@@ -131,7 +131,7 @@ export interface Outcome {
   detail?: string;
 }
 
-export interface Happening {
+export interface HistoryEntry {
   date_ms: number;
   kind: string;
   who: string;
@@ -193,13 +193,13 @@ export interface HostFacts extends ExitFacts {
   cause: string;
 }
 
-/** The results of the commands that only ask. */
+/** The result types of the read-only commands. */
 export interface Results {
   why: Why;
   get_process_facts: HostFacts[];
   get_process_rules: Rule[];
   get_application_rules: Rule;
-  get_history: Happening[];
+  get_history: HistoryEntry[];
   get_statistics_history: { host: HostSample[]; process: ProcessSample[] };
   [dryRun: `plan_${string}`]: DryRun;
 }
@@ -209,7 +209,7 @@ export type Params = Record<string, string | number | boolean>;
 interface Payloads {
   hello: Caller;
   snapshot: Snapshot;
-  board: Board;
+  board: ClusterSummary;
   supvisors: { body: { statename: string } };
   address: { t: number; body: AddressBody };
   application: { body: ApplicationBody };

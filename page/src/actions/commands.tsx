@@ -1,0 +1,121 @@
+// The commands sent from this tab. Each shows its progress and outcome until the user closes it.
+import { effect, type Signal, signal } from "@preact/signals";
+import { type ApiError, CONNECTION_LOST } from "../api/session";
+import { perform } from "../api/socket";
+import type { Outcome, Plan } from "../api/types";
+import { progressText } from "../components/plans";
+import { State } from "../components/text";
+import { clusterState, clusterSummary, isJoined } from "../state/cluster";
+import { pieces, type Tone } from "../state/format";
+import type { Action } from "./catalogue";
+
+type Result = [tone: Tone, word: string, detail: string];
+
+interface SentCommand {
+  key: number;
+  action: Action;
+  place: string;
+  result: Signal<Result>;
+}
+
+const sentCommands = signal<SentCommand[]>([]);
+let lastKey = 0;
+
+/** Sends a command once. `place` identifies the part of the UI that shows its progress. */
+export async function sendCommand(action: Action, place: string): Promise<void> {
+  const isUnderWay = (each: SentCommand) =>
+    each.action.title === action.title && each.result.value[0] === "busy";
+  if (sentCommands.value.some(isUnderWay)) return; // a double click
+  const streamBefore = clusterSummary.value.stream;
+  const result = signal<Result>(["busy", "in progress", ""]);
+  sentCommands.value = [{ key: ++lastKey, action, place, result }, ...sentCommands.value];
+  result.value = await perform<Outcome>(action.command, action.params).then(answered, refused);
+  const [, word, detail] = result.value;
+  if (word !== "accepted") return;
+  // This command returns as soon as it starts, so watch the cluster state for its completion.
+  const stop = effect(() => {
+    const end = isJoined.value && endOf(action, streamBefore);
+    if (!end) return;
+    result.value = ["good", "done", `${end} · ${detail}`];
+    queueMicrotask(() => stop());
+  });
+}
+
+function endOf({ command }: Action, streamBefore: string): string | false {
+  const { conflicts, plans, stream } = clusterSummary.value;
+  if (command === "conciliate")
+    return !conflicts.length && !plans.length && "all conflicts are resolved";
+  return (
+    command === "restart" &&
+    stream !== streamBefore &&
+    clusterState.value === "OPERATION" &&
+    "the cluster is back in the OPERATION state"
+  );
+}
+
+function answered({ done, detail, request }: Outcome): Result {
+  const text = `${detail ? `${detail} · ` : ""}request ${request}`;
+  return done === false ? ["bad", "failed", text] : ["good", done ? "done" : "accepted", text];
+}
+
+function refused({ fault, message }: ApiError): Result {
+  if (fault !== CONNECTION_LOST.fault) return ["bad", "rejected", message];
+  return [
+    "unknown",
+    "outcome unknown",
+    `${message}. The command may still have run; check the timeline.`,
+  ];
+}
+
+/** Matches a plan by its reason text, because the request ID arrives only with the outcome. */
+function isPlanOf({ command, params }: Action, { why }: Plan): boolean {
+  if (command === "conciliate") return why.startsWith(`${params.strategy}:`);
+  const target = `${params.name ?? params.namespec}`;
+  const words = pieces(why);
+  return (
+    words.includes(command) &&
+    words.some((word) => word === target || word.replace(/:.*/, ":*") === target)
+  );
+}
+
+function CommandCard({ sent }: { sent: SentCommand }) {
+  const [tone, word, detail] = sent.result.value;
+  const plan =
+    (tone === "busy" || word === "accepted") &&
+    clusterSummary.value.plans.find((each) => isPlanOf(sent.action, each));
+  const close = (event: Event) => {
+    (event.target as Element).closest<HTMLElement>("aside, main")?.focus();
+    sentCommands.value = sentCommands.value.filter((each) => each !== sent);
+  };
+  return (
+    <li class="order">
+      <div class="scroll" tabIndex={0}>
+        <p role="status">
+          <b>{sent.action.title}</b> <State name={word} tone={tone} />
+        </p>
+        <p>{plan ? progressText(plan) : detail}</p>
+      </div>
+      <button
+        type="button"
+        class="small"
+        aria-label={`Close: ${sent.action.title}`}
+        onClick={close}
+      >
+        Close
+      </button>
+    </li>
+  );
+}
+
+/** Lists the commands that were sent from the places that `at` accepts. */
+export function SentCommands({ at }: { at: (place: string) => boolean }) {
+  return (
+    <ul class="orders">
+      {sentCommands.value
+        .filter(({ place }) => at(place))
+        .map((sent) => (
+          <CommandCard key={sent.key} sent={sent} />
+        ))}
+    </ul>
+  );
+}
