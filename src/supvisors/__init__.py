@@ -1,6 +1,6 @@
-"""Supvisors joins many Supervisor instances into one observable system.
+"""Supvisors joins many Supervisor instances into one cluster.
 
-This module holds the version and nothing else: supervisord imports it to load the plugin.
+This module defines only the version, because supervisord imports it when it loads the plugin.
 """
 
 __version__ = "0.1.0"

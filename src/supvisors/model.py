@@ -1,6 +1,7 @@
-"""The values and enumerations of addresses, applications, processes and rules.
+"""The basic types that describe hosts, applications, processes and rules.
 
-Invariants: codes are never renumbered, additions only (semantics, section 1).
+State codes are part of the protocol: new ones may be added, but existing ones never change.
+"Semantics" refers to docs/internals/semantics.md; see its section 1 for the codes.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from typing import Final
 
 
 class SupvisorsState(IntEnum):
-    """State of the whole system, as the `supvisors` status publishes it."""
+    """State of the whole cluster, as published in the `supvisors` status."""
 
     INITIALIZATION = 0
     DEPLOYMENT = 1
@@ -55,7 +56,7 @@ class ProcessState(IntEnum):
     UNKNOWN = 1000
 
 
-#: States in which a process occupies its address (semantics, section 5).
+#: States in which a process counts as present on its host (semantics, section 5).
 PRESENT_STATES: Final = frozenset(
     {
         ProcessState.STARTING,
@@ -69,25 +70,25 @@ PRESENT_STATES: Final = frozenset(
 PID_STATES: Final = frozenset({ProcessState.RUNNING, ProcessState.STOPPING})
 
 
-#: Longest cause, reason or error of a process, in characters; what Supervisor says beyond is cut.
+#: Maximum length of a process's cause, reason or error, in characters. Longer texts are truncated.
 TEXT_LENGTH_MAX: Final = 1_000
 
-#: A longer number at the end of a name is no index: no program has so many processes.
+#: Maximum number of digits of a process index. A longer numeric suffix is not treated as an index.
 INDEX_DIGITS_MAX: Final = 9
 
 
 def namespec(group: str, name: str) -> str:
-    """Name of a process over all applications: `group:name`."""
+    """Return the cluster-wide name of a process, `group:name`."""
     return f"{group}:{name}"
 
 
 def own_index(name: str) -> int | None:
-    """Index of a process among its like, None without one: the number at which its name ends."""
+    """Return the number at the end of a process name (3 for `web_03`), or None if there is none."""
     digits = name[len(name.rstrip("0123456789")) :]
     return int(digits) if 0 < len(digits) <= INDEX_DIGITS_MAX else None
 
 
-# --- What Supervisor says of a process on one address -------------------------------------
+# --- Process reports from Supervisor -------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,11 +96,11 @@ class ExitFacts:
     """How the last run of a process ended.
 
     Attributes:
-        code: exit code; None when a signal ended it or it was never spawned.
-        signal: signal that ended it; None when it exited by itself.
-        run_time_ms: time from its spawn to its end, in ms.
-        spawn_error: Supervisor's words when it could not be spawned or ended too early; ours when
-            nobody can know how it ended; or ''.
+        code: the exit code; None if the process was killed by a signal or was never spawned.
+        signal: the signal that killed it; None if it exited by itself.
+        run_time_ms: the time from its spawn to its exit.
+        spawn_error: Supervisor's message if it could not be spawned or exited too quickly, a
+            message from Supvisors if its exit status is unknown, and otherwise ''.
     """
 
     code: int | None = None
@@ -110,12 +111,12 @@ class ExitFacts:
 
 @dataclass(frozen=True, slots=True)
 class ProcessFacts:
-    """What clients of dialect 2 are told of a process beside its body (wire/README.md, "Meta").
+    """The process details that dialect 2 sends in addition to the body (wire/README.md, "Meta").
 
     Attributes:
-        exit_code, signal, run_time_ms, spawn_error: of its last run, as in `ExitFacts`.
-        restarts: how often it was started again by itself.
-        reason: why it was started or stopped last, in words, or ''.
+        exit_code, signal, run_time_ms, spawn_error: describe its last run, as in `ExitFacts`.
+        restarts: the number of automatic restarts.
+        reason: a human-readable reason for its last start or stop, or ''.
     """
 
     exit_code: int | None = None
@@ -126,27 +127,34 @@ class ProcessFacts:
     reason: str = ""
 
     @classmethod
-    def of(cls, ended: ExitFacts | None, restarts: int, reason: str) -> ProcessFacts:
-        """Return the facts of a process whose last run ended so, None when none did."""
-        if ended is None:
+    def of(cls, last_exit: ExitFacts | None, restarts: int, reason: str) -> ProcessFacts:
+        """Build the facts of a process. `last_exit` is None if the process has never exited."""
+        if last_exit is None:
             return cls(restarts=restarts, reason=reason)
-        return cls(ended.code, ended.signal, ended.run_time_ms, ended.spawn_error, restarts, reason)
+        return cls(
+            last_exit.code,
+            last_exit.signal,
+            last_exit.run_time_ms,
+            last_exit.spawn_error,
+            restarts,
+            reason,
+        )
 
     @property
     def exit(self) -> ExitFacts | None:
-        """How its last run ended, None when none did."""
-        ended = ExitFacts(self.exit_code, self.signal, self.run_time_ms, self.spawn_error)
-        return ended if ended != ExitFacts() else None
+        """How the last run ended, or None if the process has never exited."""
+        last_exit = ExitFacts(self.exit_code, self.signal, self.run_time_ms, self.spawn_error)
+        return last_exit if last_exit != ExitFacts() else None
 
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """The times that the Supervisor configuration allows a program.
+    """The timing options of a program in the Supervisor configuration.
 
     Attributes:
-        startsecs: how long it must run to count as started, in s.
-        startretries: how often Supervisor tries again after a start that failed.
-        stopwaitsecs: after how long a stop becomes a SIGKILL, in s.
+        startsecs: how many seconds it must run to count as started.
+        startretries: how often Supervisor retries a failed start.
+        stopwaitsecs: how many seconds Supervisor waits during a stop before it sends SIGKILL.
     """
 
     startsecs: int = 1
@@ -154,7 +162,7 @@ class Timing:
     stopwaitsecs: int = 10
 
 
-#: `cause` of what Supervisor does by itself, and of what its own commands do.
+#: Values of `ProcessInfo.cause` for Supervisor's automatic actions and for its own commands.
 BY_AUTOSTART: Final = "supervisord: autostart"
 BY_AUTORESTART: Final = "supervisord: autorestart"
 BY_SHUTDOWN: Final = "supervisord: shutdown"
@@ -164,26 +172,25 @@ BY_SELF_FENCE: Final = "self_fence: the host has no lease from the master"
 BY_COMMAND: Final = "operator: a command of Supervisor"
 BY_LOCAL_COMMAND: Final = "operator: a command of Supervisor, for its host alone"
 
-USUAL_TIMING: Final = Timing()
+DEFAULT_TIMING: Final = Timing()
 
 
 @dataclass(frozen=True, slots=True)
 class ProcessInfo:
-    """The report of one supervisord on one of its processes at one instant.
+    """A supervisord's report on the current state of one of its processes.
 
     Attributes:
-        group: name of the application.
-        name: name of the process within it.
-        state: Supervisor's state.
-        expected: False only when it is EXITED with an unexpected exit code.
-        pid: UNIX process id, 0 when there is none.
-        event_ns: wall time of its last event in POSIX ns, 0 when there was none.
-        exit: how its last run ended, None when it never ended since supervisord started.
-        cause: why it was started or stopped last: one of the `BY_…` above, or what the agent
-            gave with its order; '' before anything happened to it.
-        restarts: how often Supervisor started it again by itself since anybody else started it.
-        again: it is EXITED, and Supervisor is about to start it again by itself.
-        timing: what its configuration says.
+        group: the name of the application.
+        name: the name of the process within the application.
+        expected: False only if it is EXITED with an unexpected exit code.
+        pid: the process ID, or 0 if there is none.
+        event_ns: the POSIX time of its last event, or 0 if there has been none.
+        exit: how its last run ended; None if it has not exited since supervisord started.
+        cause: why it was last started or stopped: a `BY_…` constant or the cause in the agent's
+            command; '' if it has never been started or stopped.
+        restarts: the number of automatic restarts since it was last started in another way.
+        again: it is EXITED, and Supervisor is about to restart it automatically.
+        timing: its configured timing options.
     """
 
     group: str
@@ -196,7 +203,7 @@ class ProcessInfo:
     cause: str = ""
     restarts: int = 0
     again: bool = False
-    timing: Timing = USUAL_TIMING
+    timing: Timing = DEFAULT_TIMING
 
     @property
     def namespec(self) -> str:
@@ -205,12 +212,12 @@ class ProcessInfo:
 
 @dataclass(frozen=True, slots=True)
 class Transition:
-    """One change of a process on one address, and why.
+    """One state change of a process on one host.
 
     Attributes:
-        at_ns: its date on the clock of the address, in POSIX ns.
-        before: None for what was not known before.
-        why: in words.
+        at_ns: the POSIX time of the change, on that host's clock.
+        before: the previous state, or None if it is unknown.
+        why: a human-readable cause.
     """
 
     at_ns: int
@@ -249,7 +256,7 @@ class RunningFailureStrategy(StrEnum):
 
 
 class ConciliationStrategy(StrEnum):
-    """The reaction to a process that runs too often (semantics, section 8)."""
+    """The reaction to a process that runs on too many hosts (semantics, section 8)."""
 
     SENICIDE = "SENICIDE"
     INFANTICIDE = "INFANTICIDE"
@@ -264,20 +271,20 @@ DIRECTORS_MAX: Final = 7
 
 
 class Topology(StrEnum):
-    """The links between the agents of a site, as the option `cluster` chooses them."""
+    """How the agents of a cluster are connected, as set by the option `cluster`."""
 
-    #: every agent with every other one
+    #: Every agent connects to every other agent.
     MESH = "mesh"
-    #: directors with all, members with the directors alone
+    #: Directors connect to all agents, and members only to the directors.
     STAR = "star"
-    #: the same roles, and every agent has one connection to a server
-    HUB = "hub"
+    #: NATS mode: the roles are those of a star, but each agent connects only to a NATS server.
+    NATS = "hub"
 
 
 class ExtraArgs(StrEnum):
     """The hosts that may add arguments to the command line of a program."""
 
-    #: Whoever may have it started.
+    #: Any caller that may start the program.
     ALL = "all"
     #: Operators on the host where it runs.
     LOCAL = "local"
@@ -285,7 +292,7 @@ class ExtraArgs(StrEnum):
 
 
 class AddressMarker(StrEnum):
-    """A marker that stands in a rule in the place of a list of addresses."""
+    """A special value that a rule can have instead of a list of addresses."""
 
     #: Every address of the address list.
     ALL = "*"
@@ -295,15 +302,14 @@ class AddressMarker(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ApplicationRule:
-    """The rule of an application; the defaults hold without one.
+    """The rule of an application. The defaults apply to an application without a rule.
 
     Attributes:
-        start_sequence: rank of its automatic start, 0 or less when it is not started
-            automatically.
-        stop_sequence: rank of its stop, None when that is the start rank.
-        starting_strategy: how addresses are chosen, None when the option of that name says it.
-        starting_failure_strategy, running_failure_strategy, self_fence: for those of its processes
-            whose own rule does not set them.
+        start_sequence: its position in the automatic start order; 0 or less for no automatic start.
+        stop_sequence: its position in the stop order; None to use `start_sequence`.
+        starting_strategy: how hosts are chosen; None to use the option of the same name.
+        starting_failure_strategy, running_failure_strategy, self_fence: the defaults for its
+            processes.
     """
 
     start_sequence: int = 0
@@ -315,24 +321,25 @@ class ApplicationRule:
 
     @property
     def stop_rank(self) -> int:
+        """The effective stop sequence, which defaults to the start sequence."""
         return self.start_sequence if self.stop_sequence is None else self.stop_sequence
 
 
 @dataclass(frozen=True, slots=True)
 class ProcessRule:
-    """The rule of a process; the defaults hold without one.
+    """The rule of a process. The defaults apply to a process without a rule.
 
     Attributes:
-        required: a failure of this process is a major one of its application.
-        start_sequence: rank of its automatic start, 0 or less when it is not started
-            automatically.
-        expected_loading: load that it puts on its address, in percent.
+        required: a failure of this process is a major failure of its application.
+        start_sequence: its position in the automatic start order; 0 or less for no automatic start.
+        expected_loading: the load that it puts on its host, in percent.
         single: more than one running copy is a conflict (`instances = one`).
-        addresses: where it may run, in this order, or a marker for it.
-        stop_sequence: rank of its stop, None when that is the start rank.
-        wait_exit: its start is done when it has exited as expected.
-        starting_failure_strategy, running_failure_strategy: its own, else its application's.
-        extra_args: the hosts that may add arguments, None when that follows from the options.
+        addresses: the hosts on which it may run, in order of preference, or a marker.
+        stop_sequence: its position in the stop order; None to use `start_sequence`.
+        wait_exit: its start is complete only when it has exited with an expected code.
+        starting_failure_strategy, running_failure_strategy: inherited from the application if
+            unset.
+        extra_args: the hosts that may add arguments; None to use `Settings.extra_args`.
         self_fence: for how many seconds it may run without contact to the master; 0 for no limit.
     """
 
@@ -350,6 +357,7 @@ class ProcessRule:
 
     @property
     def stop_rank(self) -> int:
+        """The effective stop sequence, which defaults to the start sequence."""
         return self.start_sequence if self.stop_sequence is None else self.stop_sequence
 
 
@@ -358,19 +366,19 @@ class ProcessRule:
 
 @dataclass(frozen=True, slots=True)
 class SupvisorsStatus:
-    """Body of `supvisors`: the state of the whole system."""
+    """Body of a `supvisors` message: the state of the whole cluster."""
 
     state: SupvisorsState
 
 
 @dataclass(frozen=True, slots=True)
 class AddressStatus:
-    """Body of `address`.
+    """Body of an `address` message: the status of one host.
 
     Attributes:
-        remote_time_ms: date of its last TICK, on its own clock, in POSIX ms.
-        local_time_ms: date at which that TICK arrived here, in POSIX ms.
-        loading: sum of the expected loadings of what runs there, in [0;100].
+        remote_time_ms: the POSIX time of the host's last TICK, on its own clock.
+        local_time_ms: the POSIX time at which that TICK was received, on the local clock.
+        loading: the sum of the expected loadings of its processes, from 0 to 100.
     """
 
     address_name: str
@@ -382,7 +390,7 @@ class AddressStatus:
 
 @dataclass(frozen=True, slots=True)
 class ApplicationStatus:
-    """Body of `application`."""
+    """Body of an `application` message: the status of one application."""
 
     application_name: str
     state: ApplicationState
@@ -392,12 +400,12 @@ class ApplicationStatus:
 
 @dataclass(frozen=True, slots=True)
 class ProcessStatus:
-    """Body of `process`: one process as seen over all addresses.
+    """Body of a `process` message: the status of one process, combined over all hosts.
 
     Attributes:
         expected_exit: False only when EXITED with an unexpected exit code.
-        last_event_time_s: date of its last event, in POSIX seconds.
-        addresses: where it is STARTING, RUNNING, BACKOFF or STOPPING, in list order.
+        last_event_time_s: the POSIX time of its last event.
+        addresses: where it is STARTING, RUNNING, BACKOFF or STOPPING, in address list order.
     """
 
     application_name: str
@@ -410,11 +418,11 @@ class ProcessStatus:
 
 @dataclass(frozen=True, slots=True)
 class ProcessEvent:
-    """Body of `event`: one process changed state on one address.
+    """Body of an `event` message: one process changed state on one host.
 
     Attributes:
-        now_s: date of the event in the reference time of the address, in POSIX seconds.
-        pid: UNIX process id, 0 outside RUNNING and STOPPING.
+        now_s: the POSIX time of the event, on that host's clock.
+        pid: the process ID; 0 in states other than RUNNING and STOPPING.
     """
 
     group: str

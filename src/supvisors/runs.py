@@ -15,7 +15,7 @@ from typing import Final
 
 
 class Origin(StrEnum):
-    """Who began a run."""
+    """The initiator of a run."""
 
     MASTER = "master"
     #: `supervisorctl start`, Supervisor's web page or `supvisors start --here`.
@@ -24,10 +24,10 @@ class Origin(StrEnum):
 
 
 class Phase(StrEnum):
-    """How far a run has come, or why it ends.
+    """The progress of a run, or the reason why it ends.
 
-    A run keeps the reason from the moment at which it begins to end; `Run.is_alive` tells whether
-    the end is complete. Hosts never report the last three phases, which the master concludes.
+    The reason is set as soon as the run begins to end; `Run.is_alive` shows whether it has ended
+    completely. Hosts never report the last three phases, which the master infers.
     """
 
     STARTING = "starting"
@@ -61,7 +61,7 @@ class Phase(StrEnum):
 
 #: The phases of a run that has not begun to end.
 ACTIVE_PHASES: Final = frozenset({Phase.PENDING, Phase.STARTING, Phase.RUNNING})
-#: The phases that only the master concludes.
+#: The phases that only the master infers.
 CONCLUDED_PHASES: Final = frozenset({Phase.PENDING, Phase.CANCELLED, Phase.LOST})
 #: How many programs one host may report.
 REPORTS_MAX: Final = 100_000
@@ -103,7 +103,7 @@ class Run:
 
 @dataclass(frozen=True, slots=True)
 class ProgramReport:
-    """What a host reports about one program, even after the program's group was removed.
+    """A host's report on one program, sent even after its group was removed.
 
     Attributes:
         highest_run_id: the highest ID that this incarnation has received or used for the program.
@@ -142,12 +142,12 @@ class RunCommand:
 
 @dataclass(frozen=True, slots=True)
 class Instruction:
-    """What the plugin must know about the desired state of one program.
+    """The part of one program's desired state that the plugin needs.
 
     Attributes:
         namespec: of the program. `GROUP:*` applies to the programs of a group that have no
             instruction of their own.
-        stopped_at: the timestamp of a stop that is in force, otherwise 0. It prevents `autostart`.
+        stopped_at: the timestamp of a current stop, otherwise 0. It prevents `autostart`.
         is_disabled: nothing may start or restart the program.
         assigned_to: another host to which this single-instance program is assigned, otherwise ''.
             `supervisorctl start all` and `restart all` skip such a program.
@@ -157,7 +157,7 @@ class Instruction:
             another host. It prevents `autostart`.
         arguments: the extra arguments that `autostart` adds.
         reports_crashes: while the agent is connected, an unexpected exit ends the run whatever
-            `autorestart` says, because a failure strategy for the application must act on it.
+            `autorestart` is, because a failure strategy for the application must act on it.
         is_managed: the rules manage the program. Only then is its last run saved for the next
             incarnation, and only then does a local stop prevent a later `autostart`.
         self_fence_s: the rule's `self_fence`. Above 0, only the master may start the program.

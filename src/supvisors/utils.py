@@ -1,4 +1,4 @@
-"""The names that the event interface promises to its clients."""
+"""The message headers of the event interface. These names are part of the public client API."""
 
 from typing import Final
 

@@ -1,1 +1,1 @@
-"""The commands as callers see them: names, parameters, results, roles and routes."""
+"""Definitions of the public commands: names, parameters, results, roles and routes."""

@@ -1,6 +1,6 @@
-"""The lines on the desk, which is the unix socket between an agent and its door.
+"""The messages on the control socket, the Unix socket between an agent and its HTTP server.
 
-Invariants: one JSON object a line; either side may call, and each call has one answer.
+Each message is one line of JSON. Either side may send requests, and each request gets one response.
 """
 
 from __future__ import annotations
@@ -10,24 +10,24 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.api.roles import Role
-from supvisors.wire.dialect1 import utf8_able
+from supvisors.wire.dialect1 import escape_surrogates
 
-#: The fault of a call that nobody could take, so that nothing was done.
+#: The fault code of a request that could not be delivered, and therefore had no effect.
 UNAVAILABLE: Final = "UNAVAILABLE"
 #: The fault of a command that was applied but could not be saved. It is Supervisor's code for
 #: "no error", because an XML-RPC result of `true` has no place for a warning.
 NOT_SAVED: Final = "SUCCESS"
-#: The one call that is no command; its result is `AgentMetrics`.
+#: The only method that is not a public command. It returns `AgentMetrics`.
 GET_METRICS: Final = "get_metrics"
 
 
 class ControlRequest(msgspec.Struct, frozen=True, tag="call"):
-    """A command with its parameters.
+    """A request to run a command.
 
     Attributes:
-        by: the caller, as causes name it.
-        until_s: on `time.monotonic`; an agent that reads the call later refuses it.
-        role: of the caller; the agent removes from the result what this role may not see.
+        by: the caller's name, as it appears in the history and in the causes of events.
+        until_s: a deadline on `time.monotonic`. The agent rejects a request that it reads later.
+        role: the caller's role. The agent removes from the result what this role may not see.
     """
 
     id: int
@@ -39,12 +39,12 @@ class ControlRequest(msgspec.Struct, frozen=True, tag="call"):
 
 
 class ControlResponse(msgspec.Struct, frozen=True, tag="answer"):
-    """The outcome of a call.
+    """The response to the `ControlRequest` with the same `id`.
 
     Attributes:
-        result: JSON, which the door passes on unread.
-        fault, text: the name of a refusal and its sentence; '' for none.
-        request: the identity of an order, as causes name it.
+        result: JSON, which the HTTP server forwards without parsing it.
+        fault, text: the error code and the error message; '' on success.
+        request: the ID of the command, as it appears in the causes of events.
     """
 
     id: int
@@ -55,13 +55,14 @@ class ControlResponse(msgspec.Struct, frozen=True, tag="answer"):
 
 
 class ClusterSummary(msgspec.Struct, frozen=True):
-    """The state of the site that the bodies of the event interface do not have.
+    """The cluster state that the event interface does not publish.
 
     Attributes:
-        address: the host whose agent sees it so.
-        agent: the door hears that agent; else all is as it was heard last.
-        stream: the identity of that agent's publisher; another one tells of a restart.
-        rules: digest of the rules in force there, '' without any.
+        address: the host whose agent reported this state.
+        agent: the HTTP server is connected to that agent. If false, these are the last known
+            values.
+        stream: the stream ID of that agent's publisher, which changes when the agent restarts.
+        rules: the digest of the active rules on that host, or '' if there are none.
     """
 
     address: str = ""
@@ -79,14 +80,14 @@ class ClusterSummary(msgspec.Struct, frozen=True):
 
 
 class SummaryUpdate(msgspec.Struct, frozen=True, tag="board"):
-    """The first line of an agent, and a further one for each change of the board."""
+    """The agent's first message on a connection, sent again whenever the summary changes."""
 
     board: ClusterSummary
     event_port: int
 
 
 class HttpWarnings(msgspec.Struct, frozen=True, tag="warnings"):
-    """The troubles of the door, for `supvisors status` on every host."""
+    """The HTTP server's warnings, which `supvisors status` shows on every host."""
 
     warnings: tuple[str, ...]
 
@@ -111,11 +112,13 @@ class NatsMetrics(msgspec.Struct, frozen=True):
 
 
 class AgentMetrics(msgspec.Struct, frozen=True):
-    """The numbers for `/metrics` that the event port does not tell.
+    """The values for `/metrics` that the event port does not publish.
 
     Attributes:
-        processes: of this host: application, name, whether it runs, restarts, last exit code.
-        journal: its size in bytes, its last record, and its lost events; None without one.
+        processes: for each process of this host, its application, its name, whether it is running,
+            its restart count and its last exit code.
+        journal: the size in bytes, the last sequence number and the number of lost events; None
+            without a journal.
         nats: None except in NATS mode.
     """
 
@@ -129,15 +132,15 @@ decode_line = msgspec.json.Decoder(ControlMessage).decode
 
 
 def as_json(value: object) -> bytes:
-    """Return a value as JSON; half a character is written as its escape."""
+    """Encode a value as JSON, replacing lone surrogates with their escape sequences."""
     try:
         return msgspec.json.encode(value)
     except UnicodeEncodeError:
         return msgspec.json.encode(
-            utf8_able(msgspec.to_builtins(value, builtin_types=[msgspec.Raw]))
+            escape_surrogates(msgspec.to_builtins(value, builtin_types=[msgspec.Raw]))
         )
 
 
 def encode_line(line: ControlMessage) -> bytes:
-    """Return a line with its end."""
+    """Encode a message, including its terminating newline."""
     return as_json(line) + b"\n"

@@ -1,6 +1,6 @@
-"""The shapes of the results of commands, for OpenAPI and for type checkers.
+"""The result types of the commands, for OpenAPI and for type checkers.
 
-Invariants: real answers have exactly these keys.
+Actual responses must have exactly these keys.
 """
 
 from __future__ import annotations
@@ -496,11 +496,11 @@ class HookBody(TypedDict):
     problem: str
 
 
-class _Order(TypedDict):
+class _AcceptedRequest(TypedDict):
     request: str
 
 
-class OutcomeBody(_Order, total=False):
+class OutcomeBody(_AcceptedRequest, total=False):
     """The response to a POST. `request` identifies the request in the history and in logs.
 
     `done` is missing if the work has only been started, and false if a start or a stop failed.

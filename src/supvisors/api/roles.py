@@ -6,7 +6,7 @@ import re
 from enum import StrEnum
 from typing import Final
 
-#: The name of a token or of a person. It is a file name, and it stands in causes.
+#: A valid token name or user name. It is used as a file name and in the causes of events.
 CALLER_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@-]{0,63}")
 
 
@@ -19,7 +19,7 @@ class Role(StrEnum):
     ADMIN = "admin"
 
     def includes(self, other: Role) -> bool:
-        """Tell whether this role may do all that the other one may."""
+        """Return whether this role has all the permissions of `other`."""
         order = list(Role)
         return order.index(self) >= order.index(other)
 

@@ -1,6 +1,6 @@
-"""The one table of commands. Routes, roles, OpenAPI and the Python client are read off it.
+"""The table of commands, from which routes, access checks, OpenAPI and the Python client derive.
 
-Invariants: parameters stand in the order of XML-RPC; a command that changes something is a POST.
+Parameters are listed in their XML-RPC order. A command that changes state must be a POST.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from typing import Any, Final
 from supvisors.api import results
 from supvisors.api.roles import Role
 
-#: Version of the commands: the first number changes when a command changes or goes.
+#: The API version. The major number increases when a command is changed or removed.
 API_VERSION: Final = "1.6"
 PREFIX: Final = "/api/v1"
-#: Most that one call reads of a log, in bytes.
+#: Maximum number of bytes that one call reads from a log.
 OUTPUT_BYTES_MAX: Final = 64 * 1024
 
 
@@ -35,13 +35,14 @@ class Parameter:
 
 @dataclass(frozen=True, slots=True)
 class CommandSpec:
-    """One row of the table.
+    """The definition of one command.
 
     Attributes:
-        role: the smallest role that may call it over HTTP.
-        route: method and path below `PREFIX`; '' for a command of supervisord's unix socket alone.
-        result: its type; None for a command that only says that it is done.
-        only_begins: it answers before its work is done, and has no `wait`.
+        role: the lowest role that may call it over HTTP.
+        route: the HTTP method and the path below `PREFIX`; '' if the command is available only on
+            supervisord's Unix socket.
+        result: the result type, or None if the command only reports completion.
+        is_asynchronous: the command returns before its work is done, and has no `wait` parameter.
         takes_file: a parameter is the content of a file, so the request may be large.
     """
 
@@ -51,7 +52,7 @@ class CommandSpec:
     summary: str
     parameters: tuple[Parameter, ...] = ()
     result: Any = None
-    only_begins: bool = False
+    is_asynchronous: bool = False
     takes_file: bool = False
 
     @property
@@ -63,8 +64,8 @@ class CommandSpec:
         return PREFIX + self.route.partition(" ")[2]
 
     @property
-    def acts(self) -> bool:
-        """Whether it changes something."""
+    def is_mutating(self) -> bool:
+        """Whether the command changes state, as opposed to being a query."""
         return self.method != "GET"
 
     def is_in_path(self, parameter: Parameter) -> bool:
@@ -142,7 +143,7 @@ _WATCH, _VIEW, _OPERATE, _ADMIN = Role
 
 # fmt: off
 _ROWS: Final = (
-    # --- the site
+    # --- the cluster
     CommandSpec("get_api_version", _WATCH, "GET /version",
                 "Return the version of the API.", (), str),
     CommandSpec("get_status", _WATCH, "GET /status",
@@ -168,7 +169,7 @@ _ROWS: Final = (
                 "Return the history of host states, elections, starts, stops and commands.",
                 (_SECONDS,), list[results.HistoryEntryBody]),
     CommandSpec("conciliate", _OPERATE, "POST /conciliate",
-                "Resolve all conflicts.", (_STRATEGY,), only_begins=True),
+                "Resolve all conflicts.", (_STRATEGY,), is_asynchronous=True),
     CommandSpec("invite", _ADMIN, "POST /site/invite",
                 "Create an invitation with which one new host can join the cluster.",
                 (_MINUTES, _INVITED), str),
@@ -185,10 +186,10 @@ _ROWS: Final = (
                 results.RestoreBody, takes_file=True),
     CommandSpec("restart", _ADMIN, "POST /site/restart",
                 "Stop all applications in stop order, then restart every supervisord.",
-                only_begins=True),
+                is_asynchronous=True),
     CommandSpec("shutdown", _ADMIN, "POST /site/shutdown",
                 "Stop all applications in stop order, then shut down every supervisord.",
-                only_begins=True),
+                is_asynchronous=True),
     # --- addresses
     CommandSpec("get_all_addresses_info", _WATCH, "GET /addresses",
                 "Return the status of all hosts.", (), list[results.AddressBody]),
@@ -234,7 +235,7 @@ _ROWS: Final = (
     CommandSpec("preview_removal", _WATCH, "GET /plans/remove",
                 "Preview the removal of hosts, by default of all that are not RUNNING.",
                 (replace(_ADDRESSES, default=""),), list[results.RemovalBody]),
-    # --- the upkeep of a host
+    # --- host maintenance
     CommandSpec("get_versions", _WATCH, "GET /addresses/{name}/versions",
                 "Return the installed and running versions on a host, and what needs a restart.",
                 (_ADDRESS,), results.VersionsBody),
@@ -242,11 +243,11 @@ _ROWS: Final = (
                 "Run `supvisors check` on a host.", (_ADDRESS,), results.CheckBody),
     CommandSpec("reread_configuration", _ADMIN, "POST /addresses/{name}/reread",
                 "Reread a supervisord's configuration, and return the changes without applying "
-"them.",
+                "them.",
                 (_ADDRESS,), results.RereadBody),
     CommandSpec("update_groups", _ADMIN, "POST /addresses/{name}/update",
                 "Start applying the changes that `reread_configuration` returned.",
-                (_ADDRESS, _DIGEST), results.UpdateBody, only_begins=True),
+                (_ADDRESS, _DIGEST), results.UpdateBody, is_asynchronous=True),
     CommandSpec("get_update", _ADMIN, "GET /addresses/{name}/update",
                 "Return the progress of the last update on a host.",
                 (_ADDRESS,), results.UpdateBody),
@@ -341,7 +342,7 @@ _ROWS: Final = (
                 (_ADDRESS,), results.DryRunBody),
     CommandSpec("get_dump", _WATCH, "GET /debug/dump",
                 "Return the input from which starts and stops are decided, as TOML.", (), str),
-    # --- the door
+    # --- the HTTP server
     CommandSpec("get_hooks", _VIEW, "GET /hooks",
                 "Return the notification hooks of this host with their delivery counts.",
                 (), list[results.HookBody]),

@@ -1,7 +1,7 @@
-"""The options of `[supvisors]`: text in, frozen settings or all mistakes at once out.
+"""Parses the options of `[supvisors]` into immutable settings.
 
-Invariants: an option that is not in the table is refused, never ignored. Every mistake names
-file, option, value and cure (semantics, section 10).
+All errors are reported together, each with its file, option, value and a hint. Unknown options are
+errors (docs/internals/semantics.md, section 10).
 """
 
 from supvisors.config.addresslist import AddressEntry, HostFacts, leaves_loopback

@@ -1,7 +1,7 @@
-"""The grammar of `address_list`, and which of its entries is this host.
+"""Parses `address_list` and finds the entry of the local host.
 
-Invariants: names are never resolved. A host is compared as it is written, so that no DNS
-server can delay or change what a configuration means (semantics, section 10).
+Host names are compared as written and never resolved, so that DNS cannot delay the parsing or
+change the meaning of a configuration (docs/internals/semantics.md, section 10).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 #: `name`, `name:port`, `<name>host`, `<name>host:port`; an IPv6 host in brackets.
 _ENTRY = re.compile(r"(?:<(?P<name>[^<>]*)>)?(?P<host>\[[^\[\]]*\]|[^:\[\]<>]*)(?::(?P<port>.*))?")
-_WORD = re.compile(r"\w[\w.-]*")
+_NAME = re.compile(r"\w[\w.-]*")
 _DIGITS_AND_DOTS = re.compile(r"[0-9.]+")
 
 
@@ -22,9 +22,9 @@ class AddressEntry:
     """One entry of `address_list`.
 
     Attributes:
-        name: what events call it: its `<name>`, else its host.
-        host: host name in lower case, or IP address without brackets in its shortest form.
-        port: its internal port, None when `internal_port` holds.
+        name: the name used in events: the `<name>` part if there is one, otherwise the host.
+        host: a host name in lower case, or an IP address in its shortest form without brackets.
+        port: the host's internal port, or None to use `internal_port`.
     """
 
     name: str
@@ -39,20 +39,20 @@ class AddressEntry:
 
 @dataclass(frozen=True, slots=True)
 class HostFacts:
-    """What this host is called and reached by.
+    """The names and IP addresses of the local host.
 
     Attributes:
-        names: host names in lower case, the first one being its own.
-        addresses: IP addresses of its interfaces, in their shortest form.
+        names: host names in lower case, the primary one first.
+        addresses: the IP addresses of its interfaces, in their shortest form.
     """
 
     names: tuple[str, ...]
     addresses: tuple[str, ...]
 
     def has(self, host: str) -> bool:
-        """Tell whether `host`, as `AddressEntry` holds it, is this host.
+        """Return whether `host`, in the form of `AddressEntry.host`, is the local host.
 
-        The whole of 127.0.0.0/8 is, on every Linux.
+        On Linux this includes all of 127.0.0.0/8.
         """
         return host in self.names or host in self.addresses or is_loopback(host)
 
@@ -61,12 +61,12 @@ class HostFacts:
 
 
 def is_name(text: str) -> bool:
-    """Tell whether an address may be called so."""
-    return _WORD.fullmatch(text) is not None
+    """Return whether `text` is a valid name for an entry."""
+    return _NAME.fullmatch(text) is not None
 
 
 def is_loopback(host: str) -> bool:
-    """Tell whether `host` is an IP address of the loopback network."""
+    """Return whether `host` is a loopback IP address."""
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
@@ -74,18 +74,18 @@ def is_loopback(host: str) -> bool:
 
 
 def leaves_loopback(entry: AddressEntry) -> bool:
-    """Tell whether an entry can only be reached by a network; there agents need keys."""
+    """Return whether an entry is reached over a network, in which case agents need keys."""
     return not (entry.host == "localhost" or is_loopback(entry.host))
 
 
 def parse_address_list(
     value: str, read_port: Callable[[str], int]
 ) -> tuple[tuple[AddressEntry, ...], list[str]]:
-    """Return the entries of `value` and what is wrong with it.
+    """Return the valid entries of `value`, and a message for each error.
 
     Args:
-        value: entries, separated by commas.
-        read_port: text -> port; its ValueError says what is wrong with the text.
+        value: comma-separated entries.
+        read_port: parses a port, or raises `ValueError` with the reason.
     """
     entries: list[AddressEntry] = []
     problems: list[str] = []
@@ -100,10 +100,10 @@ def parse_address_list(
 def find_local(
     entries: Sequence[AddressEntry], identifier: str, internal_port: int, host: HostFacts
 ) -> tuple[AddressEntry, ...]:
-    """Return the entries that are this host: exactly one, if the list is right.
+    """Return the entries that match the local host. A valid list has exactly one.
 
-    The one that supervisord's `identifier` names; else those with the internal port and an
-    address or a name of this host (semantics, section 10).
+    An entry whose name is supervisord's `identifier` takes precedence. Otherwise an entry matches
+    if it has `internal_port` and one of this host's names or IP addresses.
     """
     named = tuple(entry for entry in entries if entry.name == identifier)
     if named:
@@ -127,7 +127,7 @@ def _entry(text: str, read_port: Callable[[str], int]) -> AddressEntry:
     name = match["name"]
     if name is None:
         name = host if ":" in host else match["host"]
-    elif not _WORD.fullmatch(name):
+    elif not _NAME.fullmatch(name):
         raise ValueError(
             f"has the invalid name {name!r} (only letters, digits, '.', '_' and '-' are allowed)"
         )
@@ -150,7 +150,7 @@ def _host(text: str) -> str:
             return str(ipaddress.IPv4Address(text))
         except ValueError:
             raise ValueError(f"has an invalid IPv4 address: {text}") from None
-    if not _WORD.fullmatch(text):
+    if not _NAME.fullmatch(text):
         raise ValueError(f"has an invalid host name or IP address: {text!r}")
     return text.lower()
 
@@ -158,12 +158,12 @@ def _host(text: str) -> str:
 def _duplicates(entries: Sequence[AddressEntry]) -> list[str]:
     problems = []
     names: set[str] = set()
-    places: set[tuple[str, int | None]] = set()
+    endpoints: set[tuple[str, int | None]] = set()
     for entry in entries:
         if entry.name in names:
             problems.append(f"two entries are named {entry.name}")
-        elif (entry.host, entry.port) in places:
+        elif (entry.host, entry.port) in endpoints:
             problems.append(f"two entries have the same host and port: {entry}")
         names.add(entry.name)
-        places.add((entry.host, entry.port))
+        endpoints.add((entry.host, entry.port))
     return problems

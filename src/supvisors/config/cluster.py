@@ -1,4 +1,4 @@
-"""The option `cluster`, and what it asks of `directors` and of the credentials."""
+"""Parses the options `cluster` and `cluster_name`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class ClusterOption:
     """The value of `cluster`.
 
     Attributes:
-        servers: of a hub, each as `scheme://host:port`.
+        servers: the NATS servers, each as `scheme://host:port`; empty except in NATS mode.
     """
 
     topology: Topology = Topology.MESH
@@ -31,17 +31,17 @@ CLUSTER_NAME: Final = "supvisors"
 
 
 def read_cluster(text: str) -> ClusterOption:
-    """Return what a text says.
+    """Parse `mesh`, `star` or a comma-separated list of NATS server URLs.
 
     Raises:
-        ValueError: with what is wrong.
+        ValueError: the text is invalid; the message gives the reason.
     """
     if text.lower() in (Topology.MESH, Topology.STAR):
         return ClusterOption(Topology(text.lower()))
     servers = tuple(dict.fromkeys(_server(each.strip()) for each in text.split(",")))
     if len({server.partition(":")[0] for server in servers}) > 1:
         raise ValueError("tls:// and nats:// servers cannot be mixed")
-    return ClusterOption(Topology.HUB, servers)
+    return ClusterOption(Topology.NATS, servers)
 
 
 def _server(text: str) -> str:
@@ -69,10 +69,10 @@ def _server(text: str) -> str:
 
 
 def read_cluster_name(text: str) -> str:
-    """Return a name that subjects and streams can have.
+    """Return a cluster name, after checking that NATS subjects and stream names can contain it.
 
     Raises:
-        ValueError: it is none.
+        ValueError: the name is invalid.
     """
     if not re.fullmatch(r"[a-z0-9_-]{1,32}", text):
         raise ValueError("the name is too long or contains invalid characters")

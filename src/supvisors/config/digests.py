@@ -1,6 +1,6 @@
-"""Short hashes of what must be the same on every host, for agents to compare.
+"""Short hashes with which agents check that their configurations match.
 
-Invariants: the same words give the same hash on every host, in every process and release.
+The same settings must give the same hash on every host, in every process and in every release.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from supvisors.config.settings import Settings
 from supvisors.model import Topology
 
 HEX_DIGITS: Final = 12
-#: Settings on which all agents of a system have to agree.
+#: The settings that must be equal on all agents of a cluster.
 SHARED: Final = (
     "auto_fence",
     "tick_period_s",
@@ -28,25 +28,26 @@ SHARED: Final = (
 
 
 def digests(settings: Settings, *, is_growing: bool = False) -> tuple[str, str]:
-    """Return hashes of the addresses and of the settings that all agents must share.
+    """Return a hash of the address list and a hash of the shared settings.
 
-    The first is two hashes with a dot between them: of the addresses, with host and
-    port, whatever their order; then their order. So a look tells which of the two differs.
+    The first has two parts separated by a dot: a hash of the sorted entries, and a hash of their
+    order. A comparison therefore shows which of the two differs.
 
     Args:
-        is_growing: the roster has changed, so that lists of other lengths give no other quorum.
+        is_growing: the roster has changed. A default quorum is then hashed as "majority", so that
+            address lists of different lengths do not also show up as different settings.
     """
     entries = [f"{entry.name} {entry.host} {entry.port}" for entry in settings.addresses]
     order = [entry.name for entry in settings.addresses]
-    shared = [f"{name} {_value(settings, name, is_growing)}" for name in _said(settings)]
+    shared = [f"{name} {_value(settings, name, is_growing)}" for name in _shared_names(settings)]
     return f"{_hash(sorted(entries))}.{_hash(order)}", _hash(shared)
 
 
 def shared_options(settings: Settings, *, is_growing: bool = False) -> tuple[str, ...]:
     """Return the options that all agents must share, as `option = value`; see `digests`."""
     return tuple(
-        f"{name.removesuffix('_s')} = {_word(_value(settings, name, is_growing))}"
-        for name in _said(settings)
+        f"{name.removesuffix('_s')} = {_format_value(_value(settings, name, is_growing))}"
+        for name in _shared_names(settings)
     )
 
 
@@ -57,12 +58,12 @@ def _value(settings: Settings, name: str, is_growing: bool) -> object:
     return getattr(settings, name)
 
 
-def _said(settings: Settings) -> list[str]:
-    """Return the names of the shared options, without lists that are empty."""
+def _shared_names(settings: Settings) -> list[str]:
+    """Return the names of the shared settings, omitting those whose value is an empty list."""
     return [name for name in SHARED if getattr(settings, name) != ()]
 
 
-def _word(value: object) -> str:
+def _format_value(value: object) -> str:
     if isinstance(value, tuple):
         return ", ".join(value)
     if isinstance(value, Enum):

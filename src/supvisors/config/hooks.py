@@ -1,7 +1,4 @@
-"""The options of a section `[supvisors_hook:NAME]`.
-
-Invariants: a filter that can never match is a mistake.
-"""
+"""Parses a `[supvisors_hook:NAME]` section. A filter that can never match is an error."""
 
 from __future__ import annotations
 
@@ -16,11 +13,11 @@ from urllib.parse import urlsplit
 
 from supvisors.config.locate import Where
 from supvisors.config.problem import ConfigError
-from supvisors.config.reading import SectionReading
+from supvisors.config.reading import SectionReader
 from supvisors.config.table import BOOLEAN, Option, OptionKind, integer_kind, path_kind, read_names
 from supvisors.model import AddressState, ApplicationState, ProcessState, SupvisorsState
 
-#: The words of `on`, each with the states that a hook is told of.
+#: The allowed values of `on`, each with the states that its notifications can have.
 HOOK_STATES: Final[Mapping[str, tuple[str, ...]]] = {
     "event": tuple(ProcessState.__members__),
     "process": tuple(ProcessState.__members__),
@@ -31,7 +28,7 @@ HOOK_STATES: Final[Mapping[str, tuple[str, ...]]] = {
 }
 #: The variables of a template; a command gets them as `SUPVISORS_…`.
 HOOK_VARIABLES: Final = tuple("id hook on text state application process address time".split())
-#: The words of `on` to which a filter can apply.
+#: For each filter, the values of `on` to which it applies.
 _SUBJECTS: Final = {
     "expected": {"event", "process"},
     "application": {"event", "process", "application"},
@@ -49,11 +46,11 @@ _RESERVED_HEADERS: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class HookSettings:
-    """One hook. An empty filter lets everything pass.
+    """The settings of one hook. An empty filter matches everything.
 
     Attributes:
         headers: name and value of each additional request header. The values may be secrets.
-        rate: so many messages in so many seconds.
+        rate: the maximum number of messages, and the length of the period in seconds.
     """
 
     name: str
@@ -123,10 +120,10 @@ def _read_command(text: str) -> tuple[str, ...]:
     if not text or "\0" in text:
         raise ValueError("not a valid command")
     words = tuple(shlex.split(text))
-    if of_shell := [word for word in words if re.fullmatch(r"[|&<>]+|\$\w+", word)]:
+    if shell_tokens := [word for word in words if re.fullmatch(r"[|&<>]+|\$\w+", word)]:
         raise ValueError(
-            f"the command is not run by a shell, so {of_shell[0]} would be passed literally; wrap "
-            "it in sh -c '…', where variables such as $SUPVISORS_TEXT are available"
+            f"the command is not run by a shell, so {shell_tokens[0]} would be passed literally; "
+            "wrap it in sh -c '…', where variables such as $SUPVISORS_TEXT are available"
         )
     return words
 
@@ -293,50 +290,50 @@ HOOK_OPTIONS: Final = (
 
 
 def parse_hook(
-    section: str, options: Mapping[str, str], problems: Mapping[str, str], where: Where
+    section: str, options: Mapping[str, str], expansion_errors: Mapping[str, str], where: Where
 ) -> HookSettings:
-    """Return the hook of a section.
+    """Parse the options of a hook section. See `SectionReader` for the arguments.
 
     Raises:
-        ConfigError: with every mistake.
+        ConfigError: with all errors in the section.
     """
-    reading = SectionReading(HOOK_OPTIONS, options, problems, where, section)
-    hook = HookSettings(section.partition(":")[2], **reading.values())
+    reader = SectionReader(HOOK_OPTIONS, options, expansion_errors, where, section)
+    hook = HookSettings(section.partition(":")[2], **reader.values())
     if ("url" in options) == ("command" in options):
-        reading.refuse(
+        reader.add_error(
             "url", "a hook needs exactly one of url and command", "Set either url or command"
         )
-    if not reading.is_wrong("on"):
-        _check_filters(reading, hook)
-    _check_headers(reading, hook)
-    if not reading.is_wrong("content_type"):
-        _check_json_template(reading, hook)
-    if reading.mistakes:
+    if not reader.has_error("on"):
+        _check_filters(reader, hook)
+    _check_headers(reader, hook)
+    if not reader.has_error("content_type"):
+        _check_json_template(reader, hook)
+    if reader.problems:
         # An unknown option may be a misspelt `headers`, or a header that is not indented.
         shown = {option.name for option in HOOK_OPTIONS} - {"headers"}
-        errors = reading.sorted_problems()
+        errors = reader.sorted_problems()
         raise ConfigError(tuple(e if e.option in shown else replace(e, value="") for e in errors))
     return hook
 
 
-def _check_headers(reading: SectionReading, hook: HookSettings) -> None:
+def _check_headers(reader: SectionReader, hook: HookSettings) -> None:
     if hook.headers and hook.command:
-        reading.refuse(
+        reader.add_error(
             "headers",
             "HTTP headers cannot be sent to a command",
             "Remove headers, or use url instead of command",
         )
     if "Authorization" in dict(hook.headers) and "@" in urlsplit(hook.url).netloc:
         problem = "the Authorization header conflicts with the user and password in url"
-        reading.refuse("headers", problem, "Remove either the header or the user and password")
+        reader.add_error("headers", problem, "Remove either the header or the user and password")
 
 
-def _check_json_template(reading: SectionReading, hook: HookSettings) -> None:
+def _check_json_template(reader: SectionReader, hook: HookSettings) -> None:
     """Report a template that is sent as JSON but does not produce valid JSON."""
     if not hook.template or not hook.media_type.endswith(("/json", "+json")):
         return
-    # A command never sees the media type, so the default says nothing about its template.
-    if not (hook.url or reading.is_written("content_type") or hook.template.startswith("{")):
+    # A command does not receive the media type, so the default type does not imply JSON there.
+    if not (hook.url or reader.is_set("content_type") or hook.template.startswith("{")):
         return
     # This sample is valid only inside a string, like the real values.
     body = Template(hook.template).substitute(dict.fromkeys(HOOK_VARIABLES, "x"))
@@ -344,7 +341,7 @@ def _check_json_template(reading: SectionReading, hook: HookSettings) -> None:
         json.loads(body, parse_constant=_reject_constant)
     except (ValueError, RecursionError) as error:
         reason = error.msg if isinstance(error, json.JSONDecodeError) else error
-        reading.refuse(
+        reader.add_error(
             "template",
             f"not valid JSON ({str(reason).removesuffix(' at').removesuffix(' starting')})",
             "Put variables in double quotes. A # or ; after a space starts a comment, so write "
@@ -356,18 +353,18 @@ def _reject_constant(name: str) -> None:
     raise ValueError(f"{name} is not allowed in JSON")
 
 
-def _check_filters(reading: SectionReading, hook: HookSettings) -> None:
+def _check_filters(reader: SectionReader, hook: HookSettings) -> None:
     on = f"on = {', '.join(hook.on)}"
     known = dict.fromkeys(state for header in hook.on for state in HOOK_STATES[header])
     if unknown := [state for state in hook.state if state not in known]:
-        reading.refuse(
+        reader.add_error(
             "state",
             f"the state {unknown[0]} never occurs in the notifications selected by 'on = {on}'",
             f"Use one or more of {', '.join(known)}",
         )
     for option, headers in _SUBJECTS.items():
-        if reading.is_written(option) and headers.isdisjoint(hook.on):
-            reading.refuse(
+        if reader.is_set(option) and headers.isdisjoint(hook.on):
+            reader.add_error(
                 option,
                 f"this filter does not apply to the notifications selected by 'on = {on}'",
                 "Remove the filter, or change the option 'on'",

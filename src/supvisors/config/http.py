@@ -1,6 +1,6 @@
-"""The options of the HTTP door: those of `[supvisors]` that begin with `http_`.
+"""Parses the options of the HTTP server: those of `[supvisors]` that start with `http_`.
 
-Invariants: nothing listens beyond loopback without TLS, ours or a proxy's.
+The server may listen on an address other than loopback only with TLS, its own or that of a proxy.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Final
 
 from supvisors.config.locate import Where
 from supvisors.config.problem import ConfigError
-from supvisors.config.reading import SectionReading
+from supvisors.config.reading import SectionReader
 from supvisors.config.table import (
     BOOLEAN,
     BUS_PORT_OFFSETS,
@@ -32,12 +32,12 @@ LOOPBACK: Final = "127.0.0.1"
 
 @dataclass(frozen=True, slots=True)
 class HttpSettings:
-    """The options without their prefix, with defaults filled in.
+    """The HTTP options without their prefix, with defaults filled in.
 
     Attributes:
-        port: None for no door.
-        path: the sub-path at the proxy, such as `/supvisors`; '' for none.
-        anonymous: callers on loopback may watch without a token; never behind a proxy.
+        port: None if the HTTP server is disabled.
+        path: the URL prefix at the reverse proxy, such as `/supvisors`, or ''.
+        anonymous: loopback clients get the role `watch` without a token. False behind a proxy.
     """
 
     port: int | None
@@ -162,47 +162,50 @@ HTTP_OPTIONS: Final = (
 
 
 def parse_http(
-    options: Mapping[str, str], problems: Mapping[str, str], where: Where
+    options: Mapping[str, str], expansion_errors: Mapping[str, str], where: Where
 ) -> HttpSettings:
-    """Return the settings of the door; the arguments are those of `parse_settings`.
+    """Parse the settings of the HTTP server. See `SectionReader` for the arguments.
 
     Raises:
-        ConfigError: with every mistake.
+        ConfigError: with all errors in the HTTP options.
     """
     ours = {name: value for name, value in options.items() if name.startswith(HTTP_PREFIX)}
-    reading = SectionReading(HTTP_OPTIONS, ours, problems, where)
-    values = {name.removeprefix(HTTP_PREFIX): value for name, value in reading.values().items()}
+    reader = SectionReader(HTTP_OPTIONS, ours, expansion_errors, where)
+    values = {name.removeprefix(HTTP_PREFIX): value for name, value in reader.values().items()}
     values["anonymous"] &= not values["proxy"]
     settings = HttpSettings(**values)
     for one, other in (("http_certificate", "http_key"), ("http_key", "http_certificate")):
         if one in ours and other not in ours:
-            reading.refuse(one, f"TLS also requires {other}", f"Add {other}, or remove {one}")
-    if settings.port in _ports_of_agents(options, where):
-        reading.refuse(
+            reader.add_error(one, f"TLS also requires {other}", f"Add {other}, or remove {one}")
+    if settings.port in _agent_ports(options, where):
+        reader.add_error(
             "http_port",
             "this port is already used by the agent (see event_port and internal_port)",
             "Choose another port, for example 65080",
         )
     if settings.path and not (settings.proxy and settings.names):
         problem = "this option applies only behind a reverse proxy"
-        reading.refuse(
+        reader.add_error(
             "http_path", problem, "Set http_proxy = true and http_names, or remove http_path"
         )
     is_private = settings.proxy or "http_certificate" in ours
     if not is_private and not ipaddress.ip_address(settings.host).is_loopback:
-        reading.refuse(
+        reader.add_error(
             "http_host",
             "listening on this address without TLS would send tokens over the network unencrypted",
             "Set http_certificate and http_key, or set http_proxy = true if a reverse proxy "
             "provides TLS",
         )
-    if reading.mistakes:
-        raise ConfigError(reading.sorted_problems())
+    if reader.problems:
+        raise ConfigError(reader.sorted_problems())
     return settings
 
 
-def _ports_of_agents(options: Mapping[str, str], where: Where) -> set[int]:
-    """Return the ports that a door, starting first, would take away from its agent."""
-    values = SectionReading(OPTIONS, options, {}, where).values()
-    firsts = {entry.port or values["internal_port"] for entry in values["addresses"] or ()}
-    return {values["event_port"], *(port + each for port in firsts for each in BUS_PORT_OFFSETS)}
+def _agent_ports(options: Mapping[str, str], where: Where) -> set[int]:
+    """Return the agents' ports, which the HTTP server could occupy if it started first."""
+    values = SectionReader(OPTIONS, options, {}, where).values()
+    base_ports = {entry.port or values["internal_port"] for entry in values["addresses"] or ()}
+    return {
+        values["event_port"],
+        *(port + each for port in base_ports for each in BUS_PORT_OFFSETS),
+    }

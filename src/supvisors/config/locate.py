@@ -1,7 +1,7 @@
-"""Where in a configuration file an option is written.
+"""Finds the file and line at which an option is set, for error messages.
 
-Invariants: agrees with Supervisor's reader (`configparser`) on every file which that accepts:
-when an option is written more than once, the last one holds.
+The result agrees with Supervisor's parser (`configparser`) for every file that it accepts. If an
+option is set more than once, the last occurrence applies.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import functools
 import re
 from collections.abc import Callable
 
-#: Option of a section -> its file and its line, None when it is not written there.
+#: Maps an option's name to its file and line. The line is None if the option is not set.
 Where = Callable[[str], tuple[str, int | None]]
 
 _SECTION = re.compile(r"\[(?P<section>.+)\]")
@@ -19,9 +19,9 @@ _COMMENT = re.compile(r"(^|\s)[;#]")
 
 
 def locate(text: str, section: str, option: str = "") -> int | None:
-    """Return the number of the line, from 1, on which an option is last written.
+    """Return the 1-based line number of an option's last occurrence, or None if there is none.
 
-    Without `option` the line of the section's header, None when there is none.
+    Without `option`, return the line number of the section header.
     """
     found = None
     current = ""
@@ -47,10 +47,10 @@ def locate(text: str, section: str, option: str = "") -> int | None:
 
 
 def locate_in_files(*files: str, section: str = "supvisors") -> Where:
-    """Return what tells where the options of a section are written.
+    """Return a function that locates the options of a section. It reads the files on first use.
 
     Args:
-        files: the main file first, then those it includes, in the order of reading.
+        files: the main file, followed by the included files in the order in which they are read.
     """
 
     @functools.cache
@@ -67,7 +67,7 @@ def locate_in_files(*files: str, section: str = "supvisors") -> Where:
 
 
 def _read(file: str) -> str | None:
-    """Return the text of a file; None when it cannot be read, which its reader has told."""
+    """Return the text of a file, or None on an error, which Supervisor's parser already reports."""
     try:
         with open(file, encoding="utf-8", errors="replace") as stream:
             return stream.read()

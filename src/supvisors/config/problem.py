@@ -1,4 +1,4 @@
-"""What an operator is told about their configuration."""
+"""Errors and warnings about the configuration."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ SECTION = "supvisors"
 
 @dataclass(frozen=True, slots=True)
 class ConfigProblem:
-    """What is wrong with one option; its `str()` is one line for the operator.
+    """An error or warning about one option. `str()` formats it as one line for the operator.
 
     Attributes:
-        line: number from 1, None when it is not known.
-        option: '' when the section as a whole is meant.
-        value: as it is written or as it was expanded; '' when there is none.
-        hint: what to do, as a sentence without its full stop.
-        section: without brackets; '' when the file as a whole is meant.
+        line: the 1-based line number, or None if it is unknown.
+        option: the option's name, or '' for the whole section.
+        value: the value as written or as expanded, or '' if there is none.
+        problem: a description of the error.
+        hint: how to fix it, as a sentence without its full stop.
+        section: the section's name without brackets, or '' for the whole file.
         is_temporary: the cause can go away without a change of the configuration, for example an
             address that is not assigned yet. The agent and the HTTP server then retry.
     """
@@ -33,25 +34,25 @@ class ConfigProblem:
     is_temporary: bool = field(default=False, kw_only=True)
 
     def __str__(self) -> str:
-        place = self.file + (f":{self.line}" if self.line else "")
+        location = self.file + (f":{self.line}" if self.line else "")
         section = f"[{self.section}]" if self.section else ""
         option = f"{self.option} = {self.value!r}" if self.value else self.option
         subject = " ".join(filter(None, (section, option)))
-        text = f"{': '.join(filter(None, (place, subject, self.problem)))}. {self.hint}."
+        text = f"{': '.join(filter(None, (location, subject, self.problem)))}. {self.hint}."
         return printable(" ".join(text.split()))
 
 
 class ConfigError(Exception):
-    """The operator's mistakes, all of them, and the warnings beside them."""
+    """The configuration is invalid. Carries all errors (`problems`) and any `warnings`."""
 
     def __init__(
-        self, mistakes: tuple[ConfigProblem, ...], warnings: tuple[ConfigProblem, ...] = ()
+        self, problems: tuple[ConfigProblem, ...], warnings: tuple[ConfigProblem, ...] = ()
     ) -> None:
-        super().__init__("; ".join(map(str, mistakes)))
-        self.mistakes = mistakes
+        super().__init__("; ".join(map(str, problems)))
+        self.problems = problems
         self.warnings = warnings
 
     @property
     def is_temporary(self) -> bool:
         """Whether a retry can succeed without a change of the configuration."""
-        return all(mistake.is_temporary for mistake in self.mistakes)
+        return all(problem.is_temporary for problem in self.problems)

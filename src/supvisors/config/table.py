@@ -1,7 +1,4 @@
-"""The table of `[supvisors]` options.
-
-Invariants: a reader turns any text into a value or a ValueError that says what is wrong.
-"""
+"""The table of `[supvisors]` options, and the parsers for their values."""
 
 from __future__ import annotations
 
@@ -17,25 +14,25 @@ from supvisors.model import ConciliationStrategy, StartingStrategy
 from supvisors.shared.state_dir import NONE
 
 PORT_MAX: Final = 65535
-#: Options that begin so are the door's (`http.py`): a mistake in them never stops the agent.
+#: Prefix of the HTTP server's options (`http.py`). An error in them never stops the agent.
 HTTP_PREFIX: Final = "http_"
-#: Where events are published in the clear, always; elsewhere only with keys.
+#: The address on which events are always published, unencrypted. Any other address requires keys.
 EVENT_HOST: Final = "127.0.0.1"
-#: Where supervisord itself tells peers that it lives, counted from `internal_port`.
+#: Offset from `internal_port` of the port on which supervisord responds to liveness probes.
 PROBE_PORT_OFFSET: Final = 4
-#: Ports that peers use, counted from `internal_port`. The one after it is left out, since that is
-#: the usual `event_port`.
+#: Offsets from `internal_port` of all ports that peers use. Offset 1 is skipped, because that is
+#: usually `event_port`.
 BUS_PORT_OFFSETS: Final = (0, 2, 3, PROBE_PORT_OFFSET)
 
 
 @dataclass(frozen=True, slots=True)
 class OptionKind:
-    """A kind of values.
+    """The type of an option's value.
 
     Attributes:
-        read: text -> value; its ValueError says what is wrong with the text.
-        allowed: what may be written, as it follows on "Use".
-        example: a text that is accepted, once expanded.
+        read: parses a text. For any invalid text it raises `ValueError` with the reason.
+        allowed: describes the valid values. Hints show it after the word "Use".
+        example: a text that is valid after expansion.
     """
 
     read: Callable[[str], Any]
@@ -45,13 +42,13 @@ class OptionKind:
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """One row of the table.
+    """The definition of one option.
 
     Attributes:
-        default: what holds when the option is absent; None where another option or the host
-            decides, or where there is none.
-        help: what it is for, in one line.
-        field: its name in `Settings`, where a unit makes that another one.
+        default: the value if the option is not set. It is None if there is no default, or if the
+            default depends on other options or on the host.
+        help: a one-line description.
+        field: the attribute of `Settings`, if its name differs from the option's.
         default_text: the default as docs/options.md shows it, if `default` is not self-explanatory.
         details: Markdown that follows `help` in docs/options.md. Links are relative to docs/.
     """
@@ -67,7 +64,7 @@ class Option:
 
     @property
     def hint(self) -> str:
-        """What to write instead of a wrong value."""
+        """The hint that is shown for an invalid value."""
         return f"Use {self.kind.allowed}, for example: {self.name} = {self.kind.example}"
 
 
@@ -76,7 +73,7 @@ class Option:
 _TRUE: Final = ("yes", "true", "on", "1")
 _FALSE: Final = ("no", "false", "off", "0")
 _BYTES_PER_UNIT: Final = {"": 1, "kb": 1024, "mb": 1024**2, "gb": 1024**3}
-#: Supervisor's words for levels; the agent knows none finer than debug.
+#: Maps Supervisor's log levels to those of the agent, whose most detailed level is debug.
 _LOG_LEVELS: Final = {
     **{level: level for level in ("critical", "error", "warn", "info", "debug")},
     "trace": "debug",
@@ -85,7 +82,7 @@ _LOG_LEVELS: Final = {
 
 
 def integer_kind(low: int, high: int, example: int, what: str = "a whole number") -> OptionKind:
-    """Return the kind of whole numbers from `low` to `high`."""
+    """Return the value type for integers from `low` to `high`, inclusive."""
 
     def read(text: str) -> int:
         if not re.fullmatch(r"[+-]?[0-9]{1,18}", text):
@@ -98,7 +95,7 @@ def integer_kind(low: int, high: int, example: int, what: str = "a whole number"
 
 
 def port_kind(example: int, high: int = PORT_MAX) -> OptionKind:
-    """Return the kind of TCP ports."""
+    """Return the value type for TCP ports."""
     return integer_kind(1, high, example, "a port")
 
 
@@ -116,7 +113,7 @@ def _read_byte_size(text: str) -> int:
 
 
 def one_of(words: dict[str, Any], example: str) -> OptionKind:
-    """Return the kind of `words`, in any case of their letters."""
+    """Return a value type that maps the keys of `words`, ignoring case, to their values."""
     by_word = {word.lower(): value for word, value in words.items()}
 
     def read(text: str) -> Any:
@@ -136,7 +133,7 @@ def _read_path(text: str) -> str:
 
 
 def path_kind(example: str) -> OptionKind:
-    """Return the kind of absolute paths."""
+    """Return the value type for absolute paths."""
     return OptionKind(
         _read_path,
         "an absolute path (%(here)s is the directory of the configuration file)",
@@ -151,7 +148,7 @@ def _read_word(text: str) -> str:
 
 
 def read_names(text: str) -> tuple[str, ...]:
-    """Return the words between commas, each once."""
+    """Split a comma-separated list and drop duplicates. An empty item raises `ValueError`."""
     names = tuple(name.strip() for name in text.split(","))
     if "" in names:
         raise ValueError("the list has an empty item")

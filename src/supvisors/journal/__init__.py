@@ -1,12 +1,17 @@
-"""The journal: every process event of the system on the agent's disk, for replay.
+"""The event journal: stores the cluster's process events on the agent's disk, for replay.
 
-Invariants:
-  - an event that was taken is in the journal though the agent is killed at any instant;
-  - no event is in it twice: what is not above the last one of its address is not taken;
-  - rows and the numbers of the last ones of every address are committed together;
-  - numbers are never used again, so what was lost is a hole in them, and is said;
-  - the loop never waits for the disk but for one small write to the page cache;
-  - files and memory are bounded.
+An event is identified by its *source*: the address, the boot ID of that host's supervisord (one per
+incarnation), and the event's number in that incarnation. The journal also gives each event a
+*sequence number* of its own. A *watermark* is the highest event number seen from one incarnation.
+
+The journal guarantees the following:
+
+- An added event survives even if the agent is killed immediately afterwards.
+- No event is stored twice, because events at or below the watermark are ignored.
+- Events and their watermarks are committed in the same transaction.
+- Sequence numbers are never reused, so lost events leave a gap, which a replay reports.
+- The event loop never waits for the disk, except for a small write to the page cache.
+- File sizes and memory use are bounded.
 """
 
 from supvisors.journal.database import JournalLimits

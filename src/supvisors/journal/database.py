@@ -1,11 +1,10 @@
-"""The SQLite file of the journal, to be written.
+"""Write access to the journal's SQLite database.
 
-Invariants: one transaction appends rows and the last number of every address among them. Every
-statement that touches many rows is a single step of SQLite.
+Events and their watermarks are appended in one transaction.
 
-The module `sqlite3` gives the interpreter's lock away for each step of a statement, and takes
-it back afterwards. Beside a busy loop, that takes up to 5 ms for each step. So 1,000 rows one by
-one took 0.8 s, where one statement with 1,000 rows took 20 ms.
+Every statement that touches many rows must be a single SQLite step. The `sqlite3` module releases
+the GIL for each step, and reacquiring it takes up to 5 ms while the event loop is busy. Inserting
+1,000 rows one by one took 0.8 s, compared with 20 ms for a single statement.
 """
 
 from __future__ import annotations
@@ -33,19 +32,19 @@ from supvisors.journal.records import (
 )
 from supvisors.wire.requests import NUMBER_MAX
 
-#: Rows that are appended by one statement, at the most.
+#: Maximum number of rows in one INSERT statement.
 CHUNK_ROWS: Final = 512
-#: Part of the rows that goes when the file is full.
-TRIMMED_PART: Final = 0.1
+#: Fraction of the rows that is deleted when the database exceeds its size limit.
+TRIM_FRACTION: Final = 0.1
 
 _SETTINGS: Final = (
     "PRAGMA auto_vacuum = INCREMENTAL",
     "PRAGMA journal_mode = WAL",
-    # what a client was told to be safe is safe from a loss of power, too
+    # Events that were reported to clients as saved must survive a power failure.
     "PRAGMA synchronous = FULL",
     "PRAGMA journal_size_limit = 4194304",
 )
-_WRONG_ROW: Final = (
+_FIND_INVALID_ROW: Final = (
     "SELECT seq FROM event WHERE seq < 1 OR typeof(t) != 'integer' OR t NOT BETWEEN 0 AND ? "
     "OR typeof(record) != 'text' LIMIT 1"
 )
@@ -53,11 +52,11 @@ _SCHEMA: Final = (
     "CREATE TABLE IF NOT EXISTS about (format INTEGER NOT NULL, identity TEXT NOT NULL)",
     "CREATE TABLE IF NOT EXISTS event "
     "(seq INTEGER PRIMARY KEY, t INTEGER NOT NULL, record TEXT NOT NULL)",
-    # the highest number of each life of a supervisord; the latest life has the highest rank
+    # The watermark of each incarnation. The latest incarnation has the highest rank.
     "CREATE TABLE IF NOT EXISTS high (address TEXT NOT NULL, boot TEXT NOT NULL, "
     "number INTEGER NOT NULL, rank INTEGER NOT NULL, PRIMARY KEY (address, boot))",
-    # where to look for a number of a life: of each batch the first one and its row. Without a
-    # mark, the search starts at the oldest row
+    # An index from event numbers to rows, with one entry per incarnation and written batch. A
+    # search that finds no entry starts at the oldest row.
     "CREATE TABLE IF NOT EXISTS mark (address TEXT NOT NULL, boot TEXT NOT NULL, "
     "number INTEGER NOT NULL, seq INTEGER NOT NULL, PRIMARY KEY (address, boot, number)) "
     "WITHOUT ROWID",
@@ -68,12 +67,11 @@ _SCHEMA: Final = (
 
 @dataclass(frozen=True, slots=True)
 class JournalLimits:
-    """How much is kept: whichever is reached first.
+    """Retention limits. The oldest events are deleted when either limit is reached.
 
     Attributes:
-        bytes_max: size of what is kept; the file and what SQLite keeps beside it may be 10 MB
-            larger.
-        age_max_days: how old the oldest event may be.
+        bytes_max: maximum size of the data. The files may be up to 10 MB larger.
+        age_max_days: maximum age of an event.
     """
 
     bytes_max: int
@@ -81,13 +79,13 @@ class JournalLimits:
 
 
 class JournalRow(NamedTuple):
-    """One event.
+    """One stored event.
 
     Attributes:
-        seq: its number in the journal.
-        t_ms: when it was published first, in POSIX ms; never less than that of the row before.
-        source: address, boot identity of its supervisord, number there.
-        record: as a page of a replay has it.
+        seq: the sequence number in the journal.
+        t_ms: when it was first published, in POSIX ms; never less than in the previous row.
+        source: the address, the boot ID of its supervisord, and the event number.
+        record: the JSON text that is sent in a replay.
     """
 
     seq: int
@@ -98,21 +96,21 @@ class JournalRow(NamedTuple):
 
 _VALUES: Final = itemgetter(0, 1, 3)
 _SOURCE: Final = itemgetter(2)
-_LIFE: Final = itemgetter(slice(0, 2))
+_INCARNATION: Final = itemgetter(slice(0, 2))
 
 
 class Database(JournalReader):
-    """The file in one directory, made when it is not there.
+    """A writable journal database, which is created if it does not exist.
 
-    Used by one thread at a time.
+    Only one thread may use it at a time. Any method can raise the errors below.
 
     Args:
-        directory: it is there.
+        directory: an existing directory.
 
     Raises:
-        CorruptJournalError: the file is not a readable journal. Any method can raise this.
-        sqlite3.OperationalError: the file cannot be opened, made or written; then nothing has
-            changed.
+        CorruptJournalError: the file is not a valid journal.
+        sqlite3.OperationalError: the file cannot be opened or written, for example because the disk
+        is full. The failed statement or transaction has changed nothing.
     """
 
     def _prepare(self) -> None:
@@ -121,36 +119,27 @@ class Database(JournalReader):
         with self._transaction():
             for statement in _SCHEMA:
                 self._db.execute(statement)
-            if not self._one("SELECT count(*) FROM about"):
+            if not self._scalar("SELECT count(*) FROM about"):
                 about = (FORMAT, secrets.token_hex(8))
                 self._db.execute("INSERT INTO about VALUES (?, ?)", about)
 
     def check(self) -> None:
-        """Look at every page of the file.
-
-        Raises:
-            CorruptJournalError: with what is wrong.
-        """
+        """Check the integrity of the whole file, and raise `CorruptJournalError` on failure."""
         with as_corruption():
-            said = self._one("PRAGMA quick_check(1)")
-            if said != "ok":
-                raise CorruptJournalError(str(said))
-            wrong = self._db.execute(_WRONG_ROW, (NUMBER_MAX,)).fetchone()
-        if wrong is not None:
-            raise CorruptJournalError(f"event {wrong[0]} is invalid")
+            result = self._scalar("PRAGMA quick_check(1)")
+            if result != "ok":
+                raise CorruptJournalError(str(result))
+            invalid = self._db.execute(_FIND_INVALID_ROW, (NUMBER_MAX,)).fetchone()
+        if invalid is not None:
+            raise CorruptJournalError(f"event {invalid[0]} is invalid")
 
     def append(self, rows: Sequence[JournalRow]) -> None:
-        """Add rows, in the order of their numbers; the highest of each life goes with them.
-
-        Raises:
-            CorruptJournalError: the file is not whole.
-            sqlite3.OperationalError: the disk is full, for example; nothing was added.
-        """
-        # no loop over rows here: the loop of the agent would wait for each turn of it
-        latest = dict(zip(map(_LIFE, map(_SOURCE, rows)), rows, strict=True))
+        """Append rows, which must be sorted by `seq`, and update their watermarks."""
+        # Avoid a Python loop over the rows, which would hold the GIL and delay the event loop.
+        latest = dict(zip(map(_INCARNATION, map(_SOURCE, rows)), rows, strict=True))
         highest = [(*row.source, row.seq) for row in latest.values()]
         backwards = rows[::-1]
-        first = dict(zip(map(_LIFE, map(_SOURCE, backwards)), backwards, strict=True))
+        first = dict(zip(map(_INCARNATION, map(_SOURCE, backwards)), backwards, strict=True))
         marks = [(*row.source, row.seq) for row in first.values()]
         with as_corruption(), self._transaction():
             for chunk in _chunks(rows):
@@ -159,36 +148,23 @@ class Database(JournalReader):
                 self._db.execute(f"INSERT INTO event VALUES {values}", parameters)
             for mark in marks:
                 self._db.execute("INSERT OR IGNORE INTO mark VALUES (?, ?, ?, ?)", mark)
-            self._note(highest)
+            self._update_watermarks(highest)
 
-    def note(self, lives: Incarnations) -> None:
-        """Take over what was the highest of each life, into a database that is new.
-
-        Raises:
-            CorruptJournalError: the file is not whole.
-            sqlite3.OperationalError: it cannot be written.
-        """
+    def restore_watermarks(self, incarnations: Incarnations) -> None:
+        """Copy existing watermarks into a new database."""
         with as_corruption(), self._transaction():
-            for address, known in lives.items():
-                self._note((address, *life, -age) for age, life in enumerate(known))
+            for address, known in incarnations.items():
+                self._update_watermarks(
+                    (address, *incarnation, -age) for age, incarnation in enumerate(known)
+                )
 
-    def pass_over(self, sources: Sequence[tuple[str, str, int]]) -> None:
-        """Raise the highest numbers of lives to those of events that will never be taken.
-
-        Raises:
-            CorruptJournalError: the file is not whole.
-            sqlite3.OperationalError: it cannot be written.
-        """
+    def skip_to(self, sources: Sequence[tuple[str, str, int]]) -> None:
+        """Raise the watermarks to the given events, which will never be added."""
         with as_corruption(), self._transaction():
-            self._note((*source, self.last) for source in sources)
+            self._update_watermarks((*source, self.last) for source in sources)
 
-    def keep(self, history: Sequence[HistoryEntry]) -> None:
-        """Add entries to the history, and forget the oldest.
-
-        Raises:
-            CorruptJournalError: the file is not whole.
-            sqlite3.OperationalError: it cannot be written.
-        """
+    def add_history(self, history: Sequence[HistoryEntry]) -> None:
+        """Append history entries, and delete the oldest beyond `HISTORY_ENTRIES_MAX`."""
         with as_corruption(), self._transaction():
             for entry in history:
                 self._db.execute("INSERT INTO happening VALUES (?, ?, ?, ?, ?)", entry.row())
@@ -198,35 +174,35 @@ class Database(JournalReader):
             )
 
     def trim(self, bytes_max: int, oldest_ms: int) -> int:
-        """Forget what is too old, and the oldest while the file is too large.
+        """Delete expired data, and also the oldest events if the database is too large.
+
+        Args:
+            oldest_ms: events and history entries before this POSIX time are deleted.
 
         Returns:
-            How many rows went.
-
-        Raises:
-            CorruptJournalError: the file is not whole.
-            sqlite3.OperationalError: it cannot be written.
+            The number of deleted events. Repeat the call until this is 0.
         """
         with as_corruption():
             first = self.first()
             last = self.last
             bound = self.first_since(oldest_ms)
             if self._used_bytes() > bytes_max:
-                bound = max(bound, first + int((last - first + 1) * TRIMMED_PART) + 1)
+                bound = max(bound, first + int((last - first + 1) * TRIM_FRACTION) + 1)
             self._db.execute("DELETE FROM happening WHERE t < ?", (oldest_ms,))
-            bound = min(bound, last)  # the last row stays: it says which numbers were used
+            # Keep the last row, because it records the highest sequence number.
+            bound = min(bound, last)
             if bound <= first:
                 return 0
-            gone = self._db.execute("DELETE FROM event WHERE seq < ?", (bound,)).rowcount
+            deleted_count = self._db.execute("DELETE FROM event WHERE seq < ?", (bound,)).rowcount
             self._db.execute("DELETE FROM mark WHERE seq < ?", (bound,))
-            if self._pages("page_count") > bytes_max:
+            if self._pages_bytes("page_count") > bytes_max:
                 # `execute` would stop after the first page, since no row comes back
                 self._db.executescript("PRAGMA incremental_vacuum")
-            return int(gone)
+            return int(deleted_count)
 
-    # --- parts -----------------------------------------------------------------------------
+    # --- helpers ---------------------------------------------------------------------------
 
-    def _note(self, highest: Iterable[tuple[str, str, int, int]]) -> None:
+    def _update_watermarks(self, highest: Iterable[tuple[str, str, int, int]]) -> None:
         for values in highest:
             self._db.execute(
                 "INSERT INTO high VALUES (?, ?, ?, ?) ON CONFLICT (address, boot) DO UPDATE "
@@ -235,10 +211,10 @@ class Database(JournalReader):
             )
 
     def _used_bytes(self) -> int:
-        return self._pages("page_count") - self._pages("freelist_count")
+        return self._pages_bytes("page_count") - self._pages_bytes("freelist_count")
 
-    def _pages(self, what: str) -> int:
-        return int(self._one(f"PRAGMA {what}")) * int(self._one("PRAGMA page_size"))
+    def _pages_bytes(self, pragma: str) -> int:
+        return int(self._scalar(f"PRAGMA {pragma}")) * int(self._scalar("PRAGMA page_size"))
 
     @contextlib.contextmanager
     def _transaction(self) -> Iterator[None]:
@@ -248,19 +224,16 @@ class Database(JournalReader):
             self._db.execute("COMMIT")
         except BaseException:
             if self._db.in_transaction:
-                with contextlib.suppress(sqlite3.Error):  # the first error is the one that counts
+                with contextlib.suppress(sqlite3.Error):  # raise the original error instead
                     self._db.execute("ROLLBACK")
             raise
 
 
 def set_aside(directory: str) -> str:
-    """Give the file another name, in the place of the one that was set aside before.
-
-    Returns:
-        Where it is now.
+    """Rename a corrupt database, and return its new path. Earlier corrupt copies are deleted.
 
     Raises:
-        OSError: it cannot be renamed.
+        OSError: the files cannot be renamed.
     """
     path = os.path.join(directory, NAME)
     for name in os.listdir(directory):
@@ -274,11 +247,14 @@ def set_aside(directory: str) -> str:
 
 
 def _chunks(rows: Sequence[JournalRow]) -> Iterator[Sequence[JournalRow]]:
-    """Yield chunks of few different lengths, since SQLite remembers a statement for each."""
-    at = 0
+    """Split rows into chunks whose lengths are powers of two.
+
+    SQLite caches one statement per length, so there should be few different lengths.
+    """
+    start = 0
     size = CHUNK_ROWS
-    while at < len(rows):
-        while size > len(rows) - at:
+    while start < len(rows):
+        while size > len(rows) - start:
             size //= 2
-        yield rows[at : at + size]
-        at += size
+        yield rows[start : start + size]
+        start += size

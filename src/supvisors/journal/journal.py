@@ -1,20 +1,19 @@
-"""The journal as the loop sees it, and the thread that writes it.
+"""The journal's interface to the event loop, and the thread that writes the database.
 
-Invariants: `take` and `read` never wait for the database, and a reader does not wait for the disk.
-Whatever the disk does, events go on: what cannot be kept is counted and said, and its numbers are
-not used again.
-
-A thread, and not small transactions in the loop: a commit waits for the disk, 10 ms or seconds.
+Writes run in a thread because a commit waits for the disk, which takes from 10 ms to several
+seconds. `add` and `read` never wait for the database. Events are still published if the disk fails.
+Those that cannot be stored are counted and reported, and their sequence numbers are not reused.
 """
 
 from __future__ import annotations
 
 import os
 import sqlite3
+import stat
 import threading
 import time
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from operator import itemgetter
 from typing import Final
@@ -23,39 +22,40 @@ import msgspec
 
 from supvisors.journal import pages as paging
 from supvisors.journal.database import Database, JournalLimits, JournalRow, set_aside
-from supvisors.journal.directory import MARK, prepare
-from supvisors.journal.pending_history import PendingHistory
-from supvisors.journal.records import CorruptJournalError, HistoryEntry
-from supvisors.journal.spool import Spool, SpoolItem, item_of
-from supvisors.journal.write_buffer import WriteBuffer
+from supvisors.journal.records import NAME, CorruptJournalError, HistoryEntry
+from supvisors.journal.spool import NAMES, Spool, SpoolItem, parse_item
+from supvisors.journal.write_buffer import PendingHistory, WriteBuffer
+from supvisors.system.atomic_file import make_directory
 from supvisors.system.log import Log
 from supvisors.system.position_file import PositionFile
 from supvisors.wire.requests import NUMBER_MAX
 from supvisors.wire.sync.watermarks import HighWatermarks
 
 DIRECTORY: Final = "journal"
-#: How long events are gathered before they are written.
+#: The file with the journal's identity and the last sequence number that was assigned, whether that
+#: event was stored or lost.
+LAST_SEQ_FILE: Final = "last"
+#: How long events are collected before they are written as one batch.
 BATCH_S: Final = 0.05
-#: From a write that failed to the next try.
+#: Delay before a failed write is retried.
 RETRY_S: Final = 1.0
-#: How long the end of the agent waits for the disk.
+#: How long an exiting agent waits for the disk.
 CLOSE_TIMEOUT_S: Final = 5.0
-#: How often the file is looked at for what is to be forgotten.
+#: Interval between checks for events to delete.
 TRIM_S: Final = 5.0
-#: The same in bytes that were written since.
-TRIM_BYTES: Final = 5 * 1024 * 1024
+#: The check also runs after this many bytes have been written.
+TRIM_AFTER_BYTES: Final = 5 * 1024 * 1024
 _MS_PER_DAY: Final = 86_400_000
 
 
 class Journal:
-    """The journal of one agent.
+    """The event journal of one agent. Its public methods are called from the event loop.
 
     Args:
-        state_dir: the option.
-        deliver: lets a function be called in the loop; called from the journal's thread.
+        deliver: schedules a function in the event loop. It is called from the journal's threads.
 
     Raises:
-        OSError: the directory cannot be made or written.
+        OSError: the directory cannot be created or written.
         sqlite3.OperationalError: the database cannot be opened.
     """
 
@@ -66,57 +66,64 @@ class Journal:
         self._limits = limits
         self._log = log
         self._deliver = deliver
-        prepare(self.directory, log)
-        self._database, self._high = self._opened()
-        self._mark = PositionFile(os.path.join(self.directory, MARK))
+        _prepare_directory(self.directory, log)
+        self._database, self._high = self._open_database()
+        self._last_seq_file = PositionFile(os.path.join(self.directory, LAST_SEQ_FILE))
         self._buffer = WriteBuffer()
-        self._untrimmed = 0
+        self._untrimmed_bytes = 0
         self._pending_history = PendingHistory()
-        #: of each address, the latest event and its number
+        #: by address: the source and the sequence number of its latest event
         self._latest: dict[str, tuple[tuple[str, str, int], int]] = {}
         self._seq = 0
         self._t_ms = 0
-        self._load()
+        #: `history` is read once, here; the caller keeps track of later entries
+        self._spool, self.history, self._safe = self._load()
+        self._last_seq_file.write(
+            self._safe[0], self._seq
+        )  # allocates its block while there is space
         self.lost_count = 0
-        self._lost_told = 0
-        self._trouble = ""
+        self._reported_lost_count = 0
+        self._error_text = ""
         self._lock = threading.Lock()
         self._work = threading.Event()
-        self._is_told = False
+        self._is_woken = False
         self._closing = threading.Event()
-        self._is_torn = False
-        self._spoiled: tuple[str, CorruptJournalError] | None = None
-        self._pages = paging.PageReader(self.directory, self._tail, self._spoil, log, deliver)
+        self._has_spool_error = False
+        self._corruption: tuple[str, CorruptJournalError] | None = None
+        self._pages = paging.PageReader(
+            self.directory, self._tail, self._report_corruption, log, deliver
+        )
         self._thread = threading.Thread(target=self._run, name="journal", daemon=True)
         self._thread.start()
 
-    # --- for the loop ----------------------------------------------------------------------
+    # --- public interface ------------------------------------------------------------------
 
     @property
     def safe(self) -> tuple[str, int]:
-        """Identity of the journal and number of its last event that is on disk."""
+        """The journal's identity, and the sequence number of the last committed event."""
         return self._safe
 
     @property
     def last(self) -> int:
-        """Number of the last event that was taken."""
+        """The last sequence number that was assigned."""
         return self._seq
 
-    def take(
+    def add(
         self, source: tuple[str, str, int], t_ms: int, record: Callable[[int, int], bytes]
     ) -> int | None:
-        """Keep an event, unless it is in the journal already.
+        """Store an event, unless it is a duplicate.
 
         Args:
-            source: address, boot identity of its supervisord, number there.
-            t_ms: when it was published, in POSIX ms.
-            record: makes its record from its number in the journal and its time there.
+            source: the address, the boot ID of its supervisord, and the event number.
+            t_ms: when the event was published, in POSIX ms.
+            record: encodes the event, given its sequence number and its time in the journal.
 
         Returns:
-            Its number in the journal; None of one that is there, unless it is the latest of its
-            address, which an agent that was killed tells again.
+            The event's sequence number, or None for a duplicate. A duplicate of an address's latest
+            event returns the original number, because an agent that was killed publishes that event
+            again.
         """
-        if not self._high.take(source):
+        if not self._high.advance(source):
             latest, seq = self._latest.get(source[0], (None, None))
             return seq if latest == source else None
         self._seq += 1
@@ -124,12 +131,12 @@ class Journal:
         data = record(self._seq, self._t_ms)
         row = JournalRow(self._seq, self._t_ms, source, data.decode())
         with self._lock:
-            if self._buffer.has_room():
-                self._save(data)
+            if self._buffer.has_capacity():
+                self._append_to_spool(data)
                 self._buffer.add(row)
             else:
                 self.lost_count += 1
-            self._mark.write(self._safe[0], self._seq)
+            self._last_seq_file.write(self._safe[0], self._seq)
         self._latest[source[0]] = source, self._seq
         self._wake()
         return self._seq
@@ -139,71 +146,82 @@ class Journal:
         with self._lock:
             self._seq += count
             self.lost_count += count
-            self._mark.write(self._safe[0], self._seq)
+            self._last_seq_file.write(self._safe[0], self._seq)
         self._wake()
 
-    def pass_over(self, source: tuple[str, str, int]) -> None:
-        """Take note that events up to this one were taken, or never will be."""
-        if self._high.take(source):
-            self._pending_history.pass_over(source)
+    def skip_to(self, source: tuple[str, str, int]) -> None:
+        """Record that all events up to `source` have been added or never will be."""
+        if self._high.advance(source):
+            self._pending_history.skip_to(source)
             with self._lock:
-                self._save(msgspec.json.encode(SpoolItem(0, 0, source, self._seq)))
+                self._append_to_spool(msgspec.json.encode(SpoolItem(0, 0, source, self._seq)))
             self._wake()
 
-    def keep(self, entry: HistoryEntry) -> None:
-        """Keep what happened."""
-        self._pending_history.keep(entry)
+    def add_history(self, entry: HistoryEntry) -> None:
+        """Store a history entry."""
+        self._pending_history.add_history(entry)
         self._wake()
 
     def read(
         self,
-        answer: Callable[[paging.PageRead], None],
+        respond: Callable[[paging.PageRead], None],
         count: int,
         *,
         after: tuple[str, int] | None = None,
         since_ms: int = 0,
     ) -> None:
-        """Read a page of all that was taken until now; `answer` is called in the loop.
+        """Read a page of the events added so far, and pass it to `respond` in the event loop.
 
         Args:
-            count: records in it, at the most.
-            after: identity of a journal and number in it: from the record after that on.
-            since_ms: without `after`, from this POSIX time on, in ms. If `after` is of another
-                journal, the page says to go on from this time.
+            count: the maximum number of records.
+            after: a journal identity and a sequence number. The page starts after that record.
+            since_ms: the POSIX time at which the page starts if `after` is None. If `after` names
+                another journal, the response points to the first record since this time.
         """
         identity, number = after or (None, None)
-        self._pages.ask(paging.PageRequest(identity, number, since_ms, self._seq, count, answer))
+        self._pages.submit(
+            paging.PageRequest(identity, number, since_ms, self._seq, count, respond)
+        )
 
-    def lives(self) -> dict[str, list[tuple[str, int]]]:
-        """Return of each address the lives of its supervisord, the latest first.
-
-        Each with its boot identity and the number of the last event that was taken.
-        """
-        return self._high.lives()
+    def incarnations(self) -> dict[str, list[tuple[str, int]]]:
+        """Return each address's incarnations as (boot ID, watermark), the latest first."""
+        return self._high.incarnations()
 
     def recall(
         self,
-        answer: Callable[[tuple[bytes, ...], list[tuple[str, int]]], None],
+        respond: Callable[[tuple[bytes, ...], list[tuple[str, int]]], None],
         address: str,
         boot: str,
         after: int,
         count: int,
     ) -> None:
-        """Read events of one life of a supervisord; `answer` is called in the loop, or never.
+        """Read the events of one incarnation, and pass them to `respond` in the event loop.
+
+        `respond` is not called if the database cannot be read. See `IncarnationRequest`.
 
         Args:
-            after: number there: from the event after that on.
-            count: records, at the most, beside those that are not written yet.
+            after: only events with a higher event number are read.
+            count: the maximum number of records, not counting those that are not written yet.
         """
-        self._pages.ask(paging.IncarnationRequest((address, boot, after), count, answer))
+        self._pages.submit(paging.IncarnationRequest((address, boot, after), count, respond))
+
+    def size_bytes(self) -> int:
+        """Return the total size of the journal's files."""
+        size = 0
+        with suppress(OSError):
+            for name in os.listdir(self.directory):
+                with suppress(FileNotFoundError):
+                    size += os.lstat(os.path.join(self.directory, name)).st_size
+        return size
 
     def warnings(self) -> list[str]:
-        """Return what an operator should look at."""
+        """Return the current warnings for the operator."""
         found = self._pages.warnings()
-        if self._trouble:
+        if self._error_text:
             found.append(
-                f"the event journal in {self.directory} cannot be written ({self._trouble}). Hint: "
-                "free some disk space, or make the directory writable; the agent keeps retrying"
+                f"the event journal in {self.directory} cannot be written ({self._error_text}). "
+                "Hint: free some disk space, or make the directory writable; the agent keeps "
+                "retrying"
             )
         if self.lost_count:
             found.append(
@@ -212,25 +230,25 @@ class Journal:
         return found
 
     def close(self) -> None:
-        """Write what was taken, and let go of the files."""
+        """Write the remaining events and close the files, waiting at most `CLOSE_TIMEOUT_S`."""
         self._pages.close()
         self._closing.set()
         self._work.set()
         self._thread.join(CLOSE_TIMEOUT_S)
         if self._thread.is_alive():
-            return  # a disk that hangs: what waits for it is in the spool
+            return  # the disk is hanging; the unwritten events are in the spool
         self._database.close()
         self._spool.close()
-        self._mark.close()
+        self._last_seq_file.close()
 
-    # --- the loop's side -------------------------------------------------------------------
+    # --- event loop side -------------------------------------------------------------------
 
-    def _save(self, data: bytes) -> None:
-        """Let a record survive a kill of this agent."""
+    def _append_to_spool(self, data: bytes) -> None:
+        """Write a record to the spool, so that it survives if the agent is killed."""
         try:
             self._spool.append(data)
         except OSError as error:
-            if not self._is_torn:
+            if not self._has_spool_error:
                 facts = [("directory", self.directory), ("why", error)]
                 self._log.write(
                     "warn",
@@ -238,20 +256,20 @@ class Journal:
                     "the agent is killed",
                     facts,
                 )
-            self._is_torn = True
+            self._has_spool_error = True
 
     def _wake(self) -> None:
-        if not self._is_told:
-            self._is_told = True
+        if not self._is_woken:
+            self._is_woken = True
             self._work.set()
 
     # --- opening ---------------------------------------------------------------------------
 
-    def _opened(self) -> tuple[Database, HighWatermarks]:
+    def _open_database(self) -> tuple[Database, HighWatermarks]:
         try:
             database = Database(self.directory)
             try:
-                return database, HighWatermarks(database.look())
+                return database, HighWatermarks(database.check_and_read_incarnations())
             except BaseException:
                 database.close()
                 raise
@@ -259,104 +277,113 @@ class Journal:
             self._set_aside(error)
             return Database(self.directory), HighWatermarks()
 
-    def _load(self) -> None:
-        """Open the spool and read the saved state. A failure closes all files, for a retry."""
+    def _load(self) -> tuple[Spool, tuple[HistoryEntry, ...], tuple[str, int]]:
+        """Recover the saved state, and return the spool, the history and the value of `safe`.
+
+        A failure closes all files, so that the caller can retry.
+        """
         with ExitStack() as on_error:
             on_error.callback(self._database.close)
-            self._spool = Spool(self.directory)
-            on_error.callback(self._spool.close)
-            #: as the file was opened; later ones are its user's to remember
-            self.history: tuple[HistoryEntry, ...] = tuple(self._database.history())
-            self._recover()
-            self._safe: tuple[str, int] = (self._database.identity, self._database.last)
+            spool = Spool(self.directory)
+            on_error.callback(spool.close)
+            history = tuple(self._database.history())
+            self._recover(spool)
+            safe = self._database.identity, self._database.last
             on_error.pop_all()
-        self._mark.write(self._safe[0], self._seq)  # allocates its block while there is space
+        return spool, history, safe
 
     def _set_aside(self, error: CorruptJournalError) -> None:
         aside = set_aside(self.directory)
         facts = [("why", error), ("moved_to", aside)]
         self._log.write("warn", "the event journal is damaged; starting a new one", facts)
 
-    def _recover(self) -> None:
-        """Take up what an agent that was killed had not committed, and the next number."""
+    def _recover(self, spool: Spool) -> None:
+        """Load the uncommitted events of a killed agent, and find the last sequence number."""
         last = self._database.last
         rows = {}
-        passed = []
-        for line in self._spool.read():
-            item = item_of(line)
+        skipped = []
+        for line in spool.read():
+            item = parse_item(line)
             if item is None:
-                continue  # its number is missing, and so it is told
+                continue  # a replay reports the resulting gap
             if item.after is not None:
-                passed.append((item.after, item.id, True))
+                skipped.append((item.after, item.id, True))
             elif item.seq > last:
                 rows[item.seq] = JournalRow(item.seq, item.t, item.id, line.decode())
         self._buffer = WriteBuffer(rows[seq] for seq in sorted(rows))
-        for row in self._buffer.gathered:
+        for row in self._buffer.queued:
             self._latest[row.source[0]] = row.source, row.seq
-        taken = [(row.seq, row.source, False) for row in self._buffer.gathered]
-        for _, source, is_passed in sorted([*taken, *passed], key=itemgetter(0)):
-            if self._high.take(source) and is_passed:
-                self._pending_history.pass_over(source)
-        identity, marked = self._mark.read() or ("", 0)
+        added = [(row.seq, row.source, False) for row in self._buffer.queued]
+        for _, source, is_skipped in sorted([*added, *skipped], key=itemgetter(0)):
+            if self._high.advance(source) and is_skipped:
+                self._pending_history.skip_to(source)
+        identity, marked = self._last_seq_file.read() or ("", 0)
         is_ours = identity == self._database.identity and marked <= NUMBER_MAX
         self._seq = max(last, *rows, marked if is_ours else 0, 0)
         times = [row.t_ms for row in rows.values()]
         self._t_ms = max([*times, self._database.time_of(last) or 0])
 
-    # --- the thread ------------------------------------------------------------------------
+    # --- writer thread ---------------------------------------------------------------------
 
     def _run(self) -> None:
         try:
-            self._work_on()
+            self._write_loop()
         except BaseException as error:
-            self._deliver(partial(paging.throw, error))  # an error of ours ends the agent
+            self._deliver(partial(paging.reraise, error))  # an internal error stops the agent
             raise
 
-    def _work_on(self) -> None:
-        self._guarded(self._database.check)
+    def _write_loop(self) -> None:
+        self._attempt(self._database.check)
         trim_s = time.monotonic()
         while True:
             self._work.wait(TRIM_S)
             self._closing.wait(BATCH_S)
             is_closing = self._closing.is_set()
             self._work.clear()
-            self._is_told = False
-            is_written = self._guarded(self._write)
+            self._is_woken = False
+            has_succeeded = self._attempt(self._write)
             if is_closing:
-                if self._buffer.gathered:  # they arrived behind a batch that had to be retried
-                    self._guarded(self._write)
+                if self._buffer.queued:  # they arrived while a batch was being retried
+                    self._attempt(self._write)
                 return
             # A failed step may have been the trim, so it has to succeed before the warning ends.
-            is_due = self._trouble or time.monotonic() > trim_s or self._untrimmed > TRIM_BYTES
-            if is_written and is_due:
+            is_due = (
+                self._error_text
+                or time.monotonic() > trim_s
+                or self._untrimmed_bytes > TRIM_AFTER_BYTES
+            )
+            if has_succeeded and is_due:
                 trim_s = time.monotonic() + TRIM_S
-                is_written = self._guarded(self._trim)
-            if is_written:
-                self._say_no_trouble()
+                has_succeeded = self._attempt(self._trim)
+            if has_succeeded:
+                self._report_recovery()
             else:
                 self._closing.wait(RETRY_S)
                 self._work.set()
 
-    def _guarded(self, step: Callable[[], None]) -> bool:
-        """Do a step; return whether the disk let us."""
+    def _attempt(self, step: Callable[[], None]) -> bool:
+        """Run a step and return whether it succeeded.
+
+        If the database is corrupt, replace it and return whether the replacement succeeded.
+        """
         try:
             step()
         except (OSError, sqlite3.OperationalError) as error:
-            self._say_trouble(str(error))
+            self._report_error(str(error))
             return False
         except CorruptJournalError as error:
             with self._pages.paused():
-                return self._begin_anew(error)
+                return self._replace_database(error)
         return True
 
-    def _begin_anew(self, error: CorruptJournalError) -> bool:
+    def _replace_database(self, error: CorruptJournalError) -> bool:
         self._database.close()
         try:
             self._set_aside(error)
             self._database = Database(self.directory)
-            self._database.note(self._high.lives())
+            self._database.restore_watermarks(self._high.incarnations())
         except (OSError, sqlite3.OperationalError, CorruptJournalError) as other:
-            self._say_trouble(str(other))
+            self._report_error(str(other))
             return False
         with self._lock:
             self._safe = (self._database.identity, self._database.last)
@@ -364,61 +391,83 @@ class Journal:
         return True
 
     def _write(self) -> None:
-        spoiled = self._spoiled
-        self._spoiled = None
-        if spoiled is not None and spoiled[0] == self._safe[0]:
-            raise spoiled[1]  # a page has shown it
+        corruption = self._corruption
+        self._corruption = None
+        if corruption is not None and corruption[0] == self._safe[0]:
+            raise corruption[1]  # the reader thread has detected it
         buffer = self._buffer
         with self._lock:
-            self._mark.retry()
-            is_due = bool(buffer.gathered) or self._spool.is_long
+            self._last_seq_file.retry()
+            is_due = bool(buffer.queued) or self._spool.is_long
             if is_due and not buffer.writing:
                 buffer.begin()
-                self._spool.turn()
-                self._is_torn = False
-        self._pending_history.write(self._database)  # all that the other spool file has of it
+                self._spool.switch_files()
+                self._has_spool_error = False
+        # This must precede the truncation of the inactive spool file, which has the skipped events.
+        self._pending_history.write(self._database)
         if buffer.writing:
             self._database.append(buffer.writing)
             with self._lock:
                 self._safe = (self._database.identity, buffer.writing[-1].seq)
-                self._untrimmed += buffer.end()
-        elif not is_due and not self._trouble:
+                self._untrimmed_bytes += buffer.end()
+        elif not is_due and not self._error_text:
             return
-        self._spool.empty_other()
+        self._spool.truncate_inactive()
 
     def _trim(self) -> None:
-        self._untrimmed = 0
+        self._untrimmed_bytes = 0
         oldest_ms = time.time_ns() // 1_000_000 - self._limits.age_max_days * _MS_PER_DAY
         while self._database.trim(self._limits.bytes_max, oldest_ms):
             pass
 
-    # --- what is read ----------------------------------------------------------------------
+    # --- reader callbacks ------------------------------------------------------------------
 
     def _tail(self) -> paging.JournalTail:
         with self._lock:
             return paging.JournalTail(*self._safe, self._buffer.all())
 
-    def _spoil(self, identity: str, error: CorruptJournalError) -> None:
-        self._spoiled = identity, error
+    def _report_corruption(self, identity: str, error: CorruptJournalError) -> None:
+        self._corruption = identity, error
         self._work.set()
 
-    # --- what is said ----------------------------------------------------------------------
+    # --- error reports ---------------------------------------------------------------------
 
-    def _say_trouble(self, words: str) -> None:
-        is_new = words != self._trouble
-        self._trouble = words
+    def _report_error(self, message: str) -> None:
+        is_new = message != self._error_text
+        self._error_text = message
         if is_new:
-            facts = [("directory", self.directory), ("why", words)]
+            facts = [("directory", self.directory), ("why", message)]
             what = "the event journal cannot be written; events are still delivered to clients"
             self._deliver(partial(self._log.write, "warn", what, facts))
 
-    def _say_no_trouble(self) -> None:
-        lost = self.lost_count - self._lost_told
-        if not self._trouble and not lost:
+    def _report_recovery(self) -> None:
+        lost = self.lost_count - self._reported_lost_count
+        if not self._error_text and not lost:
             return
-        self._trouble, self._lost_told = "", self.lost_count
+        self._error_text = ""
+        self._reported_lost_count = self.lost_count
         level = "warn" if lost else "info"
         facts = [("lost", lost), ("last", self._safe[1])]
         self._deliver(
             partial(self._log.write, level, "the event journal can be written again", facts)
         )
+
+
+def _prepare_directory(directory: str, log: Log) -> None:
+    """Create the directory, and rename any of the journal's files that is not a regular file.
+
+    Opening such a file, for example a named pipe, could block forever.
+
+    Raises:
+        OSError: the directory cannot be created or written.
+    """
+    make_directory(directory)
+    for name in (NAME, f"{NAME}-wal", f"{NAME}-shm", *NAMES, LAST_SEQ_FILE):
+        path = os.path.join(directory, name)
+        if os.path.lexists(path) and not stat.S_ISREG(os.lstat(path).st_mode):
+            os.replace(path, f"{path}.unfit")
+            log.write(
+                "warn",
+                "journal path was not a regular file; renamed it with the suffix .unfit",
+                [("path", path)],
+            )

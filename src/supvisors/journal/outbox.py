@@ -1,11 +1,10 @@
-"""Writes the process events of this host into the durable stream of a hub, and reads them there.
+"""Writes this host's process events to the NATS event stream, and reads events back from it.
 
-Invariants: the stream gets the events of one life of a supervisord in order, each once. Whatever
-becomes of the stream, events go on; an operator is told how far it is behind, and what it
-will never get.
+The stream receives the events of each supervisord incarnation in order and exactly once. Events are
+still published while the stream is unavailable, and warnings report the backlog and any losses.
 
-The journal is the outbox, so nothing waits in memory alone. One event is under way at a time: a
-second one could overtake a first one that fails.
+The backlog is read from the journal, so no event waits only in memory. Events are written one at a
+time, because a second write could overtake a first one that fails.
 """
 
 from __future__ import annotations
@@ -18,10 +17,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from supvisors import wire
-from supvisors.bus import Recall, StoreError
+from supvisors.bus import ReplaySource, StoreError
 from supvisors.bus.engine import EventStore
 from supvisors.bus.recent import RECENT_S
-from supvisors.core.messages import Past, PastEvent, PastWanted
+from supvisors.core.messages import EventHistory, HistoryQuery, PublishedEvent
 from supvisors.journal.recall import PAGE_EVENTS, event_of
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import BOOT_BYTES
@@ -31,28 +30,28 @@ from supvisors.wire.dialect2 import encode_record
 from supvisors.wire.dialect2_decode import decode_records
 
 RETRY_S: Final = 1.0
-#: How long the stream may be behind before an operator is told.
-PATIENCE_S: Final = 10.0
+#: How long writes may fail before a warning is raised.
+WARN_AFTER_S: Final = 10.0
 RECALL_TIMEOUT_S: Final = 5.0
-#: Events that are at hand without a look into the journal.
+#: Number of recent events that are cached to avoid reading the journal.
 RECENT_MAX: Final = 1000
 
 
 class EventOutbox:
-    """The events of one host on their way into the stream. Made inside the running loop.
+    """Copies one host's events to the NATS event stream. Requires a running event loop.
 
     Args:
-        lives: returns of each address the lives that the journal has; see `Journal.lives`.
-        recall: reads the journal.
-        mark: keeps the last event that the stream has taken; None without a `state_dir`.
+        incarnations: returns the journal's watermarks; see `Journal.incarnations`.
+        recall: reads events from the journal.
+        mark: saves the position of the last event in the stream; None without a `state_dir`.
     """
 
     def __init__(
         self,
         address: str,
         store: EventStore,
-        lives: Callable[[], Mapping[str, Sequence[tuple[str, int]]]],
-        recall: Recall,
+        incarnations: Callable[[], Mapping[str, Sequence[tuple[str, int]]]],
+        recall: ReplaySource,
         mark: PositionFile | None,
         log: Log,
     ) -> None:
@@ -63,19 +62,19 @@ class EventOutbox:
         self._recall = recall
         self._mark = mark
         marked = mark.read() if mark is not None else None
-        known = list(reversed(lives().get(address, ())))
+        known = list(reversed(incarnations().get(address, ())))
         boots = [boot for boot, _ in known]
         first = boots.index(marked[0]) if marked is not None and marked[0] in boots else 0
-        #: by life, the oldest first: the last event there is, and the last that the stream has
+        #: by boot ID, oldest first: the number of the last event, and of the last one in the stream
         self._last = dict(known[first:])
         self._stored = dict([marked] if marked is not None else [])
-        self._recent: deque[tuple[str, PastEvent]] = deque(maxlen=RECENT_MAX)
+        self._recent: deque[tuple[str, PublishedEvent]] = deque(maxlen=RECENT_MAX)
         self._work = asyncio.Event()
-        self._trouble = ""
-        self._trouble_s = 0.0
-        #: events that neither the stream nor the journal has, and until when that is shown
-        self._lacking = 0
-        self._lacking_until_s = 0.0
+        self._error_text = ""
+        self._error_since_s = 0.0
+        #: events that are in neither the stream nor the journal, and when their warning expires
+        self._lost_count = 0
+        self._lost_warning_until_s = 0.0
         self._is_paused = False
         self._task = start_task(self._run())
 
@@ -85,8 +84,8 @@ class EventOutbox:
             self._is_paused = is_paused
             self._work.set()
 
-    def take(self, boot: str, event: PastEvent) -> None:
-        """Have an event written that the journal has taken."""
+    def add(self, boot: str, event: PublishedEvent) -> None:
+        """Schedule the write of an event that has been added to the journal."""
         if event.number > self._last.get(boot, 0):
             self._last[boot] = event.number
             self._recent.append((boot, event))
@@ -94,125 +93,133 @@ class EventOutbox:
 
     @property
     def behind(self) -> int:
-        """How many events the stream lacks, at the most."""
+        """An upper bound on the number of events that the stream has not stored yet."""
         return sum(max(0, last - self._stored.get(boot, 0)) for boot, last in self._last.items())
 
     @property
     def lost_count(self) -> int:
         """How many events left the journal before the stream had stored them."""
-        return self._lacking
+        return self._lost_count
 
     def warnings(self) -> list[str]:
-        """Return what an operator should look at."""
-        return list(filter(None, (self._why_behind(), self._why_lacking())))
+        """Return the current warnings for the operator."""
+        return list(filter(None, (self._backlog_warning(), self._loss_warning())))
 
-    def _why_behind(self) -> str:
-        if not self._trouble or time.monotonic() < self._trouble_s + PATIENCE_S:
+    def _backlog_warning(self) -> str:
+        if not self._error_text or time.monotonic() < self._error_since_s + WARN_AFTER_S:
             return ""
         return (
             f"{self.behind} events of this host are not yet stored in the NATS event stream "
-            f"({self._trouble}); clients still receive live events, and the backlog is sent when "
-            "the servers accept it"
+            f"({self._error_text}); clients still receive live events, and the backlog is sent "
+            "when the servers accept it"
         )
 
-    def _why_lacking(self) -> str:
-        if time.monotonic() >= self._lacking_until_s:
+    def _loss_warning(self) -> str:
+        if time.monotonic() >= self._lost_warning_until_s:
             return ""
         return (
-            f"the NATS event stream is missing {self._lacking} events of this host, which are no "
-            "longer in the host's event journal either. Hint: raise journal_max_mb or "
+            f"the NATS event stream is missing {self._lost_count} events of this host, which are "
+            "no longer in the host's event journal either. Hint: raise journal_max_mb or "
             "journal_max_days to keep events for longer"
         )
 
     def close(self) -> None:
-        """Write no more; the next agent goes on."""
+        """Stop writing. The next agent resumes from the saved position."""
         self._task.cancel()
 
     async def _run(self) -> None:
-        is_sure: set[str] = set()  # else a write may have been applied without an answer
+        # The incarnations whose position in the stream is known. After an error it must be read
+        # again, because a write may have been applied without an acknowledgement.
+        confirmed_boots: set[str] = set()
         while True:
             self._work.clear()
             boot = next((b for b, n in self._last.items() if n > self._stored.get(b, 0)), None)
             if boot is None or self._is_paused:
-                self._end_trouble()
+                self._clear_error()
                 await self._work.wait()
                 continue
             try:
-                if boot not in is_sure:
-                    self._note(boot, _number_of(await self._store.last(self._address, boot)))
-                    is_sure.add(boot)
+                if boot not in confirmed_boots:
+                    self._mark_stored(boot, _number_of(await self._store.last(self._address, boot)))
+                    confirmed_boots.add(boot)
                 await self._write(boot)
             except (StoreError, TimeoutError) as error:
-                self._trouble_s = self._trouble_s if self._trouble else time.monotonic()
-                self._trouble = str(error) or "the journal does not respond"
-                if not self._is_logged and (why := self._why_behind()):
+                if not self._error_text:
+                    self._error_since_s = time.monotonic()
+                self._error_text = str(error) or "the journal does not respond"
+                if not self._is_logged and (why := self._backlog_warning()):
                     self._log.write("warn", why)
                     self._is_logged = True
-                is_sure.clear()
+                confirmed_boots.clear()
                 await asyncio.sleep(RETRY_S)
 
-    def _end_trouble(self) -> None:
+    def _clear_error(self) -> None:
         if self._is_logged:
             self._log.write("info", "the NATS event stream accepts events again")
-        self._trouble = ""
+        self._error_text = ""
         self._is_logged = False
 
     async def _write(self, boot: str) -> None:
-        """Write the next events of one life; pass over those that the journal lacks."""
+        """Write the next events of one incarnation, skipping those missing from the journal."""
         after = self._stored.get(boot, 0)
         last = self._last[boot]
         while self._recent and self._recent[0][1].number <= self._stored.get(self._recent[0][0], 0):
             self._recent.popleft()
-        events: Sequence[PastEvent] = [event for life, event in self._recent if life == boot]
+        events: Sequence[PublishedEvent] = [
+            event for incarnation, event in self._recent if incarnation == boot
+        ]
         if not events or events[0].number != after + 1:
-            events = await self._recalled(boot, after)
+            events = await self._read_journal(boot, after)
         for event in events:
             source = self._address, boot, event.number
             _, body = wire.encode(event.body)
             data = encode_record(event.number, event.body.now_s * 1000, source, event.facts, body)
             await self._store.append(source, data)
-            self._pass_over(boot, event.number - 1)
-            self._note(boot, event.number)
-            self._end_trouble()
+            self._skip_to(boot, event.number - 1)
+            self._mark_stored(boot, event.number)
+            self._clear_error()
         if not events:
-            self._pass_over(boot, last)
+            self._skip_to(boot, last)
 
-    def _pass_over(self, boot: str, number: int) -> None:
-        """Give up the events up to this one that the stream has not taken."""
+    def _skip_to(self, boot: str, number: int) -> None:
+        """Count the unstored events up to `number` as lost."""
         if (count := number - self._stored.get(boot, 0)) > 0:
-            self._lacking += count
-            self._lacking_until_s = time.monotonic() + RECENT_S
-            self._log.write("warn", self._why_lacking())
-            self._note(boot, number)
+            self._lost_count += count
+            self._lost_warning_until_s = time.monotonic() + RECENT_S
+            self._log.write("warn", self._loss_warning())
+            self._mark_stored(boot, number)
 
-    async def _recalled(self, boot: str, after: int) -> Sequence[PastEvent]:
-        answer: asyncio.Future[Past] = asyncio.get_running_loop().create_future()
+    async def _read_journal(self, boot: str, after: int) -> Sequence[PublishedEvent]:
+        page: asyncio.Future[EventHistory] = asyncio.get_running_loop().create_future()
 
-        def take(past: Past) -> None:
-            if not answer.done():
-                answer.set_result(past)
+        def on_page(past: EventHistory) -> None:
+            if not page.done():
+                page.set_result(past)
 
-        self._recall(PastWanted(0, self._address, boot, after), take)
+        self._recall(HistoryQuery(0, self._address, boot, after), on_page)
         async with asyncio.timeout(RECALL_TIMEOUT_S):
-            return (await answer).events
+            return (await page).events
 
-    def _note(self, boot: str, number: int) -> None:
+    def _mark_stored(self, boot: str, number: int) -> None:
         if number > self._stored.get(boot, 0):
             self._stored[boot] = number
             if self._mark is not None and len(boot.encode()) == BOOT_BYTES:
                 self._mark.write(boot, number)
 
 
-async def read_past(store: EventStore, wanted: PastWanted) -> Past:
-    """Return the first page of what is wanted, as far as the stream has it and answers."""
+async def read_past(store: EventStore, wanted: HistoryQuery) -> EventHistory:
+    """Read the first page of the requested events from the stream.
+
+    If the stream fails, return the events that were read until then.
+    """
     address = wanted.address
     boot = wanted.boot
-    events: list[PastEvent] = []
-    lives: tuple[tuple[str, int], ...] = ()
+    events: list[PublishedEvent] = []
+    incarnations: tuple[tuple[str, int], ...] = ()
     with contextlib.suppress(StoreError):
         last = await store.last(address, boot)
         if last is not None and (highest := _number_of(last)) > wanted.after:
-            lives = ((boot, highest),)
+            incarnations = ((boot, highest),)
             seq = await _first_after(store, wanted, last[0])
             while len(events) < PAGE_EVENTS and (
                 found := await store.first_from(address, boot, seq)
@@ -222,11 +229,11 @@ async def read_past(store: EventStore, wanted: PastWanted) -> Past:
                 before = events[-1].number if events else wanted.after
                 if event is not None and event.number > before and event.body.address == address:
                     events.append(event)
-    return Past(wanted.number, address, lives, tuple(events))
+    return EventHistory(wanted.number, address, incarnations, tuple(events))
 
 
-async def _first_after(store: EventStore, wanted: PastWanted, last_seq: int) -> int:
-    """Return the place in the stream from which on the wanted events stand, by bisection."""
+async def _first_after(store: EventStore, wanted: HistoryQuery, last_seq: int) -> int:
+    """Return the stream position at which the requested events start, using binary search."""
     low = 1
     high = last_seq
     while low < high:
@@ -239,8 +246,8 @@ async def _first_after(store: EventStore, wanted: PastWanted, last_seq: int) -> 
     return low
 
 
-def _event_in(data: bytes) -> PastEvent | None:
-    """Return the event of a message; None for what no agent has written."""
+def _event_in(data: bytes) -> PublishedEvent | None:
+    """Decode a stream message, or return None if it is invalid."""
     try:
         (record,) = decode_records(data)
     except (wire.WireError, ValueError):

@@ -1,8 +1,8 @@
-"""Pages of the journal, and the thread that reads them.
+"""The thread that reads pages of events from the journal.
 
-Invariants: a page has every event that was taken before the request and can still be had. Events
-that are not on disk yet come from memory. A request waits for no write, however long that hangs.
-It waits only while a damaged file is replaced.
+A page includes the events that were added before the request and are still available. Events that
+are not on disk yet are read from memory, so a request never waits for a write. Requests wait only
+while a corrupt database is being replaced.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from supvisors.journal.database import JournalRow
 from supvisors.journal.records import CorruptJournalError, JournalReader
 from supvisors.system.log import Log
 
-#: How long the end of the agent waits for a page that is being read.
+#: How long an exiting agent waits for a read in progress.
 CLOSE_TIMEOUT_S: Final = 5.0
 
 Deliver = Callable[[Callable[[], None]], object]
@@ -30,14 +30,14 @@ Deliver = Callable[[Callable[[], None]], object]
 
 @dataclass(frozen=True, slots=True)
 class PageRead:
-    """A page of a replay.
+    """One page of a replay.
 
     Attributes:
-        identity: of the journal.
-        safe: number of its last record that is on disk.
-        records: one JSON text for each record, or several of them with commas between.
-        next: where the next page begins; None when this is the last.
-        gone: what was asked for is not held, and the first record that is has this number.
+        identity: the journal's identity.
+        safe: the sequence number of the journal's last committed record.
+        records: JSON texts, each with one record or several separated by commas.
+        next: the sequence number after which the next page starts; None on the last page.
+        gone: set if the requested records are unavailable, to the sequence number to resume at.
     """
 
     identity: str
@@ -49,15 +49,15 @@ class PageRead:
 
 @dataclass(frozen=True, slots=True)
 class PageRequest:
-    """A page that somebody waits for.
+    """A request for one page of a replay.
 
     Attributes:
-        identity, after: a journal and a number in it: from the record after that on; None for a
-            request by time.
-        since_ms: from this POSIX time on, in ms; also where another journal is named.
-        upto: number of the last event that was taken when it was asked for.
-        count: records in the page, at the most.
-        answer: is called in the loop.
+        identity, after: a journal's identity and the sequence number after which the page starts.
+            Both are None for a request by time.
+        since_ms: the POSIX start time, used if `after` is None or belongs to another journal.
+        upto: the last sequence number at the time of the request.
+        count: the maximum number of records.
+        respond: receives the page in the event loop.
     """
 
     identity: str | None
@@ -65,33 +65,32 @@ class PageRequest:
     since_ms: int
     upto: int
     count: int
-    answer: Callable[[PageRead], None]
+    respond: Callable[[PageRead], None]
 
 
 @dataclass(frozen=True, slots=True)
 class IncarnationRequest:
-    """Events of one life of a supervisord that somebody waits for.
+    """A request for the events of one supervisord incarnation.
 
     Attributes:
-        source: address, boot identity, and number there: from the event after that on.
-        count: records of the file, at the most.
-        answer: is called in the loop with JSON texts, each of one record or of several with commas
-            between. It also gets the lives of that supervisord that the file knows, the latest
-            first.
+        source: the address, the boot ID, and the event number after which to start.
+        count: the maximum number of records to read from the database.
+        respond: is called in the event loop with the records, as in `PageRead.records`, and with
+            the address's stored incarnations as (boot ID, watermark), the latest first.
     """
 
     source: tuple[str, str, int]
     count: int
-    answer: Callable[[tuple[bytes, ...], list[tuple[str, int]]], None]
+    respond: Callable[[tuple[bytes, ...], list[tuple[str, int]]], None]
 
 
 @dataclass(frozen=True, slots=True)
 class JournalTail:
-    """The end of the journal at one moment, with the events that are not written yet.
+    """A snapshot of the end of the journal, including the events that are not written yet.
 
     Attributes:
-        identity, safe: of the file, and number of the last record in it.
-        waiting: later ones, in the order of their numbers, which the file may have by now.
+        identity, safe: the database's identity and its last committed sequence number.
+        waiting: the later events in order. They may have been committed since the snapshot.
     """
 
     identity: str
@@ -100,32 +99,32 @@ class JournalTail:
 
 
 class PageReader:
-    """Answers requests one after the other, in a thread of its own.
+    """Serves read requests one at a time in its own thread.
 
-    A request that cannot be met just now is not answered: the client asks again.
+    A request that fails gets no response, and the client retries it.
 
     Args:
-        directory: of the file.
-        tail: tells what the journal has; called in the thread.
-        spoil: is told in the thread that the file of an identity is damaged.
-        deliver: lets a function be called in the loop.
+        directory: the directory of the database.
+        tail: returns the current end of the journal. It is called in the reader thread.
+        report_corruption: is called in the reader thread with the identity of a corrupt database.
+        deliver: schedules a function in the event loop.
     """
 
     def __init__(
         self,
         directory: str,
         tail: Callable[[], JournalTail],
-        spoil: Callable[[str, CorruptJournalError], None],
+        report_corruption: Callable[[str, CorruptJournalError], None],
         log: Log,
         deliver: Deliver,
     ) -> None:
         self._directory = directory
         self._tail = tail
-        self._spoil = spoil
+        self._report_corruption = report_corruption
         self._log = log
         self._deliver = deliver
-        self._trouble = ""
-        #: what the file of an identity is read with; None while that one is damaged
+        self._error_text = ""
+        #: the identity of the open database and its reader, which is None if it is corrupt
         self._open: tuple[str, JournalReader | None] = ("", None)
         self._reading = threading.Lock()
         self._requests: queue.SimpleQueue[PageRequest | IncarnationRequest | None] = (
@@ -134,29 +133,32 @@ class PageReader:
         self._thread = threading.Thread(target=self._run, name="journal-pages", daemon=True)
         self._thread.start()
 
-    def ask(self, request: PageRequest | IncarnationRequest) -> None:
-        """Have a page read and `request.answer` called with it. For the loop."""
+    def submit(self, request: PageRequest | IncarnationRequest) -> None:
+        """Queue a request. Its `respond` callback is called later in the event loop."""
         self._requests.put(request)
 
     def warnings(self) -> list[str]:
-        """Return what an operator should look at."""
-        trouble = self._trouble
+        """Return the current warnings for the operator."""
+        error_text = self._error_text
         return (
-            [f"the event journal in {self._directory} cannot be read: {trouble}"] if trouble else []
+            [f"the event journal in {self._directory} cannot be read: {error_text}"]
+            if error_text
+            else []
         )
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
-        """Let go of the file, and let requests wait while it is replaced. Not for the loop.
+        """Close the database and hold back requests, so that its files can be replaced.
 
-        SQLite finds the parts of a journal by their names, and would mix old and new ones.
+        SQLite finds the files of a database by name, and would otherwise mix old and new ones. This
+        method blocks, so do not call it in the event loop.
         """
         with self._reading:
             self._close_file()
             yield
 
     def close(self) -> None:
-        """Let go of the file; pending requests are not answered."""
+        """Stop the thread and close the database, waiting at most `CLOSE_TIMEOUT_S`."""
         self._requests.put(None)
         self._thread.join(CLOSE_TIMEOUT_S)
 
@@ -166,35 +168,35 @@ class PageReader:
         try:
             while (request := self._requests.get()) is not None:
                 with self._reading:
-                    self._answer(request)
+                    self._serve(request)
         except BaseException as error:
-            self._deliver(functools.partial(throw, error))  # an error of ours ends the agent
+            self._deliver(functools.partial(reraise, error))  # an internal error stops the agent
             raise
         finally:
             with self._reading:
                 self._close_file()
 
-    def _answer(self, request: PageRequest | IncarnationRequest) -> None:
+    def _serve(self, request: PageRequest | IncarnationRequest) -> None:
         tail = self._tail()
         try:
             records = self._records(tail.identity)
-            answer = _answer_of(records, tail, request) if records is not None else None
+            respond = _response_callback(records, tail, request) if records is not None else None
         except (OSError, sqlite3.OperationalError) as error:
-            self._say_trouble(str(error))
+            self._report_error(str(error))
             return
         except CorruptJournalError as error:
             self._close_file()
             self._open = tail.identity, None
-            self._spoil(tail.identity, error)
+            self._report_corruption(tail.identity, error)
             return
-        self._trouble = ""
-        if answer is not None:
-            self._deliver(answer)
+        self._error_text = ""
+        if respond is not None:
+            self._deliver(respond)
 
     def _records(self, identity: str) -> JournalReader | None:
-        """Return what the file of an identity can be read with, None while it is damaged.
+        """Return a reader for the database with this identity, or None if it is corrupt.
 
-        A damaged file is another one's to replace; the new one has another identity.
+        The writer thread replaces a corrupt database with one that has a new identity.
         """
         if self._open[0] != identity:
             self._close_file()
@@ -207,36 +209,38 @@ class PageReader:
         if records is not None:
             records.close()
 
-    def _say_trouble(self, words: str) -> None:
-        is_new = words != self._trouble
-        self._trouble = words
+    def _report_error(self, message: str) -> None:
+        is_new = message != self._error_text
+        self._error_text = message
         if is_new:
-            facts = [("directory", self._directory), ("why", words)]
+            facts = [("directory", self._directory), ("why", message)]
             reason = "the event journal cannot be read; clients will retry"
             self._deliver(functools.partial(self._log.write, "warn", reason, facts))
 
 
-def throw(error: BaseException) -> None:
-    """Raise an error of a thread in the loop."""
+def reraise(error: BaseException) -> None:
+    """Raise an exception from another thread. Schedule this function in the event loop."""
     raise error
 
 
-def _answer_of(
+def _response_callback(
     records: JournalReader, tail: JournalTail, request: PageRequest | IncarnationRequest
 ) -> Callable[[], None]:
     if isinstance(request, PageRequest):
-        return functools.partial(request.answer, _page(records, tail, request))
-    lives = records.lives_of(request.source[0])
-    return functools.partial(request.answer, _life(records, tail, request), lives)
+        return functools.partial(request.respond, _page(records, tail, request))
+    incarnations = records.incarnations_of(request.source[0])
+    return functools.partial(
+        request.respond, _incarnation_page(records, tail, request), incarnations
+    )
 
 
-def _life(
+def _incarnation_page(
     records: JournalReader, tail: JournalTail, request: IncarnationRequest
 ) -> tuple[bytes, ...]:
     address, boot, after = request.source
-    data, last, has_more = records.of_life(address, boot, after, request.count)
+    data, last, has_more = records.incarnation_page(address, boot, after, request.count)
     page = [data] if data else []
-    if not has_more:  # the rest is what is not in the file yet
+    if not has_more:  # continue with the events that are still in memory
         later = (row for row in tail.waiting if row.source[:2] == (address, boot))
         page += [row.record.encode() for row in later if row.source[2] > last]
     return tuple(page)
@@ -251,8 +255,8 @@ def _page(records: JournalReader, tail: JournalTail, request: PageRequest) -> Pa
     else:
         is_covered = request.identity == tail.identity and first - 1 <= after <= request.upto
     if not is_covered:
-        is_dated = request.since_ms > 0 and request.identity not in (None, tail.identity)
-        gone = records.first_since(request.since_ms) if is_dated else first
+        can_use_time = request.since_ms > 0 and request.identity not in (None, tail.identity)
+        gone = records.first_since(request.since_ms) if can_use_time else first
         return PageRead(tail.identity, tail.safe, gone=gone)
     data, count, last = records.page(after, request.upto, request.count)
     page = [data] if count else []
@@ -261,6 +265,6 @@ def _page(records: JournalReader, tail: JournalTail, request: PageRequest) -> Pa
         if row.seq <= request.upto:
             page.append(row.record.encode())
             last = row.seq
-    if last < request.upto and not page:  # the last ones are those that were lost
+    if last < request.upto and not page:  # all remaining events were lost
         return PageRead(tail.identity, tail.safe, gone=request.upto + 1)
     return PageRead(tail.identity, tail.safe, tuple(page), None if last == request.upto else last)

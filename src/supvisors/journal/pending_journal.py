@@ -10,19 +10,19 @@ from typing import Final, NamedTuple
 
 from supvisors.journal import write_buffer
 from supvisors.journal.journal import CLOSE_TIMEOUT_S, RETRY_S, Journal
-from supvisors.journal.pages import Deliver, throw
+from supvisors.journal.pages import Deliver, reraise
 from supvisors.journal.records import CorruptJournalError
 from supvisors.system.log import Log
 from supvisors.wire.sync.watermarks import HighWatermarks
 
-#: What `Journal()` raises if the disk does not allow it to be opened now.
+#: The errors that `Journal()` raises if the disk is currently unusable.
 OPEN_ERRORS: Final = (OSError, sqlite3.Error, CorruptJournalError)
 
 Source = tuple[str, str, int]
 
 
 class _Buffered(NamedTuple):
-    """The arguments of `Journal.take`. Without `record`, the argument of `Journal.pass_over`."""
+    """The arguments of `Journal.add`. Without `record`, the argument of `Journal.skip_to`."""
 
     source: Source
     t_ms: int = 0
@@ -73,19 +73,19 @@ class PendingJournal:
         self._log.write("warn", "the event journal cannot be opened; retrying", self._facts())
         self._thread.start()
 
-    def take(self, source: Source, t_ms: int, record: Callable[[int, int], bytes]) -> None:
-        """Buffer an event; the arguments are those of `Journal.take`."""
-        if not self._seen.take(source):
+    def add(self, source: Source, t_ms: int, record: Callable[[int, int], bytes]) -> None:
+        """Buffer an event; the arguments are those of `Journal.add`."""
+        if not self._seen.advance(source):
             return
-        if self._has_room():
+        if self._has_capacity():
             self._buffer.append(_Buffered(source, t_ms, record))
             self._buffer_bytes += len(record(0, t_ms))
         else:
             self.lost_count += 1
 
-    def pass_over(self, source: Source) -> None:
+    def skip_to(self, source: Source) -> None:
         """Record that the events up to this one will not be added."""
-        if self._seen.take(source) and self._has_room():
+        if self._seen.advance(source) and self._has_capacity():
             self._buffer.append(_Buffered(source))
 
     def warnings(self) -> list[str]:
@@ -114,7 +114,7 @@ class PendingJournal:
             self._on_open = None
         self._hand_over()
 
-    def _has_room(self) -> bool:
+    def _has_capacity(self) -> bool:
         is_short = len(self._buffer) < write_buffer.COUNT_MAX
         return is_short and self._buffer_bytes < write_buffer.LENGTH_MAX
 
@@ -125,7 +125,7 @@ class PendingJournal:
         try:
             self._retry()
         except BaseException as error:
-            self._deliver(partial(throw, error))  # an internal error ends the agent
+            self._deliver(partial(reraise, error))  # an internal error ends the agent
             raise
 
     def _retry(self) -> None:
@@ -147,9 +147,9 @@ class PendingJournal:
         """Add the events that were buffered since the previous call."""
         for source, t_ms, record in self._buffer[self._copied_count :]:
             if record is None:
-                journal.pass_over(source)
+                journal.skip_to(source)
             else:
-                journal.take(source, t_ms, record)
+                journal.add(source, t_ms, record)
             self._copied_count += 1
 
     def _hand_over(self) -> None:
@@ -161,9 +161,9 @@ class PendingJournal:
         assert journal is not None, "the thread has opened it"
         self._copy_to(journal)
         journal.skip(self.lost_count)
-        for address, lives in self._seen.lives().items():
-            for boot, number in reversed(lives):
-                journal.pass_over((address, boot, number))
+        for address, incarnations in self._seen.incarnations().items():
+            for boot, number in reversed(incarnations):
+                journal.skip_to((address, boot, number))
         facts = [("directory", self.directory), ("lost", self.lost_count)]
         self._log.write(
             "warn" if self.lost_count else "info", "the event journal is now open", facts

@@ -1,7 +1,7 @@
-"""Answers to peers that have missed process events, from the journal or from memory.
+"""Serves the requests of peers that have missed process events, from the journal or from memory.
 
-Invariants: an answer has events of one life of a supervisord, in the order of their numbers, and
-is bounded. The loop does not wait for the disk.
+A response has at most `PAGE_EVENTS` events of one supervisord incarnation, in order. The event loop
+never waits for the disk.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from supvisors.core.messages import Past, PastEvent, PastWanted
+from supvisors.core.messages import EventHistory, HistoryQuery, PublishedEvent
 from supvisors.core.outputs import Publish
 from supvisors.journal import Journal
 from supvisors.model import ProcessEvent
@@ -19,63 +19,68 @@ from supvisors.wire.dialect2_decode import decode_records
 from supvisors.wire.requests import NUMBER_MAX
 from supvisors.wire.sync.watermarks import HighWatermarks
 
-#: Events in one answer, at the most.
+#: Maximum number of events in one response.
 PAGE_EVENTS: Final = 250
-#: Events that an agent without a journal remembers, of all addresses together.
+#: Number of events, over all addresses, that an agent without a journal holds in memory.
 RING_EVENTS: Final = 5000
 
 
 class EventRing:
-    """The last process events that were told, for agents that keep no journal."""
+    """A ring buffer of the latest process events, for agents that have no journal."""
 
     def __init__(self, size: int = RING_EVENTS) -> None:
-        self._events: deque[tuple[str, str, PastEvent]] = deque(maxlen=size)
+        self._events: deque[tuple[str, str, PublishedEvent]] = deque(maxlen=size)
         self._high = HighWatermarks()
 
     @property
-    def lives(self) -> dict[str, list[tuple[str, int]]]:
-        """Of each address its lives, the latest first: boot identity and highest number."""
-        return self._high.lives()
+    def incarnations(self) -> dict[str, list[tuple[str, int]]]:
+        """The incarnations of each address as (boot ID, watermark), the latest first."""
+        return self._high.incarnations()
 
-    def take(self, event: Publish) -> None:
-        """Remember an event, unless it was told before."""
+    def add(self, event: Publish) -> None:
+        """Store an event, unless it is a duplicate."""
         assert isinstance(event.body, ProcessEvent), f"{event.body} is no process event"
         assert event.source is not None, f"{event.body} has no number"
-        if not self._high.take(event.source):
+        if not self._high.advance(event.source):
             return
         address, boot, number = event.source
-        self._events.append((address, boot, PastEvent.of(number, event.body, event.facts)))
+        self._events.append((address, boot, PublishedEvent.of(number, event.body, event.facts)))
 
-    def pass_over(self, source: tuple[str, str, int]) -> None:
-        """Take note that events up to this one were told, or never will be."""
-        self._high.take(source)
+    def skip_to(self, source: tuple[str, str, int]) -> None:
+        """Record that all events up to `source` have been published or never will be."""
+        self._high.advance(source)
 
-    def answer(self, wanted: PastWanted) -> Past:
-        """Return the first page of what is wanted, as far as it is remembered."""
-        life = (wanted.address, wanted.boot)
+    def read(self, wanted: HistoryQuery) -> EventHistory:
+        """Return the first page of the requested events that are still in the buffer."""
+        incarnation = (wanted.address, wanted.boot)
         found = [
             event
             for address, boot, event in self._events
-            if (address, boot) == life and event.number > wanted.after
+            if (address, boot) == incarnation and event.number > wanted.after
         ]
-        lives = tuple(self.lives.get(wanted.address, ()))
-        return Past(wanted.number, wanted.address, lives, tuple(found[:PAGE_EVENTS]))
+        incarnations = tuple(self.incarnations.get(wanted.address, ()))
+        return EventHistory(wanted.number, wanted.address, incarnations, tuple(found[:PAGE_EVENTS]))
 
 
-def recall(journal: Journal, wanted: PastWanted, answer: Callable[[Past], None]) -> None:
-    """Have `answer` called in the loop with the first page of what is wanted of the journal."""
+def recall(journal: Journal, wanted: HistoryQuery, respond: Callable[[EventHistory], None]) -> None:
+    """Read the first page of the requested events, and pass it to `respond` in the event loop."""
 
     def read(records: Sequence[bytes], written: Sequence[tuple[str, int]]) -> None:
-        latest = journal.lives().get(wanted.address, [])
+        latest = journal.incarnations().get(wanted.address, [])
         known = {boot for boot, _ in latest}
-        lives = (*latest, *(life for life in written if life[0] not in known))
+        incarnations = (
+            *latest,
+            *(incarnation for incarnation in written if incarnation[0] not in known),
+        )
         events = map(event_of, decode_records(b",".join(records)))
-        answer(Past(wanted.number, wanted.address, lives, tuple(events)[:PAGE_EVENTS]))
+        respond(
+            EventHistory(wanted.number, wanted.address, incarnations, tuple(events)[:PAGE_EVENTS])
+        )
 
-    after = min(wanted.after, NUMBER_MAX)  # a peer may ask for what SQLite cannot count
+    after = min(wanted.after, NUMBER_MAX)  # a peer's number may overflow an SQLite integer
     journal.recall(read, wanted.address, wanted.boot, after, PAGE_EVENTS)
 
 
-def event_of(record: RecordMessage) -> PastEvent:
-    """Return a record of a journal as peers get it."""
-    return PastEvent.of(record.id[2], record.body, record.facts)
+def event_of(record: RecordMessage) -> PublishedEvent:
+    """Convert a journal record to the form that is sent to peers."""
+    return PublishedEvent.of(record.id[2], record.body, record.facts)

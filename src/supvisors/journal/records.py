@@ -1,7 +1,7 @@
-"""The SQLite file of the journal, to be read.
+"""Read access to the journal's SQLite database.
 
-Invariants: a reader neither waits for the writer nor holds it up, since the file has a WAL. Every
-statement that touches many rows is a single step of SQLite (see `database.py`).
+The database uses a write-ahead log, so readers and the writer never block each other. Every
+statement that touches many rows must be a single SQLite step; `database.py` explains why.
 """
 
 from __future__ import annotations
@@ -21,27 +21,29 @@ from supvisors.wire.dialect2 import Number
 from supvisors.wire.dialect2_decode import count_records
 
 NAME: Final = "events.db"
-#: Lives of one supervisord that a peer is told of: it may have been away for all of them.
-LIVES_TOLD_MAX: Final = 100
-#: Happenings that are kept.
+#: Maximum number of a supervisord's incarnations that are reported to a peer, which may have missed
+#: all of them.
+INCARNATIONS_MAX: Final = 100
+#: Maximum number of stored history entries.
 HISTORY_ENTRIES_MAX: Final = 5000
-#: Text that is read at a time of the events of one life, since causes may be long.
-LIFE_BYTES: Final = 4 << 20
-#: Of the tables; a file of another version is set aside.
+#: Size limit for one read of an incarnation's events, because their causes can be long texts.
+INCARNATION_PAGE_BYTES: Final = 4 << 20
+#: Version of the database schema. A database with another version is treated as corrupt.
 FORMAT: Final = 1
-#: How long to wait for an agent that is just ending, in s.
+#: How long to wait for the database lock, which an exiting agent may still hold.
 LOCK_TIMEOUT_S: Final = 2.0
 #: Appended to the stored kind of a failure. A column of its own would need a new `FORMAT`.
 FAILURE_MARK: Final = "!"
 
 
 class HistoryEntry(NamedTuple):
-    """An event of anything but a process, in words.
+    """A human-readable entry in the cluster history. Process events are stored separately.
 
     Attributes:
-        t_ms: when, in POSIX ms.
+        t_ms: the POSIX time in ms.
         kind: `address`, `loss`, `master`, `supvisors`, `plan`, `conflict` or `operator`.
-        who: to whom, '' for the system.
+        who: the subject, such as a host or a process; '' for the whole cluster.
+        what, why: a description and its cause. The cause may be empty.
         is_failure: whether the entry reports a failure, such as a lost host or a conflict.
     """
 
@@ -59,23 +61,27 @@ class HistoryEntry(NamedTuple):
 
 
 class CorruptJournalError(Exception):
-    """The file is no journal, or not whole."""
+    """The database file is corrupt or is not a journal."""
 
 
-#: What SQLite calls an error of its user, and is one of the file: our statements fit our tables.
-_OF_DAMAGE: Final = re.compile("no such column|no column named|UTF-8|may not be modified")
+#: SQLite reports these as operational errors, but they indicate corruption, because our statements
+#: always match our schema.
+_CORRUPTION_MESSAGES: Final = re.compile("no such column|no column named|UTF-8|may not be modified")
 
-#: For each address its lives, the latest first: boot identity and highest number.
+#: The incarnations of each address as (boot ID, watermark), the latest first.
 Incarnations = dict[str, list[tuple[str, int]]]
 
 
 @contextlib.contextmanager
 def as_corruption() -> Iterator[None]:
-    """Tell a file that is not whole from one that cannot be read or written just now."""
+    """Convert errors that indicate corruption to `CorruptJournalError`.
+
+    Temporary errors, such as a full disk or a locked database, are raised unchanged.
+    """
     try:
         yield
     except sqlite3.OperationalError as error:
-        if _OF_DAMAGE.search(str(error)) is None:
+        if _CORRUPTION_MESSAGES.search(str(error)) is None:
             raise
         raise CorruptJournalError(str(error)) from error
     except (sqlite3.DatabaseError, ValueError, TypeError, RecursionError, WireError) as error:
@@ -83,15 +89,13 @@ def as_corruption() -> Iterator[None]:
 
 
 class JournalReader:
-    """The file in one directory, to be read.
-
-    Used by one thread at a time.
+    """A read-only connection to the journal database. Only one thread may use it at a time.
 
     Args:
-        directory: a `Database` was made there.
+        directory: a directory in which a `Database` has been created.
 
     Attributes:
-        identity: of the journal.
+        identity: a random ID that the database received when it was created.
 
     Raises:
         CorruptJournalError: the file is not a readable journal. Any method can raise this.
@@ -105,7 +109,7 @@ class JournalReader:
         )
         try:
             with as_corruption():
-                self._refuse_programs()
+                self._reject_executable_schema()
                 self._prepare()
                 self.identity = self._read_identity()
         except BaseException:
@@ -114,12 +118,12 @@ class JournalReader:
 
     @property
     def last(self) -> int:
-        """Number of the latest row, 0 without one."""
+        """The highest sequence number, or 0 if there are no events."""
         with as_corruption():
-            return convert(self._one("SELECT coalesce(max(seq), 0) FROM event"), Number)
+            return convert(self._scalar("SELECT coalesce(max(seq), 0) FROM event"), Number)
 
-    def lives(self) -> Incarnations:
-        """Return the highest number of each life of each address's supervisord."""
+    def incarnations(self) -> Incarnations:
+        """Return the watermarks of all incarnations of all addresses."""
         found: Incarnations = {}
         with as_corruption():
             rows = self._db.execute(
@@ -129,18 +133,18 @@ class JournalReader:
                 found.setdefault(address, []).append((boot, number))
         return found
 
-    def look(self) -> Incarnations:
-        """Return what `lives` does, after a look at all else that an agent begins with."""
+    def check_and_read_incarnations(self) -> Incarnations:
+        """Check that the data needed at startup is readable, and return `incarnations()`."""
         self.time_of(self.last)
         self.history()
-        return self.lives()
+        return self.incarnations()
 
     def page(self, after: int, upto: int, count: int) -> tuple[bytes, int, int]:
-        """Return records with a number above `after` and up to `upto`, `count` at the most.
+        """Read up to `count` records with `after < seq <= upto`.
 
         Returns:
-            The records as JSON with commas between, how many they are, and the number of the
-            last one, `after` without any.
+            The records as comma-separated JSON, their count, and the sequence number of the last
+            one (`after` if there is none).
         """
         with as_corruption():
             text, number, last = self._db.execute(
@@ -150,25 +154,28 @@ class JournalReader:
             ).fetchone()
             return _records(text, number), number, after if last is None else last
 
-    def of_life(self, address: str, boot: str, after: int, count: int) -> tuple[bytes, int, bool]:
-        """Return records of one life of a supervisord, `count` and `LIFE_BYTES` at the most.
+    def incarnation_page(
+        self, address: str, boot: str, after: int, count: int
+    ) -> tuple[bytes, int, bool]:
+        """Read up to `count` records of one incarnation, limited to `INCARNATION_PAGE_BYTES`.
 
         Args:
-            after: number there: from the event after that on.
+            after: only events with a higher event number are read.
 
         Returns:
-            The records as JSON with commas between; the number there of the last one, `after`
-            without any; and whether there are more.
+            The records as comma-separated JSON, the event number of the last one (`after` if there
+            is none), and whether more may follow.
         """
-        # a record begins with its numbers and its source, and quotes within texts are escaped
+        # A text search for the source is safe, because the source is at the start of a record and
+        # quotes inside JSON strings are escaped.
         source = msgspec.json.encode((address, boot)).decode()[:-1] + ","
         with as_corruption():
-            begin = self._one(
+            begin = self._scalar(
                 "SELECT coalesce(max(seq), 0) FROM mark WHERE address = ? AND boot = ? "
                 "AND number <= ?",
                 *(address, boot, after + 1),
             )
-            end = self._one(
+            end = self._scalar(
                 "SELECT coalesce(max(rank), 0) FROM high WHERE address = ? AND boot = ?",
                 *(address, boot),
             )
@@ -178,18 +185,22 @@ class JournalReader:
                 "CAST(substr(record, instr(record, ?1) + length(?1)) AS INTEGER) AS number "
                 "FROM event WHERE seq >= ?2 AND seq <= ?3 AND instr(record, ?1) > 0 "
                 "AND number > ?4 ORDER BY seq LIMIT ?5)) WHERE length <= ?6",
-                (source, begin, end, after, count, LIFE_BYTES),
+                (source, begin, end, after, count, INCARNATION_PAGE_BYTES),
             ).fetchone()
             data = _records(text, found)
-        # no record is nearly as long as half of the limit
-        return data, after if last is None else last, found == count or len(data) > LIFE_BYTES // 2
+        # A record is far shorter than half the limit, so a truncated page is longer than that.
+        return (
+            data,
+            after if last is None else last,
+            found == count or len(data) > INCARNATION_PAGE_BYTES // 2,
+        )
 
-    def lives_of(self, address: str) -> list[tuple[str, int]]:
-        """Return the latest lives of one supervisord with their highest numbers, latest first."""
+    def incarnations_of(self, address: str) -> list[tuple[str, int]]:
+        """Return one address's recent incarnations as (boot ID, watermark), the latest first."""
         with as_corruption():
             rows = self._db.execute(
                 "SELECT boot, number FROM high WHERE address = ? ORDER BY rank DESC LIMIT ?",
-                (address, LIVES_TOLD_MAX),
+                (address, INCARNATIONS_MAX),
             )
             return convert(rows.fetchall(), list[tuple[str, int]])
 
@@ -215,14 +226,14 @@ class JournalReader:
             ]
 
     def first(self) -> int:
-        """Return the number of the oldest row, 1 when there is none."""
+        """Return the lowest sequence number, or 1 if there are no events."""
         with as_corruption():
-            return int(self._one("SELECT coalesce(min(seq), 1) FROM event"))
+            return int(self._scalar("SELECT coalesce(min(seq), 1) FROM event"))
 
     def first_since(self, t_ms: int) -> int:
-        """Return the number of the oldest row that is not older than `t_ms`, or of the next one.
+        """Return the first sequence number at or after the time `t_ms`, or `last + 1` if none.
 
-        Times never go back from row to row, so that halving finds it without an index.
+        Timestamps never decrease from row to row, so a binary search needs no index.
         """
         low = self.first()
         high = self.last + 1
@@ -234,11 +245,11 @@ class JournalReader:
             else:
                 high = middle
         with as_corruption():
-            row = self._one("SELECT min(seq) FROM event WHERE seq >= ?", low)
+            row = self._scalar("SELECT min(seq) FROM event WHERE seq >= ?", low)
         return low if row is None else int(row)
 
     def time_of(self, seq: int) -> int | None:
-        """Return when the first row from `seq` on was published, None without one."""
+        """Return the POSIX time in ms of the first event from `seq` on, or None without one."""
         with as_corruption():
             row = self._db.execute(
                 "SELECT t FROM event WHERE seq >= ? ORDER BY seq LIMIT 1", (seq,)
@@ -246,13 +257,13 @@ class JournalReader:
             return None if row is None else convert(row[0], Number)
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the database."""
         self._db.close()
 
-    # --- parts -----------------------------------------------------------------------------
+    # --- helpers ---------------------------------------------------------------------------
 
-    def _refuse_programs(self) -> None:
-        """A view in the place of a table, or a trigger, may compute for ever."""
+    def _reject_executable_schema(self) -> None:
+        """Reject views, triggers and virtual tables, which could make a query run forever."""
         kinds = "type IN ('view', 'trigger') OR sql LIKE 'CREATE VIRTUAL%'"
         found = self._db.execute(f"SELECT type, name FROM sqlite_master WHERE {kinds}").fetchone()
         if found is not None:
@@ -269,15 +280,16 @@ class JournalReader:
             raise CorruptJournalError(f"the database has an unsupported format: {about}")
         return str(about[0][1])
 
-    def _one(self, statement: str, *parameters: object) -> Any:
+    def _scalar(self, statement: str, *parameters: object) -> Any:
         return self._db.execute(statement, parameters).fetchone()[0]
 
 
 def _records(text: str | None, count: int) -> bytes:
-    """Return records with commas between, after a look whether a client would take them.
+    """Validate comma-separated records and return them as bytes.
 
     Raises:
-        ValueError, WireError: it would not, and would ask for them for ever.
+        ValueError, WireError: a record is invalid. A client would reject the page and request it
+            again forever.
     """
     data = (text or "").encode()
     if count_records(data) != count:

@@ -1,10 +1,11 @@
-"""Events that were taken and are not in the database yet, in files that survive a `kill -9`.
+"""The spool: files that hold uncommitted events, so that they survive `kill -9` of the agent.
 
-Invariants: a record that was appended is in a file, whole or, when the disk is full, not at all
-for whoever reads it again. An emptied file is one that nobody needs any more. Files are bounded.
+Records are appended to one of two files while the events of the other are being committed. A file
+is truncated only after all its events are committed. A record that a full disk has cut short is
+ignored on recovery. File sizes are bounded.
 
-A write to the page cache costs a microsecond and survives the agent, though not the machine.
-Memory-mapped files would cost less, and end the agent with SIGBUS when the disk is full.
+A write to the page cache takes about a microsecond and survives a crash of the agent, but not of
+the machine. Memory-mapped files would be faster, but kill the agent with SIGBUS on a full disk.
 """
 
 from __future__ import annotations
@@ -22,20 +23,21 @@ from supvisors.wire.dialect2_decode import count_records
 
 NAMES: Final = ("spool.0", "spool.1")
 _MODE: Final = 0o600
-#: Of an event at its source, as far as SQLite can count.
+#: An event number within its incarnation, limited to the range of an SQLite integer.
 EventNumber = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
-#: Size at which a file takes no more; the journal lets no more events wait than half of it.
+#: Size limit of a spool file. The write buffer holds at most half as much.
 FILE_BYTES_MAX: Final = 40 * 1024 * 1024
-#: Size at which it is time to begin the other one, though no event waits.
+#: Size at which the journal switches files even if no event is waiting to be written.
 LONG_BYTES: Final = 1024 * 1024
 
 
 class SpoolItem(msgspec.Struct, omit_defaults=True):
-    """A record, or an event that was passed over.
+    """The header fields of a spooled record, or a marker for skipped events.
 
     Attributes:
-        seq: 0 for one that was passed over.
-        after: number of the event that was taken before it; None of a record.
+        seq: the record's sequence number; 0 in a marker.
+        id: the source of the event, or of the last skipped event.
+        after: in a marker, the sequence number that precedes it; None in a record.
     """
 
     seq: Number
@@ -44,10 +46,10 @@ class SpoolItem(msgspec.Struct, omit_defaults=True):
     after: Number | None = None
 
 
-def item_of(line: bytes) -> SpoolItem | None:
-    """Return what a line says, None for one that a full disk has torn, or nobody of us wrote."""
+def parse_item(line: bytes) -> SpoolItem | None:
+    """Parse a line of a spool file, or return None if it is incomplete or invalid."""
     try:
-        # Decoded first: msgspec does not look at the bytes of the keys that it skips.
+        # Decode the text first, because msgspec does not validate the UTF-8 of fields it skips.
         item = msgspec.json.decode(line.decode(), type=SpoolItem)
         return item if item.after is not None or count_records(line) else None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, WireError):
@@ -55,10 +57,10 @@ def item_of(line: bytes) -> SpoolItem | None:
 
 
 class Spool:
-    """The two files in one directory.
+    """The two spool files. Records are appended to the active one.
 
     Args:
-        directory: it is there.
+        directory: an existing directory.
 
     Raises:
         OSError: a file cannot be opened.
@@ -72,17 +74,17 @@ class Spool:
             for name in NAMES:
                 self._files.append(os.open(os.path.join(directory, name), flags, _MODE))
             on_error.pop_all()
-        self._growing = 0
+        self._active = 0
         self._is_torn = False
         self._size = 0
 
     @property
     def is_long(self) -> bool:
-        """Whether the file that grows has much in it, if only of what will never be taken."""
+        """Whether the active file exceeds `LONG_BYTES`, which skip markers alone can cause."""
         return self._size > LONG_BYTES
 
     def read(self) -> Iterator[bytes]:
-        """Yield the records of both files, as an agent before left them."""
+        """Yield the lines that the previous agent left in both files."""
         for file in self._files:
             size = min(os.fstat(file).st_size, FILE_BYTES_MAX)
             for line in os.pread(file, size, 0).split(b"\n"):
@@ -90,35 +92,35 @@ class Spool:
                     yield line
 
     def append(self, record: bytes) -> None:
-        """Write one record, which has no line break.
+        """Append one record, which must not contain a newline.
 
         Raises:
-            OSError: the disk is full, for example, or the file; then the record is not there.
+            OSError: the record was not stored, for example because the disk or the file is full.
         """
         if self._size + len(record) > FILE_BYTES_MAX:
-            raise OSError(f"{NAMES[self._growing]} has reached its size limit")
+            raise OSError(f"{NAMES[self._active]} has reached its size limit")
         line = b"\n%b\n" % record if self._is_torn else b"%b\n" % record
-        self._is_torn = True  # until it is known to be whole
-        if os.write(self._files[self._growing], line) != len(line):
+        self._is_torn = True  # until the write is known to be complete
+        if os.write(self._files[self._active], line) != len(line):
             raise OSError("a record was only partly written to disk")
         self._size += len(line)
         self._is_torn = False
 
-    def turn(self) -> None:
-        """Let the other file grow, which must have been emptied."""
-        self._growing = 1 - self._growing
+    def switch_files(self) -> None:
+        """Make the other file the active one. It must have been truncated."""
+        self._active = 1 - self._active
         self._size = 0
         self._is_torn = False
 
-    def empty_other(self) -> None:
-        """Forget the file that does not grow: all of it is committed.
+    def truncate_inactive(self) -> None:
+        """Empty the inactive file. All its events must have been committed.
 
         Raises:
-            OSError: it cannot be written.
+            OSError: the file cannot be written.
         """
-        os.ftruncate(self._files[1 - self._growing], 0)
+        os.ftruncate(self._files[1 - self._active], 0)
 
     def close(self) -> None:
-        """Let go of the files; what is in them stays."""
+        """Close the files, keeping their contents."""
         for file in self._files:
             os.close(file)

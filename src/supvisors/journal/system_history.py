@@ -1,9 +1,8 @@
-"""The history of the system, for people: hosts, masters, plans, conflicts, operators' orders.
+"""The human-readable cluster history: hosts, masters, plans, conflicts and operator commands.
 
-Invariants: bounded; in the order in which it happened; a line says who, what and why in words.
-
-The notes of the core say why it decided something, on every host alike. Some of them are what an
-operator asks for after a night: those are kept, in memory and, where there is one, in the journal.
+The core logs the reasons for its decisions on every host. This module selects the log entries that
+an operator needs in order to reconstruct what happened, and turns them into history entries. A
+bounded number of them is held in memory, and also in the journal if there is one.
 """
 
 from __future__ import annotations
@@ -16,18 +15,18 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Final
 
-from supvisors.core.outputs import Fact, LogEntry
+from supvisors.core.outputs import LogEntry, LogValue
 from supvisors.journal import HISTORY_ENTRIES_MAX, HistoryEntry, Journal
 from supvisors.model import AddressState
 
 NS_PER_MS: Final = 1_000_000
-#: Longest part of a line, in characters: peers say some of them.
+#: Maximum length of each text in an entry, in characters, because some values come from peers.
 LENGTH_MAX: Final = 2_000
 
 
 @dataclass(frozen=True, slots=True)
-class _Words:
-    """How a note reads: `{name}` stands for a fact of it; a part whose facts are missing is ''."""
+class _Template:
+    """The texts of a history entry. `{name}` is replaced by that fact of the log entry."""
 
     kind: str
     who: str
@@ -36,79 +35,85 @@ class _Words:
     is_failure: bool = False
 
 
-_ADDRESS_WHY: Final = "{because}"
-TEXTS: Final[Mapping[str, _Words]] = {
-    "host state changed": _Words("address", "{address}", "{from} → {to}", _ADDRESS_WHY),
-    "host lost": _Words(
+TEMPLATES: Final[Mapping[str, _Template]] = {
+    "host state changed": _Template("address", "{address}", "{from} → {to}", "{because}"),
+    "host lost": _Template(
         "loss", "{address}", "is lost; it was running {processes}", is_failure=True
     ),
-    "a host's agent restarted": _Words("address", "{address}", "its agent restarted"),
-    "supervisord is shutting down or reloading": _Words(
+    "a host's agent restarted": _Template("address", "{address}", "its agent restarted"),
+    "supervisord is shutting down or reloading": _Template(
         "address", "{address}", "its supervisord is starting a {mode}"
     ),
-    "supervisord has reloaded": _Words("address", "{address}", "its supervisord has reloaded"),
-    "group added": _Words("address", "{address}", "group {group} was added"),
-    "group removed": _Words("address", "{address}", "group {group} was removed"),
-    "host fenced": _Words("operator", "{address}", "was fenced", "requested on {by}"),
-    "host unfenced": _Words("operator", "{address}", "was unfenced", "requested on {by}"),
-    "process events were lost; no host has a copy": _Words(
+    "supervisord has reloaded": _Template("address", "{address}", "its supervisord has reloaded"),
+    "group added": _Template("address", "{address}", "group {group} was added"),
+    "group removed": _Template("address", "{address}", "group {group} was removed"),
+    "host fenced": _Template("operator", "{address}", "was fenced", "requested on {by}"),
+    "host unfenced": _Template("operator", "{address}", "was unfenced", "requested on {by}"),
+    "process events were lost; no host has a copy": _Template(
         "address",
         "{address}",
         "events {first} to {last} are missing",
         "no host has a copy",
         is_failure=True,
     ),
-    "master changed": _Words("master", "{master}", "became the master"),
-    "Supvisors state changed": _Words("supvisors", "", "{from} → {to}", "{because}"),
-    "the agent was unresponsive for a while (suspended, or starved of CPU)": _Words(
+    "master changed": _Template("master", "{master}", "became the master"),
+    "Supvisors state changed": _Template("supvisors", "", "{from} → {to}", "{because}"),
+    "the agent was unresponsive for a while (suspended, or starved of CPU)": _Template(
         "supvisors", "", "this host's agent was unresponsive for {pause_s} s"
     ),
-    "new rules applied": _Words("operator", "", "new rules applied", "{digest}"),
-    "command received over HTTP": _Words("operator", "{by}", "requested {command}", "#{request}"),
-    "command received on the unix socket": _Words(
+    "new rules applied": _Template("operator", "", "new rules applied", "{digest}"),
+    "command received over HTTP": _Template(
         "operator", "{by}", "requested {command}", "#{request}"
     ),
-    "command received from a member": _Words(
+    "command received on the unix socket": _Template(
         "operator", "{by}", "requested {command}", "#{request}"
     ),
-    "host added to the cluster": _Words(
+    "command received from a member": _Template(
+        "operator", "{by}", "requested {command}", "#{request}"
+    ),
+    "host added to the cluster": _Template(
         "operator", "{address}", "was added to the cluster", "requested on {by}"
     ),
-    "host removed from the cluster": _Words(
+    "host removed from the cluster": _Template(
         "operator", "{address}", "was removed from the cluster", "requested on {by}"
     ),
-    "master lease acquired": _Words(
+    "master lease acquired": _Template(
         "master", "", "this host acquired the master lease", "token {token}"
     ),
-    "master lease released": _Words("master", "", "this host released the master lease", "{why}"),
-    # `by` is who says so, and not where the process runs
-    "desired state received": _Words("operator", "{name}", "{wanted}", "{why}, reported by {by}"),
-    "command overridden": _Words(
+    "master lease released": _Template(
+        "master", "", "this host released the master lease", "{why}"
+    ),
+    # `by` is the host that reported the state, not the host on which the process runs.
+    "desired state received": _Template(
+        "operator", "{name}", "{wanted}", "{why}, reported by {by}"
+    ),
+    "command overridden": _Template(
         "operator", "{name}", "'{command}' has no effect", "overridden by the later '{by}'"
     ),
-    "a plan begins": _Words("plan", "{who}", "{verb} began", "{why}"),
-    "a plan has ended": _Words("plan", "{who}", "{verb} finished", "{why}"),
-    "a plan has failed": _Words("plan", "{who}", "{verb} has failed", "{text}", is_failure=True),
-    "a plan was overridden": _Words("plan", "{who}", "{verb} was overridden by {text}", "{why}"),
-    "process declared FATAL": _Words(
+    "a plan begins": _Template("plan", "{who}", "{verb} began", "{why}"),
+    "a plan has ended": _Template("plan", "{who}", "{verb} finished", "{why}"),
+    "a plan has failed": _Template("plan", "{who}", "{verb} has failed", "{text}", is_failure=True),
+    "a plan was overridden": _Template("plan", "{who}", "{verb} was overridden by {text}", "{why}"),
+    "process declared FATAL": _Template(
         "plan", "{process}", "was marked FATAL", "{why}", is_failure=True
     ),
-    "conflict detected": _Words(
+    "conflict detected": _Template(
         "conflict", "{process}", "runs on more hosts than its rule allows", is_failure=True
     ),
-    "conflict resolved": _Words("conflict", "{process}", "is no longer in conflict"),
+    "conflict resolved": _Template("conflict", "{process}", "is no longer in conflict"),
 }
-#: The value of an intent that ends another one: of a process, of an address.
-_ENDED: Final = ("is controlled by its rules again", "is no longer drained")
-_NO_MASTER: Final = _Words("master", "", "there is no master", is_failure=True)
+#: The texts for an intent that cancels an earlier one.
+_PROCESS_RELEASED: Final = "is controlled by its rules again"
+_HOST_UNDRAINED: Final = "is no longer drained"
+_NO_MASTER: Final = _Template("master", "", "there is no master", is_failure=True)
 _FAILED_HOST_STATES: Final = (AddressState.SILENT.name, AddressState.ISOLATED.name)
 
 
 class SystemHistory:
-    """The last entries of the history.
+    """The latest history entries.
 
     Args:
-        journal: keeps them over restarts; None for nowhere.
+        journal: saves the entries across restarts. With None they are held only in memory.
     """
 
     def __init__(self, journal: Journal | None) -> None:
@@ -119,41 +124,39 @@ class SystemHistory:
     def attach(self, journal: Journal) -> None:
         """Save the entries in a journal that was opened late, and add its older entries."""
         for entry in self._entries:
-            journal.keep(entry)
+            journal.add_history(entry)
         self._entries = deque((*journal.history, *self._entries), HISTORY_ENTRIES_MAX)
         self._journal = journal
 
-    def take(self, note: LogEntry) -> None:
-        """Keep a log entry of the core, if it belongs in the history."""
-        words = TEXTS.get(note.reason)
-        if words is None:
+    def add(self, log_entry: LogEntry) -> None:
+        """Add a log entry of the core to the history, if `TEMPLATES` has its message."""
+        template = TEMPLATES.get(log_entry.reason)
+        if template is None:
             return
-        facts = dict(note.facts)
+        facts = dict(log_entry.facts)
         if facts.get("wanted") == "auto":
-            facts["wanted"] = _ENDED[":" not in str(facts["name"])]
-        if note.reason == "master changed" and facts.get("master") is None:
-            words = _NO_MASTER
+            is_process = ":" in str(facts["name"])
+            facts["wanted"] = _PROCESS_RELEASED if is_process else _HOST_UNDRAINED
+        if log_entry.reason == "master changed" and facts.get("master") is None:
+            template = _NO_MASTER
         entry = HistoryEntry(
             time.time_ns() // NS_PER_MS,
-            words.kind,
-            _filled(words.who, facts),
-            _filled(words.what, facts),
-            _filled(words.why, facts),
-            words.is_failure or facts.get("to") in _FAILED_HOST_STATES,
+            template.kind,
+            _render(template.who, facts),
+            _render(template.what, facts),
+            _render(template.why, facts),
+            template.is_failure or facts.get("to") in _FAILED_HOST_STATES,
         )
         self._entries.append(entry)
         if self._journal is not None:
-            self._journal.keep(entry)
+            self._journal.add_history(entry)
 
     def since(self, t_ms: int) -> list[HistoryEntry]:
-        """Return what happened from a POSIX time on, in ms, the oldest first."""
-        told = sorted(self._entries, key=attrgetter("t_ms"))  # a clock may have been set back
-        return told[bisect_left(told, t_ms, key=attrgetter("t_ms")) :]
+        """Return the entries since a POSIX time in ms, the oldest first."""
+        entries = sorted(self._entries, key=attrgetter("t_ms"))  # a clock may have been set back
+        return entries[bisect_left(entries, t_ms, key=attrgetter("t_ms")) :]
 
 
-def _filled(words: str, facts: Mapping[str, Fact]) -> str:
-    known = {name: _EMPTY if fact is None else fact for name, fact in facts.items()}
-    return words.format_map(known)[:LENGTH_MAX]
-
-
-_EMPTY: Final = ""
+def _render(template: str, facts: Mapping[str, LogValue]) -> str:
+    known = {name: "" if fact is None else fact for name, fact in facts.items()}
+    return template.format_map(known)[:LENGTH_MAX]

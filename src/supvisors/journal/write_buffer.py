@@ -1,66 +1,116 @@
-"""Events that were taken and are not in the database yet, in memory.
-
-Invariants: bounded, in events and in bytes; their order is that in which they were taken.
-"""
+"""Bounded in-memory buffers for the data that the writer thread has not committed yet."""
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterable
 from operator import attrgetter
 from typing import Final
 
-from supvisors.journal.database import JournalRow
+from supvisors.journal.database import Database, JournalRow
+from supvisors.journal.records import HISTORY_ENTRIES_MAX, HistoryEntry
 
-#: Events that wait for a disk that does not take them, and the length of their records.
+#: Limits on the number of buffered events and on the total length of their records.
 COUNT_MAX: Final = 50_000
 LENGTH_MAX: Final = 20 * 1024 * 1024
 _RECORD: Final = attrgetter("record")
 
 
 class WriteBuffer:
-    """The events that are gathered, and those that are being written.
+    """The uncommitted events, in the order in which they were added.
 
     Args:
-        rows: of an agent before this one.
+        rows: the events recovered from the previous agent's spool.
 
     Attributes:
-        gathered: since the last writing began.
-        writing: what is written now, or was and failed.
+        queued: the events added since the last write began.
+        writing: the batch that is being written, or that failed and must be retried.
     """
 
     def __init__(self, rows: Iterable[JournalRow] = ()) -> None:
-        self.gathered = list(rows)
+        self.queued = list(rows)
         self.writing: list[JournalRow] = []
-        self._length = _length(self.gathered)
+        self._length = _length(self.queued)
 
-    def has_room(self) -> bool:
-        """Tell whether another event may wait."""
-        count = len(self.gathered) + len(self.writing)
+    def has_capacity(self) -> bool:
+        """Return whether another event fits into the buffer."""
+        count = len(self.queued) + len(self.writing)
         return count < COUNT_MAX and self._length < LENGTH_MAX
 
     def add(self, row: JournalRow) -> None:
-        """Let an event wait."""
-        self.gathered.append(row)
+        """Queue an event for the next batch."""
+        self.queued.append(row)
         self._length += len(row.record)
 
     def begin(self) -> None:
-        """Begin to write what was gathered."""
+        """Move the queued events to `writing`."""
         assert not self.writing, "they are not written yet"
-        self.writing = self.gathered
-        self.gathered = []
+        self.writing = self.queued
+        self.queued = []
 
     def end(self) -> int:
-        """Forget what was written; return how long it was."""
+        """Discard the committed batch, and return the total length of its records."""
         length = _length(self.writing)
         self.writing = []
         self._length -= length
         return length
 
     def all(self) -> tuple[JournalRow, ...]:
-        """Return what the database does not have."""
-        return (*self.writing, *self.gathered)
+        """Return all uncommitted events."""
+        return (*self.writing, *self.queued)
+
+
+class PendingHistory:
+    """The history entries and the watermarks of skipped events that are not committed yet.
+
+    This class is thread-safe. Its history entries are lost if the agent is killed.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._entries: list[HistoryEntry] = []
+        #: by address and boot ID: the highest skipped event number
+        self._skipped: dict[tuple[str, str], int] = {}
+
+    def add_history(self, entry: HistoryEntry) -> None:
+        """Queue a history entry, dropping the oldest if there are too many."""
+        with self._lock:
+            self._entries.append(entry)
+            del self._entries[:-HISTORY_ENTRIES_MAX]
+
+    def skip_to(self, source: tuple[str, str, int]) -> None:
+        """Record that the missing events up to `source` will never be added."""
+        with self._lock:
+            address, boot, number = source
+            self._skipped[address, boot] = max(number, self._skipped.get((address, boot), 0))
+
+    def write(self, database: Database) -> None:
+        """Write the pending data. After an error, the unwritten data stays pending.
+
+        Raises:
+            CorruptJournalError: the database is corrupt.
+            sqlite3.OperationalError: the database cannot be written.
+        """
+        with self._lock:
+            skipped = self._skipped
+            self._skipped = {}
+            entries = self._entries
+            self._entries = []
+        try:
+            if skipped:
+                database.skip_to(
+                    [(*incarnation, number) for incarnation, number in skipped.items()]
+                )
+                skipped = {}
+            if entries:
+                database.add_history(entries)
+        except BaseException:
+            with self._lock:
+                self._skipped = skipped | self._skipped
+                self._entries[:0] = entries
+            raise
 
 
 def _length(rows: Iterable[JournalRow]) -> int:
-    """Return how long records are, without a loop that others would wait for."""
+    """Return the total length of the records, avoiding a slow Python loop that holds the GIL."""
     return sum(map(len, map(_RECORD, rows)))

@@ -1,7 +1,7 @@
-"""The event port: bodies to clients, in both dialects.
+"""The event port, which publishes statuses and events to clients in both dialects.
 
-Invariants: in the clear it listens on 127.0.0.1 alone; it never blocks; a client of dialect 1
-sees nothing of dialect 2; nothing is encoded that nobody wants.
+The unencrypted port listens only on 127.0.0.1. Publishing never blocks. A client of dialect 1 never
+receives messages of dialect 2, and frames are built only for topics that have subscribers.
 """
 
 from supvisors.publisher.client_auth import ClientAuth

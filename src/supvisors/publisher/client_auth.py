@@ -1,8 +1,8 @@
-"""Authentication of event clients on other hosts, by their keys.
+"""Authenticates event clients on other hosts by their public keys.
 
-Invariants: a connection whose key is not in force any more is cut, and nothing that it sends is
-heard; a refused client gets in as soon as its key is there. Encryption runs in a thread that serves
-these clients alone.
+When a key is removed, its connections are closed and their messages are ignored. A rejected client
+can connect as soon as its key is added. Encryption runs in a ZeroMQ thread that serves only these
+clients.
 """
 
 from __future__ import annotations
@@ -15,19 +15,17 @@ from supvisors.bus.zmq.curve import KEY_PROPERTY, CurveSecurity
 from supvisors.keys import Keys, KeysError, KeyStore
 from supvisors.system.log import Log
 
-#: Stands for the key of whoever was not let in.
+#: Placeholder for the key of a connection that has not authenticated.
 REFUSED: Final = ""
 
 
 class ClientAuth:
-    """Lets in the clients whose keys are in the store.
-
-    Made inside the running loop.
+    """Admits the clients whose keys are in the key store. Requires a running event loop.
 
     Args:
-        state_dir: where the store is.
-        keys: as the store holds them.
-        local: our own address, for the words of a cure.
+        state_dir: the directory of the key store.
+        keys: the current contents of the key store.
+        local: this host's address, for hints in log messages.
     """
 
     def __init__(self, state_dir: str, keys: Keys, local: str, log: Log) -> None:
@@ -35,27 +33,27 @@ class ClientAuth:
         self._log = log
         self._store = KeyStore(state_dir)
         self._keys = keys
-        self._in_force = frozenset(keys.clients.values())
+        self._authorised_keys = frozenset(keys.clients.values())
         self._security = CurveSecurity(self.context, keys, local, log)
 
-    def arm(self, socket: zmq.Socket[Any]) -> None:
-        """Let only the keys of clients connect to a socket that is going to be bound."""
+    def secure_socket(self, socket: zmq.Socket[Any]) -> None:
+        """Require an authorised client key on a socket. Call this before binding the socket."""
         self._security.event_server(socket)
 
     def key_of(self, frame: zmq.Frame) -> str | None:
-        """Return the key of the client that sent a frame, None when it is not in force."""
+        """Return the key of the client that sent a frame, or None if it is not authorised."""
         try:
             key = str(frame.get(KEY_PROPERTY))
         except zmq.ZMQError:  # the connection has no such property
             return None
-        return key if key in self._in_force else None
+        return key if key in self._authorised_keys else None
 
-    def look(self) -> frozenset[str]:
-        """Put the keys in force that are there now.
+    def reload_keys(self) -> frozenset[str]:
+        """Reload the key store if it has changed.
 
         Returns:
-            The keys of the connections to cut: those that are not in force any more. `REFUSED` is
-            among them if new keys came, so that refused clients try again at once.
+            The keys that were removed, whose connections must be closed. If keys were added, the
+            result also contains `REFUSED`, so that rejected clients reconnect immediately.
         """
         try:
             keys = self._store.reload(self._keys)
@@ -66,17 +64,17 @@ class ClientAuth:
             return frozenset()
         if keys is None:
             return frozenset()
-        before = self._in_force
+        before = self._authorised_keys
         self._keys = keys
-        self._in_force = frozenset(keys.clients.values())
+        self._authorised_keys = frozenset(keys.clients.values())
         self._security.reload(keys)
-        gone = before - self._in_force
-        came = self._in_force - before
+        gone = before - self._authorised_keys
+        added = self._authorised_keys - before
         facts = [("clients", len(keys.clients)), ("removed", len(gone))]
         self._log.write("info", "client keys reloaded", facts)
-        return gone | {REFUSED} if came else gone
+        return gone | {REFUSED} if added else gone
 
     def close(self) -> None:
-        """Let go of everything; the port is closed before."""
+        """Release the ZeroMQ context. The port must be closed first."""
         self._security.close()
         self.context.term()

@@ -1,6 +1,7 @@
-"""The connections to the encrypted event port, and the way to cut one.
+"""Tracks and closes the TCP connections of the encrypted event port.
 
-Invariants: nobody can take the places of others: when all are taken, who has the most makes room.
+At the connection limit, the owner with the most connections loses its latest one, so that one
+client cannot lock out the others.
 """
 
 from __future__ import annotations
@@ -14,9 +15,9 @@ from typing import Any, Final
 import zmq
 
 from supvisors.publisher.zmtp import Violation
-from supvisors.system.far_ends import FarEnds, surplus
+from supvisors.system.connection_inspector import ConnectionInspector, surplus
 
-#: Bytes sent, and those of them that were sent again: two numbers in `tcp_info` of Linux 4.19.
+#: The counts of sent and retransmitted bytes in `struct tcp_info` (Linux 4.19 and later).
 _SENT: Final = struct.Struct("=200xQQ")
 _EVENTS: Final = zmq.EVENT_ACCEPTED | zmq.EVENT_DISCONNECTED
 
@@ -24,26 +25,30 @@ Socket = zmq.Socket[Any]
 
 
 class Connections:
-    """The connections of one socket that is going to be bound.
+    """The connections of one ZeroMQ socket, identified by their file descriptors.
+
+    Create this object before binding the socket.
 
     Args:
-        context: of the socket.
-        port: where it will be bound.
-        places: how many may be there at once; then who has the most loses the latest.
+        context: the socket's context.
+        port: the TCP port to which the socket will be bound.
+        connections_max: the maximum number of simultaneous connections.
 
     Attributes:
-        cut_counts: why how many were cut.
+        disconnect_counts: the number of disconnected clients, by reason.
     """
 
-    def __init__(self, context: zmq.Context[Any], socket: Socket, port: int, places: int) -> None:
-        self.cut_counts: Counter[str] = Counter()
+    def __init__(
+        self, context: zmq.Context[Any], socket: Socket, port: int, connections_max: int
+    ) -> None:
+        self.disconnect_counts: Counter[str] = Counter()
         self._port = port
-        self._places = places
-        self._far = FarEnds()
-        #: whose each one is, the latest last; those of them that were cut and are not gone yet
+        self._connections_max = connections_max
+        self._far = ConnectionInspector()
+        #: the user or host of each connection, oldest first, and the connections being closed
         self._open: dict[int, str] = {}
-        self._ending: set[int] = set()
-        self._named: dict[int, str] = {}
+        self._closing: set[int] = set()
+        self._keys: dict[int, str] = {}
         self._socket = socket
         self._monitor = _monitor(context, socket)
 
@@ -51,99 +56,99 @@ class Connections:
         return len(self._open)
 
     def fileno(self) -> int:
-        """Return what becomes readable when `look` is to be called."""
+        """Return the descriptor that becomes readable when `poll` must be called."""
         return int(self._monitor.getsockopt(zmq.FD))
 
-    def look(self) -> list[int]:
-        """Take note of new and ended connections; return the descriptors of the ended ones."""
-        went: list[int] = []
+    def poll(self) -> list[int]:
+        """Process connection events, and return the descriptors of the closed connections."""
+        closed: list[int] = []
         while True:
             try:
                 head = self._monitor.recv_multipart(zmq.NOBLOCK)[0]
             except zmq.Again:
-                if len(self._open) - len(self._ending) > self._places:
-                    self._make_room()
-                return went
+                if len(self._open) - len(self._closing) > self._connections_max:
+                    self._evict_surplus()
+                return closed
             event, connection = struct.unpack("=HI", head)
-            self._named.pop(connection, None)
+            self._keys.pop(connection, None)
             self._open.pop(connection, None)
-            self._ending.discard(connection)
+            self._closing.discard(connection)
             if event == zmq.EVENT_DISCONNECTED:
-                went.append(connection)
+                closed.append(connection)
             elif event == zmq.EVENT_ACCEPTED:
-                self._open[connection] = self._whose(connection)
+                self._open[connection] = self._owner_of(connection)
 
     def __contains__(self, connection: int) -> bool:
         return connection in self._open
 
-    def heard(self, connection: int, key: str) -> None:
+    def set_key(self, connection: int, key: str) -> None:
         """Record the key that a connection was opened with."""
-        self._named[connection] = key
+        self._keys[connection] = key
 
     def close(self) -> None:
-        """End the monitor; to be called before the socket is closed."""
+        """Stop monitoring. Call this before closing the socket."""
         self._socket.disable_monitor()
         self._monitor.close(linger=0)
         self._far.close()
 
-    # --- ends ------------------------------------------------------------------------------
+    # --- disconnecting ---------------------------------------------------------------------
 
-    def cut(self, connection: int, why: str) -> None:
-        """End a connection, unless it is already ending."""
-        if connection not in self._open or connection in self._ending:
+    def disconnect(self, connection: int, why: str) -> None:
+        """Close a connection, unless it is already closing."""
+        if connection not in self._open or connection in self._closing:
             return
-        self.cut_counts[why] += 1
-        self._ending.add(connection)
-        self._far.end(connection, (self._port,))
+        self.disconnect_counts[why] += 1
+        self._closing.add(connection)
+        self._far.disconnect(connection, (self._port,))
 
-    def cut_keys(self, keys: frozenset[str]) -> None:
-        """End those that were opened with one of these keys; '' is who was not heard yet."""
+    def disconnect_keys(self, keys: frozenset[str]) -> None:
+        """Close the connections that use one of these keys; '' selects those with no known key."""
         for connection in self._open:
-            if self._named.get(connection, "") in keys:
-                self.cut(connection, "the client's key was removed or replaced")
+            if self._keys.get(connection, "") in keys:
+                self.disconnect(connection, "the client's key was removed or replaced")
 
     def sent_bytes(self, connection: int) -> int | None:
-        """Return how much was sent to a connection, None when it is gone or cannot be known."""
+        """Return the number of bytes sent on a connection, or None if it is closed or unknown."""
         with self._far.borrow(connection) as sock:
             if sock is None or sock.getsockname()[1] != self._port:
                 return None
             info = sock.getsockopt(sockets.IPPROTO_TCP, sockets.TCP_INFO, _SENT.size)
         if len(info) < _SENT.size:
             return None
-        sent, again = _SENT.unpack(info)
-        return int(sent - again)
+        sent, retransmitted = _SENT.unpack(info)
+        return int(sent - retransmitted)
 
-    # --- places ----------------------------------------------------------------------------
+    # --- connection limit ------------------------------------------------------------------
 
-    def _whose(self, connection: int) -> str:
+    def _owner_of(self, connection: int) -> str:
         with self._far.borrow(connection) as sock:
-            return self._far.whose(sock) if sock is not None else ""
+            return self._far.describe_peer(sock) if sock is not None else ""
 
-    def _make_room(self) -> None:
-        """End who is too many: of whoever has the most, the latest."""
-        staying = self._staying()
-        for connection in surplus(staying, self._places):
-            self.cut(connection, Violation.CONNECTIONS)
+    def _evict_surplus(self) -> None:
+        """Close the latest connections of the owners with the most, down to the limit."""
+        active_owners = self._active_owners()
+        for connection in surplus(active_owners, self._connections_max):
+            self.disconnect(connection, Violation.CONNECTIONS)
 
-    def _staying(self) -> dict[int, str]:
-        """Return the uncut connections, each with its owner: a key, else a user or a host."""
+    def _active_owners(self) -> dict[int, str]:
+        """Return the owner of each connection that is not closing: its key, user or host."""
         return {
-            connection: self._named.get(connection) or whose
-            for connection, whose in self._open.items()
-            if connection not in self._ending
+            connection: self._keys.get(connection) or owner
+            for connection, owner in self._open.items()
+            if connection not in self._closing
         }
 
     def owners(self) -> list[str]:
         """Return the owner of each connection."""
-        return list(self._staying().values())
+        return list(self._active_owners().values())
 
 
 def _monitor(context: zmq.Context[Any], socket: Socket) -> Socket:
-    # never the name of a closed one: ZeroMQ gives that free a moment later
+    # Use a unique name, because ZeroMQ releases the name of a closed endpoint with a delay.
     endpoint = f"inproc://supvisors.publisher.{secrets.token_hex(8)}"
     socket.monitor(endpoint, _EVENTS)
     monitor: Socket = context.socket(zmq.PAIR)
-    # without a bound, since ZeroMQ's thread would wait for us while we wait for it
+    # The queue is unbounded, because otherwise ZeroMQ's thread and ours could deadlock.
     monitor.setsockopt(zmq.RCVHWM, 0)
     monitor.setsockopt(zmq.LINGER, 0)
     monitor.connect(endpoint)

@@ -4,14 +4,13 @@ A subscription is registered for its own client alone. A client is disconnected 
 but subscriptions, exceeds a limit, or requests responses that it does not read. This class cannot
 see the input that libzmq still buffers; `system/receive_guard.py` limits that.
 
-With `XPUB_MANUAL` the socket registers a topic for whoever sent the subscription that was
-received last. A message that is none shifts this by one until the queue is empty, since ZeroMQ
-notes senders of subscriptions only. Until then nothing is registered, for it might be for somebody
-else: who subscribes at that instant is cut, connects again and is heard.
+With `XPUB_MANUAL`, the socket registers a topic for the sender of the last received subscription.
+ZeroMQ records the senders of subscriptions only, so any other message shifts the senders by one
+until the queue is empty. During that time nothing is registered, because it might apply to the
+wrong client. A client that subscribes then is disconnected, and succeeds when it reconnects.
 
-No heartbeats of ZMTP are sent. ZeroMQ would send them to clients of ZMTP 3.0 too (4.0, 4.1,
-go-zeromq), which hand them to their users and do not answer. The system finds who is frozen or
-gone.
+No ZMTP heartbeats are sent, because clients of ZMTP 3.0 (libzmq 4.0 and 4.1, go-zeromq) pass them
+to the application and do not respond. TCP timeouts detect clients that are frozen or gone.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ from supvisors.publisher.port import (
     STANDSTILL_MS,
     ClientRequest,
     EventPortInUseError,
-    crowd_warning,
+    connection_limit_warning,
 )
 from supvisors.publisher.registrations import Registrations, SubscriptionChange
 from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX, Violation
@@ -46,13 +45,13 @@ from supvisors.wire.requests import SLOTS
 RECEIVE_QUEUE: Final = 16
 #: Responses that may wait for one client. A client has at most `SLOTS` open requests.
 UNREAD_RESPONSES_MAX: Final = 2 * SLOTS
-#: Messages of clients that are taken at once.
+#: Maximum number of client messages that one `drain` processes.
 BATCH: Final = 1_000
 
-# As plain integers: operations of the enumerations cost more than what they ask for.
+# Plain integers, because operations on the enum flags cost more than the calls that use them.
 _MORE: Final = int(zmq.SNDMORE | zmq.NOBLOCK)
 _LAST: Final = int(zmq.NOBLOCK)
-#: Without the wrapper of `zmq.Socket`, which costs as much as the sending.
+#: Bypasses the `zmq.Socket` wrapper, which costs as much as the send itself.
 _send: Final[Callable[..., object]] = zmq.backend.Socket.send
 _READABLE: Final = int(zmq.POLLIN)
 
@@ -63,30 +62,30 @@ class CurvePort:
     """An `EventPort` with encryption.
 
     Args:
-        host, port: where to listen.
+        host, port: the address to listen on.
         auth: decides by their keys which clients may connect. The caller closes it.
 
     Raises:
-        EventPortInUseError: another process listens there.
-        zmq.ZMQError: it cannot be bound for another reason.
+        EventPortInUseError: another process listens on the port.
+        zmq.ZMQError: the port cannot be bound for another reason.
     """
 
     def __init__(self, host: str, port: int, auth: ClientAuth) -> None:
-        self._place = host, port
+        self._endpoint = host, port
         self._auth = auth
         self._registrations = Registrations()
         self._wanted: dict[bytes, bool] = {}
         self._is_shifted = False
-        #: by connection: the messages received since the last `age`
+        #: by connection: the messages received since the last `tick`
         self._message_counts: Counter[int] = Counter()
         #: by topic of a request: the connection that sent it
         self._requesters: dict[bytes, int] = {}
         #: by connection: for each unsent response, the count of sent bytes at which it has left
         self._response_ends: dict[int, deque[int]] = {}
-        self._socket = _made(auth.context)
+        self._socket = _create_socket(auth.context)
         self._socket.setsockopt(zmq.IPV6, int(":" in host))
         self._connections = Connections(auth.context, self._socket, port, CONNECTIONS_MAX)
-        auth.arm(self._socket)
+        auth.secure_socket(self._socket)
         try:
             self._socket.bind(f"tcp://{f'[{host}]' if ':' in host else host}:{port}")
         except zmq.ZMQError as error:
@@ -96,36 +95,37 @@ class CurvePort:
             raise
 
     def filenos(self) -> tuple[int, int]:
-        """Return what becomes readable when `look` and `drain` are to be called."""
+        """Return the descriptors that become readable when `poll` and `drain` are due."""
         return self._connections.fileno(), int(self._socket.getsockopt(zmq.FD))
 
     @property
-    def cut_counts(self) -> Counter[str]:
-        """Why how many connections were cut; the caller may clear it."""
-        return self._connections.cut_counts
+    def disconnect_counts(self) -> Counter[str]:
+        """The number of disconnected clients, by reason. The caller may clear it."""
+        return self._connections.disconnect_counts
 
-    def crowd(self) -> str:
-        """Return what to do about places that are nearly all taken, '' when they are not."""
-        return crowd_warning(self._connections.owners(), *self._place)
+    def capacity_warning(self) -> str:
+        """Return a warning if the connection limit is nearly reached, and '' otherwise."""
+        return connection_limit_warning(self._connections.owners(), *self._endpoint)
 
-    # --- out -------------------------------------------------------------------------------
+    # --- output ----------------------------------------------------------------------------
 
     def has_clients(self) -> bool:
-        """Tell whether anybody has subscribed to anything."""
+        """Return whether any client has a subscription."""
         return not self._registrations.is_empty
 
     def wants(self, topic: bytes) -> bool:
-        """Tell whether anybody wants what is sent under a topic."""
+        """Return whether any client subscribes to a topic."""
         wanted = self._wanted.get(topic)
         if wanted is None:
-            wanted = self._wanted[topic] = self._registrations.wants(topic)
+            wanted = self._registrations.wants(topic)
+            self._wanted[topic] = wanted
         return wanted
 
     def send(self, frames: Sequence[bytes], *, copy: bool = True) -> None:
-        """Send a message to whoever is registered for its first frame.
+        """Send a message to the subscribers of its first frame.
 
         Args:
-            copy: False shares the frames with ZeroMQ, which pays for large ones.
+            copy: False shares the frames with ZeroMQ, which is faster for large frames.
         """
         socket = self._socket
         for frame in frames[:-1]:
@@ -144,56 +144,57 @@ class CurvePort:
             ends.popleft()
         ends.append((ends[-1] if ends else sent) + size)
         if len(ends) > UNREAD_RESPONSES_MAX:
-            self._connections.cut(connection, Violation.UNREAD)
+            self._connections.disconnect(connection, Violation.UNREAD)
 
     def batch(self) -> None:
         """Do nothing, because libzmq batches messages in its own thread."""
 
     def close(self) -> None:
-        """Stop listening; what is on its way still leaves, for `LINGER_MS` at the most."""
+        """Stop listening. Queued messages are still sent, for at most `LINGER_MS`."""
         self._connections.close()
         self._socket.close()
 
-    # --- in --------------------------------------------------------------------------------
+    # --- input -----------------------------------------------------------------------------
 
     def has_messages(self) -> bool:
-        """Tell whether clients sent anything that was not taken yet."""
+        """Return whether there is unread client input."""
         return int(self._socket.getsockopt(zmq.EVENTS)) & _READABLE != 0
 
     def drain(self) -> list[ClientRequest]:
-        """Take what clients sent, `BATCH` messages at the most, and register it.
+        """Process up to `BATCH` client messages, and return the requests among them.
 
-        The descriptor tells once that something came: call this until `has_messages` is false.
+        ZeroMQ's descriptor is edge-triggered, so repeat the call while `has_messages` is true.
         """
-        asked: list[ClientRequest] = []
+        received: list[ClientRequest] = []
         for _ in range(BATCH):
             try:
                 frame = self._socket.recv(zmq.NOBLOCK, copy=False)
             except zmq.Again:
                 self._is_shifted = False
                 break
-            # a connection is opened before it sends: so is what its descriptor meant before
-            self.look()
-            asked += self._hear(frame)
-        return asked
+            # Process connection events first, because the sender may be a new connection that
+            # reuses the descriptor of a closed one.
+            self.poll()
+            received += self._handle_frame(frame)
+        return received
 
-    def cut_keys(self, keys: frozenset[str]) -> None:
-        """End the connections with one of these keys, as `ClientAuth.look` returns them."""
-        self._connections.cut_keys(keys)
+    def disconnect_keys(self, keys: frozenset[str]) -> None:
+        """Disconnect the clients with one of the keys that `ClientAuth.reload_keys` returned."""
+        self._connections.disconnect_keys(keys)
 
-    def age(self) -> None:
-        """To be called once a second, not more often."""
+    def tick(self) -> None:
+        """Renew the rate limits and expire implied subscriptions. Call it at most once a second."""
         self._message_counts.clear()
-        self._registrations.age()
+        self._registrations.tick()
         self._wanted.clear()
 
-    def _hear(self, frame: zmq.Frame) -> list[ClientRequest]:
+    def _handle_frame(self, frame: zmq.Frame) -> list[ClientRequest]:
         data = frame.bytes
         connection = _connection_of(frame)
         count_delivered(connection, len(data))
         if data[:1] not in (b"\x00", b"\x01"):
             self._is_shifted = True
-            self._connections.cut(connection, Violation.NO_SUBSCRIPTION)
+            self._connections.disconnect(connection, Violation.NO_SUBSCRIPTION)
             return []
         is_subscription = data[:1] == b"\x01"
         topic = data[1:]
@@ -201,10 +202,10 @@ class CurvePort:
             return []
         self._wanted.clear()
         change = self._change(connection, is_subscription, topic)
-        if change.cut:
-            self._connections.cut(connection, Violation.SUBSCRIPTIONS)
+        if change.disconnect:
+            self._connections.disconnect(connection, Violation.SUBSCRIPTIONS)
         if is_subscription and self._is_shifted:
-            self._connections.cut(
+            self._connections.disconnect(
                 connection,
                 "the client's subscription arrived after an invalid message, possibly from "
                 "another client, so it was not applied. Hint: the client must reconnect; if "
@@ -222,15 +223,15 @@ class CurvePort:
 
     def _admit(self, connection: int, frame: zmq.Frame) -> bool:
         if connection not in self._connections:
-            return False  # it is gone
+            return False  # already closed
         key = self._auth.key_of(frame)
         if key is None:
-            self._connections.cut(connection, "the client's key is not authorised")
+            self._connections.disconnect(connection, "the client's key is not authorised")
             return False
-        self._connections.heard(connection, key)
+        self._connections.set_key(connection, key)
         self._message_counts[connection] += 1
         if self._message_counts[connection] > MESSAGES_PER_S_MAX:
-            self._connections.cut(connection, Violation.MESSAGE_RATE)
+            self._connections.disconnect(connection, Violation.MESSAGE_RATE)
             return False
         return True
 
@@ -239,7 +240,7 @@ class CurvePort:
             return self._registrations.subscribe(connection, topic)
         if connection >= 0:
             return self._registrations.unsubscribe(connection, topic)
-        return self._registrations.end_topic(topic)  # the end of any connection
+        return self._registrations.end_topic(topic)  # the sender has disconnected
 
     def _apply(self, change: SubscriptionChange) -> None:
         for topic in change.remove:
@@ -249,16 +250,16 @@ class CurvePort:
 
     # --- connections -----------------------------------------------------------------------
 
-    def look(self) -> None:
-        """Take note of connections that came and went."""
-        for connection in self._connections.look():
+    def poll(self) -> None:
+        """Process new connections, and discard the state of closed ones."""
+        for connection in self._connections.poll():
             for topic in self._registrations.forget(connection):
                 self._requesters.pop(topic, None)
             self._response_ends.pop(connection, None)
             self._message_counts.pop(connection, None)
 
 
-def _made(context: zmq.Context[Any]) -> Socket:
+def _create_socket(context: zmq.Context[Any]) -> Socket:
     socket: Socket = context.socket(zmq.XPUB)
     for option, value in (
         (zmq.XPUB_MANUAL, 1),
@@ -278,7 +279,7 @@ def _made(context: zmq.Context[Any]) -> Socket:
 
 
 def _connection_of(frame: zmq.Frame) -> int:
-    """Return the descriptor of the connection that sent a frame, -1 when it is gone."""
+    """Return the descriptor of the connection that sent a frame, or -1 if it is closed."""
     try:
         return int(frame.get(zmq.SRCFD))
     except zmq.ZMQError:

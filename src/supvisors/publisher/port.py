@@ -24,7 +24,7 @@ from typing import Final, Protocol
 
 from supvisors.publisher.registrations import LIVE_TOPICS, Registrations
 from supvisors.publisher.zmtp import GREETING_START, Decoder, ProtocolError, Violation, frame_header
-from supvisors.system.far_ends import FarEnds, surplus
+from supvisors.system.connection_inspector import ConnectionInspector, surplus
 from supvisors.system.file_limit import FULL
 from supvisors.wire.requests import ReplayRequest, SnapshotRequest
 
@@ -36,9 +36,9 @@ MESSAGES_MAX: Final = 25_000
 QUEUED_BYTES_MAX: Final = 20 * 1024 * 1024
 #: Messages that one client may send in a second. A replay at full speed needs 800.
 MESSAGES_PER_S_MAX: Final = 2_000
-#: Connections at once.
+#: Maximum number of simultaneous connections.
 CONNECTIONS_MAX: Final = 256
-#: Connections that the system accepts before we do.
+#: Length of the kernel's queue of connections that are not accepted yet.
 BACKLOG: Final = 100
 #: How long the last messages may take to leave when the agent exits.
 LINGER_MS: Final = 500
@@ -83,13 +83,13 @@ class EventPort(Protocol):
     """The interface of `Port` and `CurvePort`."""
 
     @property
-    def cut_counts(self) -> Counter[str]:
+    def disconnect_counts(self) -> Counter[str]:
         """The number of disconnected clients, by reason. The caller may clear it."""
 
     def filenos(self) -> tuple[int, ...]:
-        """Return the descriptors that become readable when `look` and `drain` are due."""
+        """Return the descriptors that become readable when `poll` and `drain` are due."""
 
-    def crowd(self) -> str:
+    def capacity_warning(self) -> str:
         """Return a warning if the connection limit is nearly reached, and '' otherwise."""
 
     def has_clients(self) -> bool:
@@ -106,9 +106,9 @@ class EventPort(Protocol):
         """
 
     def batch(self) -> None:
-        """Allow messages to be held back until the next `look`, to save system calls."""
+        """Allow messages to be held back until the next `poll`, to save system calls."""
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Do the pending work that yields no requests."""
 
     def has_messages(self) -> bool:
@@ -117,24 +117,24 @@ class EventPort(Protocol):
     def drain(self) -> list[ClientRequest]:
         """Process a limited amount of client input. Repeat it while `has_messages` is true."""
 
-    def cut_keys(self, keys: frozenset[str]) -> None:
+    def disconnect_keys(self, keys: frozenset[str]) -> None:
         """Disconnect the clients that authenticated with one of these keys."""
 
-    def age(self) -> None:
+    def tick(self) -> None:
         """Apply the timeouts and renew the rate limits. Call it once a second."""
 
     def close(self) -> None:
         """Stop listening. Queued messages are still sent, for at most `LINGER_MS`."""
 
 
-def crowd_warning(owners: Sequence[str], host: str, port: int) -> str:
-    """Return the text for `EventPort.crowd`, given the owner of each connection."""
+def connection_limit_warning(owners: Sequence[str], host: str, port: int) -> str:
+    """Return the text for `EventPort.capacity_warning`, given the owner of each connection."""
     if len(owners) < FULL * CONNECTIONS_MAX:
         return ""
-    whose, most = Counter(owners).most_common(1)[0]
+    owner, most = Counter(owners).most_common(1)[0]
     return (
         f"{len(owners)} of {CONNECTIONS_MAX} client connections to {host}:{port} are in use, "
-        f"{most} of them by {whose}. When the limit is reached, the agent closes one connection of "
+        f"{most} of them by {owner}. When the limit is reached, the agent closes one connection of "
         f"the user or host that has the most. 'ss -tnp sport = :{port}' shows the programs"
     )
 
@@ -176,12 +176,12 @@ class Port:
     """
 
     def __init__(self, host: str, port: int) -> None:
-        self.cut_counts: Counter[str] = Counter()
-        self._place = host, port
+        self.disconnect_counts: Counter[str] = Counter()
+        self._endpoint = host, port
         self._listener = _listen(host, port)
-        self._poll = select.epoll()
-        self._poll.register(self._listener, select.EPOLLIN)
-        self._far = FarEnds()
+        self._epoll = select.epoll()
+        self._epoll.register(self._listener, select.EPOLLIN)
+        self._far = ConnectionInspector()
         self._registrations = Registrations()
         #: by descriptor, the oldest first
         self._connections: dict[int, _Client] = {}
@@ -194,10 +194,12 @@ class Port:
         self._response = _Chunk(b"")
 
     def filenos(self) -> tuple[int, ...]:
-        return (self._poll.fileno(),)
+        return (self._epoll.fileno(),)
 
-    def crowd(self) -> str:
-        return crowd_warning([each.owner for each in self._connections.values()], *self._place)
+    def capacity_warning(self) -> str:
+        return connection_limit_warning(
+            [each.owner for each in self._connections.values()], *self._endpoint
+        )
 
     def has_clients(self) -> bool:
         return not self._registrations.is_empty
@@ -205,12 +207,12 @@ class Port:
     def wants(self, topic: bytes) -> bool:
         return topic in self._subscribers
 
-    def cut_keys(self, keys: frozenset[str]) -> None:
+    def disconnect_keys(self, keys: frozenset[str]) -> None:
         """Do nothing, because clients of this port have no keys."""
 
-    def age(self) -> None:
-        self._registrations.age()
-        self._poll.modify(self._listener, select.EPOLLIN)
+    def tick(self) -> None:
+        self._registrations.tick()
+        self._epoll.modify(self._listener, select.EPOLLIN)
         expired_s = time.monotonic() - HANDSHAKE_MS / 1000
         for client in list(self._connections.values()):
             client.decoder.frame_count = 0
@@ -218,9 +220,9 @@ class Port:
                 self._disconnect(client, Violation.HANDSHAKE)
 
     def close(self) -> None:
-        self._poll.unregister(self._listener)
+        self._epoll.unregister(self._listener)
         self._listener.close()
-        self.look()
+        self.poll()
         deadline_s = time.monotonic() + LINGER_MS / 1000
         while self._queued_bytes and (left_s := deadline_s - time.monotonic()) > 0:
             self._serve(left_s)
@@ -228,7 +230,7 @@ class Port:
             with contextlib.suppress(OSError):  # unread input would turn the close into a reset
                 client.sock.recv(64 * _READ_BYTES)
             self._disconnect(client)
-        self._poll.close()
+        self._epoll.close()
         self._far.close()
 
     # --- output ----------------------------------------------------------------------------
@@ -257,7 +259,7 @@ class Port:
     def batch(self) -> None:
         self._is_batching = True
 
-    def look(self) -> None:
+    def poll(self) -> None:
         self._is_batching = False
         self._flush()
 
@@ -312,7 +314,7 @@ class Port:
             except BlockingIOError:
                 if client.blocked_s is None:
                     client.blocked_s = time.monotonic()
-                    self._poll.modify(client.fd, select.EPOLLIN | select.EPOLLOUT)
+                    self._epoll.modify(client.fd, select.EPOLLIN | select.EPOLLOUT)
                 return
             except OSError:
                 self._disconnect(client)
@@ -322,12 +324,12 @@ class Port:
                 self._release(queue.popleft())
         if client.blocked_s is not None:
             client.blocked_s = None
-            self._poll.modify(client.fd, select.EPOLLIN)
+            self._epoll.modify(client.fd, select.EPOLLIN)
 
     # --- input -----------------------------------------------------------------------------
 
     def has_messages(self) -> bool:
-        return bool(self._requests or self._poll.poll(0, 1))
+        return bool(self._requests or self._epoll.poll(0, 1))
 
     def drain(self) -> list[ClientRequest]:
         self._serve(0)
@@ -336,7 +338,7 @@ class Port:
         return requests
 
     def _serve(self, timeout_s: float) -> None:
-        for fd, events in self._poll.poll(timeout_s, _SOCKETS_PER_DRAIN):
+        for fd, events in self._epoll.poll(timeout_s, _SOCKETS_PER_DRAIN):
             if fd == self._listener.fileno():
                 self._accept()
             if events & select.EPOLLOUT and fd in self._connections:
@@ -351,8 +353,8 @@ class Port:
                 sock, _address = self._listener.accept()
             except (BlockingIOError, ConnectionError):
                 break
-            except OSError:  # no descriptor or no memory: `age` resumes accepting
-                self._poll.modify(self._listener, 0)
+            except OSError:  # no descriptor or no memory: `tick` resumes accepting
+                self._epoll.modify(self._listener, 0)
                 break
             self._add(sock)
         if len(self._connections) > CONNECTIONS_MAX:
@@ -368,9 +370,9 @@ class Port:
             if len(self._connections[fd].queue) < MESSAGES_MAX:
                 self._enqueue(_Chunk(data), [self._connections[fd]])
 
-        owner = self._far.whose(sock)
+        owner = self._far.describe_peer(sock)
         self._connections[fd] = _Client(sock, fd, owner, Decoder(reply), deque(), time.monotonic())
-        self._poll.register(fd, select.EPOLLIN)
+        self._epoll.register(fd, select.EPOLLIN)
         reply(GREETING_START)
         self._write(self._connections[fd])
 
@@ -401,7 +403,7 @@ class Port:
             self._registrations.subscribe if is_subscription else self._registrations.unsubscribe
         )
         change = apply(client.fd, topic)
-        if change.cut:
+        if change.disconnect:
             raise ProtocolError(Violation.SUBSCRIPTIONS)
         for added in change.add:
             self._subscribers.setdefault(added, set()).add(client)
@@ -420,9 +422,9 @@ class Port:
         if self._connections.pop(client.fd, None) is None:
             return
         if violation is not None:
-            self.cut_counts[violation] += 1
+            self.disconnect_counts[violation] += 1
         # A forked child may hold the socket too, so closing it would not unregister it.
-        self._poll.unregister(client.fd)
+        self._epoll.unregister(client.fd)
         client.sock.close()
         self._unflushed.discard(client)
         while client.queue:

@@ -1,10 +1,10 @@
-"""Both dialects on all ports: numbers, frames, snapshots, pages, beats.
+"""Publishes live messages, snapshots, replay pages and heartbeats on all event ports.
 
-Invariants: the number of a header rises by one with each message of it, sent or not. A snapshot is
-true at the numbers that it carries. A body is encoded once.
+Each header has a sequence number that increases with every message, even without subscribers. A
+snapshot reflects the state at the sequence numbers that it carries. Each body is encoded once.
 
-Its owner calls `drain` whenever a port is readable and after publishing, `serve` when it is due,
-and `heartbeat` once a second.
+The caller must call `drain` after publishing and whenever a port is readable, `serve` when it is
+due, and `heartbeat` once a second.
 """
 
 from __future__ import annotations
@@ -22,7 +22,6 @@ from supvisors.model import AddressStatus, ApplicationStatus, Body, ProcessFacts
 from supvisors.publisher.port import ClientRequest, EventPort
 from supvisors.publisher.request_queue import PendingRequest, RequestQueue
 from supvisors.publisher.snapshot_cache import SnapshotCache
-from supvisors.publisher.sources import SourcePositions
 from supvisors.system.clock import wall_clock_ms
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import dialect2
@@ -41,7 +40,7 @@ from supvisors.wire.dialect2 import (
     encode_snapshot,
 )
 from supvisors.wire.requests import (
-    BEAT,
+    HEARTBEAT_TOPIC,
     PAGE_RECORDS_MAX,
     REMOVED,
     REMOVED_NAME,
@@ -50,44 +49,79 @@ from supvisors.wire.requests import (
     ReplayRequest,
     SnapshotRequest,
 )
+from supvisors.wire.sync.watermarks import HighWatermarks, Incarnations
 
-#: How many messages are published at most before clients are heard. To ask costs as much as to
-#: publish; and a turn of the loop, at the end of which they are heard anyway, may be long.
-HEAR_EVERY: Final = 16
+#: Client input is read after this many published messages. Checking for input costs as much as
+#: publishing, but waiting for the end of a long event loop iteration would delay clients.
+READ_INPUT_EVERY: Final = 16
+#: Number of heartbeats that carry the position of an address after it has advanced. It is repeated
+#: because a client may miss a heartbeat, or be busy with a replay.
+POSITION_REPEATS: Final = 10
 
 Source = tuple[str, str, int]
-#: From the time of a message in POSIX ms, and its body as it is encoded, to the number of its
-#: record in the journal; None where that is not known.
-Keep = Callable[[int, bytes], int | None]
+#: Stores an event, given its POSIX time in ms and its encoded body. Returns its sequence number in
+#: the journal, or None if that is unknown.
+StoreEvent = Callable[[int, bytes], int | None]
 
 _TOPICS: Final = {header.encode(): (header, topic) for header, topic in TOPICS.items()}
 
 
 class ReplaySource(Protocol):
-    """The journal that replays are read from: our own, or that of a director."""
+    """The journal that replays are read from: the local one, or that of a director."""
 
     @property
     def safe(self) -> tuple[str, int] | None:
-        """Its identity, and the number of its last event that is on disk and was published."""
+        """The journal's identity, and its last sequence number that is on disk and published."""
 
     def read(
         self,
-        answer: Callable[[PageRead | None], None],
+        respond: Callable[[PageRead | None], None],
         count: int,
         /,
         *,
         after: tuple[str, int] | None = None,
         since_ms: int = 0,
     ) -> None:
-        """Read a page, as `Journal.read` does; None stands for no journal."""
+        """Read a page like `Journal.read`. The callback receives None if there is no journal."""
+
+
+class SourcePositions:
+    """Tracks how far the process events of each address have been published.
+
+    A position is the latest boot ID and an event number, and never moves backwards. Every event up
+    to it has been published or is permanently lost.
+
+    Args:
+        incarnations: the watermarks saved by the previous agent.
+    """
+
+    def __init__(self, incarnations: Incarnations | None = None) -> None:
+        self._high = HighWatermarks(incarnations)
+        #: by recently advanced address: how many more heartbeats carry its position
+        self._recent: dict[str, int] = {}
+
+    def advance(self, source: tuple[str, str, int]) -> None:
+        """Record that all events up to `source` have been published or are permanently lost."""
+        if self._high.advance(source):
+            self._recent[source[0]] = POSITION_REPEATS
+
+    def all(self) -> dialect2.Sources:
+        """Return the positions of all addresses, for a snapshot or the last page of a replay."""
+        return {address: known[0] for address, known in self._high.incarnations().items()}
+
+    def recent(self) -> dialect2.Sources:
+        """Return the recently advanced positions. Call this once for each heartbeat."""
+        positions = {address: self._high.latest(address) for address in self._recent}
+        self._recent = {name: left - 1 for name, left in self._recent.items() if left > 1}
+        return positions
 
 
 class Publisher:
-    """Publishes on some ports.
+    """Sends messages in both dialects to the clients of one or more ports.
 
     Args:
-        ports: closed by this object.
-        journal: what replays are read from; None for none. Its owner fills it.
+        ports: the ports, which this object closes.
+        journal: the source of replays, if any. The caller adds the events to it.
     """
 
     def __init__(self, ports: Sequence[EventPort], journal: Journal | None = None) -> None:
@@ -98,7 +132,7 @@ class Publisher:
         self._journal: ReplaySource | None = journal
         self._seqs = dict.fromkeys(SEQUENCED, 0)
         self._snapshots = SnapshotCache()
-        self._sources = SourcePositions(journal.lives() if journal is not None else None)
+        self._sources = SourcePositions(journal.incarnations() if journal is not None else None)
         self._waiting = RequestQueue(time.monotonic())
 
     def add_port(self, port: EventPort) -> None:
@@ -106,7 +140,7 @@ class Publisher:
         self.ports = (*self.ports, port)
 
     def replay_from(self, source: ReplaySource) -> None:
-        """Read replays from another journal than our own, before anything is published."""
+        """Read replays from `source` instead of the local journal. Call this before publishing."""
         self._journal = source
         self._sources = SourcePositions()
 
@@ -116,16 +150,18 @@ class Publisher:
             self._journal = journal
 
     def begin_stream(self) -> None:
-        """Have synchronised clients take a snapshot: no message says that an address is gone.
+        """Change the stream ID, so that synchronised clients request a new snapshot.
 
-        Without a journal they would report a gap, so there the address stays until they do.
+        This is how clients learn that an address was removed, because there is no message for that.
+        Without a journal they would report a gap, so the stream is left unchanged, and they keep
+        the address until their next snapshot.
         """
         if self._journal is not None and self._journal.safe is not None:
             self.stream = secrets.token_hex(8)
             self._seqs = dict.fromkeys(SEQUENCED, 0)
 
     def has_clients(self) -> bool:
-        """Tell whether anybody has subscribed to anything."""
+        """Return whether any client has a subscription."""
         return any(port.has_clients() for port in self.ports)
 
     def publish(
@@ -134,26 +170,26 @@ class Publisher:
         source: Source | None = None,
         facts: ProcessFacts | None = None,
         gone: bool = False,
-        keep: Keep | None = None,
+        store: StoreEvent | None = None,
     ) -> None:
-        """Send a body to whoever subscribed to its header.
+        """Send a body to the subscribers of its header.
 
         Args:
-            source: of an event: address, boot identity of its supervisord, number there.
-            facts: of an event or of the status of a process.
-            gone: the process or the application exists no longer.
-            keep: takes an event into the journal before anybody hears of it.
+            source: for an event, the address, the boot ID of its supervisord and the event number.
+            facts: the details of a process event or a process status.
+            gone: the process or application has been removed.
+            store: adds the event to the journal. It is called before the event is sent.
         """
         self._published += 1
-        if self._published % HEAR_EVERY == 0:
-            self._hear()
+        if self._published % READ_INPUT_EVERY == 0:
+            self._read_requests()
         t_ms = wall_clock_ms()
         header, data = wire.encode(body)
         name, topic = _TOPICS[header]
         self._seqs[name] += 1
-        record = keep(t_ms, data) if keep is not None else None
+        record = store(t_ms, data) if store is not None else None
         if source is not None:
-            self._sources.reach(source)
+            self._sources.advance(source)
         frames: list[bytes] = []
         for port in self.ports:
             if port.wants(header):
@@ -164,35 +200,36 @@ class Publisher:
                     meta = Meta(VERSION, self.stream, seq, t_ms, source, facts, record)
                     frames = encode_live(name, meta, data)
                 port.send(frames)
-        self._snapshots.keep(name, body, data, facts, gone=gone)
+        self._snapshots.update(name, body, data, facts, gone=gone)
         if gone:
-            self._tell_gone(body, t_ms)
+            self._publish_removal(body, t_ms)
 
     def remove(self, last: Body) -> None:
-        """Tell that something exists no longer, without repeating its status."""
+        """Publish the removal of an item whose latest status is `last`, without resending it."""
         header, data = wire.encode(last)
-        self._snapshots.keep(_TOPICS[header][0], last, data, None, gone=True)
+        self._snapshots.update(_TOPICS[header][0], last, data, None, gone=True)
         if not isinstance(last, AddressStatus):
-            self._tell_gone(last, wall_clock_ms())
+            self._publish_removal(last, wall_clock_ms())
 
-    def pass_over(self, source: Source) -> None:
-        """Let clients know that events up to this one were published, or never will be.
+    def skip_to(self, source: Source) -> None:
+        """Record that all events up to `source` have been published or never will be.
 
-        A later event of that life shows by its number what lacks; this is for when none comes.
+        Clients normally detect a gap from the number of the next event. This position lets them
+        detect it even if no further event follows.
         """
-        self._sources.reach(source)
+        self._sources.advance(source)
 
     def heartbeat(self) -> None:
-        """Tell clients that we are there, and how far we are."""
+        """Send a heartbeat with the current positions, and run the ports' periodic work."""
         frames: list[bytes] = []
         recent = self._sources.recent()
         for port in self.ports:
-            if port.wants(BEAT):
-                frames = frames or encode_heartbeat(self._stand(recent))
+            if port.wants(HEARTBEAT_TOPIC):
+                frames = frames or encode_heartbeat(self._positions(recent))
                 port.send(frames)
-            port.age()
+            port.tick()
 
-    # --- what clients ask ------------------------------------------------------------------
+    # --- client requests -------------------------------------------------------------------
 
     def batch(self) -> None:
         """Allow the ports to hold messages back until the next `drain`."""
@@ -200,28 +237,28 @@ class Publisher:
             port.batch()
 
     def drain(self) -> None:
-        """Take what clients sent, and note who came and went."""
+        """Process client input and connection changes, and send the batched messages."""
         for port in self.ports:
-            port.look()
-        self._hear()
+            port.poll()
+        self._read_requests()
 
-    def _hear(self) -> None:
+    def _read_requests(self) -> None:
         for index, port in enumerate(self.ports):
             if port.has_messages():
-                for asked in port.drain():
-                    self._take(index, asked)
+                for received in port.drain():
+                    self._handle_request(index, received)
 
     def serve(self, now_s: float) -> float | None:
-        """Answer who waits, as far as the budget goes.
+        """Respond to queued requests, as far as the byte budget allows.
 
         Args:
-            now_s: a time that never goes back.
+            now_s: the current time on a monotonic clock.
 
         Returns:
-            When to call this again, None when nobody waits.
+            When to call this method again, or None if no request is queued.
         """
         is_served = False
-        while (pending := self._waiting.take(now_s)) is not None:
+        while (pending := self._waiting.pop_due(now_s)) is not None:
             is_served = True
             match pending.request:
                 case SnapshotRequest():
@@ -229,34 +266,34 @@ class Publisher:
                 case ReplayRequest():
                     self._read_page(pending, pending.request)
         if is_served:
-            self._waiting.served(now_s)
+            self._waiting.start_pause(now_s)
         return self._waiting.due_s()
 
     @property
     def due_s(self) -> float | None:
-        """When `serve` is due, None when nobody waits."""
+        """When `serve` is due, or None if no request is queued."""
         return self._waiting.due_s()
 
     def has_messages(self) -> bool:
-        """Tell whether clients sent anything that was not taken yet."""
+        """Return whether there is unread client input."""
         return any(port.has_messages() for port in self.ports)
 
-    def cut_keys(self, keys: frozenset[str]) -> None:
-        """End the connections with one of these keys, as `ClientAuth.look` returns them."""
+    def disconnect_keys(self, keys: frozenset[str]) -> None:
+        """Disconnect the clients with one of the keys that `ClientAuth.reload_keys` returned."""
         for port in self.ports:
-            port.cut_keys(keys)
+            port.disconnect_keys(keys)
 
-    def take_cuts(self) -> Counter[str]:
+    def pop_disconnect_counts(self) -> Counter[str]:
         """Return the number of clients disconnected since the last call, by reason."""
         counts: Counter[str] = Counter()
         for port in self.ports:
-            counts += port.cut_counts
-            port.cut_counts.clear()
+            counts += port.disconnect_counts
+            port.disconnect_counts.clear()
         return counts
 
     def warnings(self) -> list[str]:
-        """Return what an operator should look at."""
-        return [warning for port in self.ports if (warning := port.crowd())]
+        """Return the current warnings for the operator."""
+        return [warning for port in self.ports if (warning := port.capacity_warning())]
 
     def close(self) -> None:
         """Close all ports."""
@@ -266,38 +303,38 @@ class Publisher:
         for port in self.ports:
             port.close()
 
-    # --- parts -----------------------------------------------------------------------------
+    # --- helpers ---------------------------------------------------------------------------
 
-    def _take(self, port: int, asked: ClientRequest) -> None:
-        if asked.withdrawn:
-            self._waiting.withdraw(port, asked.withdrawn)
-        if asked.request is not None:
-            self._waiting.add(PendingRequest(port, asked.connection, asked.request))
+    def _handle_request(self, port: int, received: ClientRequest) -> None:
+        if received.withdrawn:
+            self._waiting.withdraw(port, received.withdrawn)
+        if received.request is not None:
+            self._waiting.add(PendingRequest(port, received.connection, received.request))
 
     def _send_snapshot(self, pending: PendingRequest, request: SnapshotRequest) -> None:
         data = self._snapshots.snapshot(request.headers)
-        frames = encode_snapshot(request.topic, self._stand(self._sources.all()), data)
+        frames = encode_snapshot(request.topic, self._positions(self._sources.all()), data)
         self.ports[pending.port].send(frames, copy=False)
         self._waiting.charge(len(data))
 
     def _read_page(self, pending: PendingRequest, request: ReplayRequest) -> None:
-        # All events below this number are in the journal: each is kept before it is sent.
+        # All events below this number are in the journal, because they are stored before sending.
         live_from = self._seqs[PROCESS_EVENT_HEADER] + 1
-        stand = self.stream, live_from, self._sources.all()
-        answer = functools.partial(self._send_page, pending, stand)
+        at_request = self.stream, live_from, self._sources.all()
+        respond = functools.partial(self._send_page, pending, at_request)
         if self._journal is None:
-            answer(None)
+            respond(None)
             return
         after = None if request.after is None else (request.journal, request.after)
-        self._journal.read(answer, PAGE_RECORDS_MAX, after=after, since_ms=request.since_ms or 0)
+        self._journal.read(respond, PAGE_RECORDS_MAX, after=after, since_ms=request.since_ms or 0)
 
     def _send_page(
         self,
         pending: PendingRequest,
-        stand: tuple[str, int, dialect2.Sources],
+        at_request: tuple[str, int, dialect2.Sources],
         page: PageRead | None,
     ) -> None:
-        stream, live_from, sources = stand
+        stream, live_from, sources = at_request
         if self.is_closed or stream != self.stream:
             return
         t_ms = wall_clock_ms()
@@ -320,14 +357,14 @@ class Publisher:
         self.ports[pending.port].send(frames, copy=False)
         self._waiting.charge(len(frames[-1]))
 
-    def _stand(self, sources: dialect2.Sources) -> Positions:
+    def _positions(self, sources: dialect2.Sources) -> Positions:
         safe = self._journal.safe if self._journal is not None else None
         position = Position(*safe) if safe is not None else None
         return Positions(
             VERSION, self.stream, wall_clock_ms(), dict(self._seqs), position, sources or LEFT_OUT
         )
 
-    def _tell_gone(self, body: Body, t_ms: int) -> None:
+    def _publish_removal(self, body: Body, t_ms: int) -> None:
         match body:
             case ProcessStatus(application_name, process_name):
                 gone = Gone(application_name, process_name)

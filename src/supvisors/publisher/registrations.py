@@ -1,14 +1,14 @@
-"""The subscriptions of clients, and the topics that are registered for them.
+"""Maps the subscriptions of clients to the topics that the socket must register for them.
 
-Invariants: a subscriber of a header or of its prefix is registered for it, whatever else subscribes
-and unsubscribes; `wants` is true of every topic that anybody subscribed to and still may want. One
-connection changes nothing of another one. Memory is bounded by the numbers below and that of
-connections.
+A connection that subscribes to a header, or to a prefix of it, is registered for that header.
+Connections do not affect each other, and the memory for each one is bounded by the limits below.
 
-ZeroMQ registers one pipe at most once for one topic and does not count. So a prefix is registered
-as the headers that it matches. A header is only removed when none of the connection's topics
-matches it any more. A connection is known by its descriptor, which another one may have later.
-Until it is forgotten, that one may get more topics than it asked for, never fewer.
+ZeroMQ does not count how often a connection is registered for a topic. A prefix is therefore
+expanded to the headers that it matches, and a header is removed only when none of the connection's
+subscriptions matches it any more.
+
+Connections are identified by their descriptors, which can be reused. Until `forget` is called for
+the old connection, the new one may receive more topics than it requested, but never fewer.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from supvisors.wire.requests import (
 )
 from supvisors.wire.schema import HEADERS
 
-#: Subscriptions that one connection may hold at once; ours need 16.
+#: Maximum number of subscriptions per connection. The Supvisors clients need 16.
 SUBSCRIPTIONS_MAX: Final = 256
 #: Total length of these subscriptions. libzmq needs about 32 bytes of memory for each byte.
 SUBSCRIBED_BYTES_MAX: Final = 2048
@@ -41,25 +41,25 @@ LIVE_TOPICS: Final = (*_NAMES, *TOPICS.values(), REMOVED)
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionChange:
-    """The socket's next step for the connection that it heard last.
+    """The actions that a port must perform for one subscription or cancellation.
 
     Attributes:
-        add: topics to register.
-        remove: topics to register no longer.
-        request: to be answered.
-        withdrawn: topic of a request that nobody waits for any more, b"" for none.
-        cut: the connection is to be ended.
+        add: the topics to register.
+        remove: the topics to unregister.
+        request: a request to respond to.
+        withdrawn: the topic of a cancelled request, or b"".
+        disconnect: the client has exceeded a limit and must be disconnected.
     """
 
     add: tuple[bytes, ...] = ()
     remove: tuple[bytes, ...] = ()
     request: SnapshotRequest | ReplayRequest | None = None
     withdrawn: bytes = b""
-    cut: bool = False
+    disconnect: bool = False
 
 
 _NOTHING: Final = SubscriptionChange()
-_CUT: Final = SubscriptionChange(cut=True)
+_DISCONNECT: Final = SubscriptionChange(disconnect=True)
 
 
 class Registrations:
@@ -68,29 +68,29 @@ class Registrations:
     def __init__(self) -> None:
         self._topics: dict[int, set[bytes]] = {}
         self._counts: Counter[bytes] = Counter()
-        self._lent: set[bytes] = set()
-        self._lent_before: set[bytes] = set()
+        self._implied: set[bytes] = set()
+        self._implied_before: set[bytes] = set()
 
     @property
     def is_empty(self) -> bool:
-        """Whether nobody wants anything."""
+        """Whether there are no subscriptions."""
         return not self._counts
 
     def wants(self, topic: bytes) -> bool:
-        """Tell whether anybody wants what is published under a topic."""
-        if topic in self._lent or topic in self._lent_before:
+        """Return whether any client subscribes to a topic, directly or through a request."""
+        if topic in self._implied or topic in self._implied_before:
             return True
         lengths = [len(topic)] if topic.startswith(MARK) else range(len(topic) + 1)
         prefixes = [topic[:length] for length in lengths]
         return any(prefix in self._counts for prefix in prefixes)
 
     def subscribe(self, connection: int, topic: bytes) -> SubscriptionChange:
-        """Take note of a subscription."""
+        """Add a subscription, and return the resulting actions."""
         subscribed = self._topics.setdefault(connection, set())
         if topic not in subscribed:
             size = len(topic) + sum(map(len, subscribed))
             if len(subscribed) >= SUBSCRIPTIONS_MAX or size > SUBSCRIBED_BYTES_MAX:
-                return _CUT
+                return _DISCONNECT
             subscribed.add(topic)
             self._counts[topic] += 1
         return self._register(topic)
@@ -103,22 +103,22 @@ class Registrations:
                 return SubscriptionChange(add=(topic,))
             case SnapshotRequest(headers=headers) as request:
                 topics = (*(TOPICS[header] for header in headers), REMOVED)
-                self._lent.update(topics)
+                self._implied.update(topics)
                 return SubscriptionChange(add=(topic, *topics), request=request)
             case ReplayRequest() as request:
-                self._lent.add(TOPICS[PROCESS_EVENT_HEADER])
+                self._implied.add(TOPICS[PROCESS_EVENT_HEADER])
                 return SubscriptionChange(
                     add=(topic, TOPICS[PROCESS_EVENT_HEADER]), request=request
                 )
         return _NOTHING
 
     def unsubscribe(self, connection: int, topic: bytes) -> SubscriptionChange:
-        """Take note that a connection does not want a topic any more."""
+        """Remove a subscription, and return the resulting actions."""
         subscribed = self._topics.get(connection, set())
         if topic not in subscribed:
             return _NOTHING
         subscribed.discard(topic)
-        self._uncount(topic)
+        self._decrement(topic)
         if topic.startswith(MARK):
             return SubscriptionChange(remove=(topic,), withdrawn=topic)
         covered = [name for name in _NAMES if name.startswith(topic)]
@@ -128,25 +128,25 @@ class Registrations:
         )
 
     def end_topic(self, topic: bytes) -> SubscriptionChange:
-        """Take note of the end of a topic; ZeroMQ does not say of which connection."""
+        """Handle a cancellation from a closed connection, which ZeroMQ does not identify."""
         return SubscriptionChange(withdrawn=topic) if topic.startswith(MARK) else _NOTHING
 
     def forget(self, connection: int) -> set[bytes]:
         """Remove the subscriptions of a closed connection, and return their topics."""
         topics = self._topics.pop(connection, set())
         for topic in topics:
-            self._uncount(topic)
+            self._decrement(topic)
         return topics
 
-    def age(self) -> None:
-        """Forget what was wanted for a request only, the second time.
+    def tick(self) -> None:
+        """Expire the subscriptions that were only implied by a request, on the second call.
 
-        The client of a request subscribes to the same topics itself, a moment before or after.
+        A client subscribes to these topics itself, shortly before or after its request.
         """
-        self._lent_before = self._lent
-        self._lent = set()
+        self._implied_before = self._implied
+        self._implied = set()
 
-    def _uncount(self, topic: bytes) -> None:
+    def _decrement(self, topic: bytes) -> None:
         if self._counts[topic] > 1:
             self._counts[topic] -= 1
         else:

@@ -1,7 +1,7 @@
-"""The event interface: the publisher and the journal, driven by the loop.
+"""Connects the publisher and the journal to the agent's event loop.
 
-Invariants: an event is offered to the journal just before it is published, in the same step. So a
-client knows by which number it can have it again.
+An event is added to the journal just before it is published, in the same step. The published
+message can therefore carry the sequence number from which a client can later request a replay.
 """
 
 from __future__ import annotations
@@ -13,10 +13,9 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final, Protocol
 
 from supvisors import wire
-from supvisors.core.messages import Past, PastWanted
+from supvisors.core.messages import EventHistory, HistoryQuery
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.journal import Journal, PageRead
-from supvisors.journal.directory import size_of
 from supvisors.journal.pending_journal import PendingJournal
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
@@ -30,33 +29,33 @@ from supvisors.system.retry import Retry
 from supvisors.system.tasks import start_task
 from supvisors.wire.dialect2 import encode_record
 
-#: From beat to beat, for clients.
+#: Interval between the heartbeats that are sent to clients.
 HEARTBEAT_PERIOD_S: Final = 1.0
-#: How long the log is silent about clients that are cut, after it has told of some.
-TELL_PERIOD_S: Final = 60.0
+#: Minimum interval between log reports of disconnected clients, and the duration of the warning.
+DISCONNECT_LOG_PERIOD_S: Final = 60.0
 #: The reasons for a warning in `status`. Port scans and health checks cause the other two.
-_WARNED: Final = frozenset(Violation) - {Violation.NO_GREETING, Violation.HANDSHAKE}
+_WARNING_REASONS: Final = frozenset(Violation) - {Violation.NO_GREETING, Violation.HANDSHAKE}
 
 
-class Relayed(ReplaySource, Protocol):
-    """The source of all that a member publishes."""
+class RelaySource(ReplaySource, Protocol):
+    """The statuses and events that a member receives from a director and publishes."""
 
     @property
     def is_ready(self) -> bool:
-        """Whether the published statuses are true, so that snapshots may be given."""
+        """Whether the published statuses are up to date, so that snapshots can be served."""
 
     def want(self) -> None:
-        """Begin to bring statuses and events: a client is there."""
+        """Start fetching statuses and events, because a client has subscribed."""
 
 
 class EventService:
-    """The event interface of one agent.
+    """The event interface of one agent. Requires a running event loop.
 
-    Made inside the running loop.
+    Closing it also closes the ports, the journal and `auth`.
 
     Args:
-        ports: in the clear first; closed by this object, as are `journal` and `auth`.
-        auth: of the port for other hosts, None without one.
+        ports: the event ports, the unencrypted one first.
+        auth: authenticates the clients of the encrypted port; None if there is no such port.
     """
 
     def __init__(
@@ -74,26 +73,26 @@ class EventService:
         self._ring = EventRing()
         self.history = SystemHistory(self._journal)
         self._publisher = Publisher(ports, self._journal)
-        self._relayed: Relayed | None = None
+        self._relay: RelaySource | None = None
         self._has_lost_address = False
-        self._is_due = False
-        self._serving: asyncio.TimerHandle | None = None
-        self._reported_s = self._loop.time() - TELL_PERIOD_S
-        self._unlogged_cuts: Counter[str] = Counter()
+        self._is_drain_scheduled = False
+        self._serve_timer: asyncio.TimerHandle | None = None
+        self._reported_s = self._loop.time() - DISCONNECT_LOG_PERIOD_S
+        self._unlogged_disconnects: Counter[str] = Counter()
         #: by reason: the number of disconnected clients, and the time of the latest one
-        self._cuts: dict[str, tuple[int, float]] = {}
+        self._recent_disconnects: dict[str, tuple[int, float]] = {}
         self._filenos = [fileno for port in ports for fileno in port.filenos()]
         for fileno in self._filenos:
             self._loop.add_reader(fileno, self._drain)
-        self._beating = self._loop.call_soon(self._beat)
+        self._heartbeat_timer = self._loop.call_soon(self._send_heartbeat)
         self._retry = Retry("event clients on other hosts cannot connect", log)
-        self._adding: asyncio.Task[None] | None = None
+        self._add_port_task: asyncio.Task[None] | None = None
         if self._pending is not None:
             self._pending.start(self._attach)
 
     def add_port(self, open_port: Callable[[], EventPort]) -> None:
         """Open the port for other hosts in the background, retrying after each `ConfigError`."""
-        self._adding = start_task(self._add_port(open_port))
+        self._add_port_task = start_task(self._add_port(open_port))
 
     async def _add_port(self, open_port: Callable[[], EventPort]) -> None:
         port = await self._retry.run(open_port)
@@ -111,14 +110,14 @@ class EventService:
 
     @property
     def stream(self) -> str:
-        """The identity of the publisher."""
+        """The publisher's stream ID."""
         return self._publisher.stream
 
     def publish(self, output: EventOutput) -> None:
-        """Tell the clients and the journal."""
+        """Send an output of the core to the clients, and store it if it is a process event."""
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
-                self._pass_over((address, boot, number))
+                self._skip_to((address, boot, number))
             case Publish():
                 self._publish(output)
             case PublishRemoval(body):
@@ -126,14 +125,14 @@ class EventService:
                 self._has_lost_address |= isinstance(body, AddressStatus)
                 self._drain_soon()
 
-    def _pass_over(self, source: tuple[str, str, int]) -> None:
-        """Take note that events up to this one were told, or never will be; clients hear of it."""
+    def _skip_to(self, source: tuple[str, str, int]) -> None:
+        """Record that all events up to `source` have been published or never will be."""
         self._store_gap(source)
-        self._publisher.pass_over(source)
+        self._publisher.skip_to(source)
 
     def _publish(self, output: Publish) -> None:
-        keep = functools.partial(self._store, output) if output.source is not None else None
-        self._publisher.publish(output.body, output.source, output.facts, output.gone, keep)
+        store = functools.partial(self._store, output) if output.source is not None else None
+        self._publisher.publish(output.body, output.source, output.facts, output.gone, store)
         self._drain_soon()
 
     def _store(self, event: Publish, t_ms: int, data: bytes) -> int | None:
@@ -146,112 +145,116 @@ class EventService:
             return encode_record(seq, record_ms, source, facts, data)
 
         if self._journal is not None:
-            return self._journal.take(source, t_ms, record)
-        self._ring.take(event)
+            return self._journal.add(source, t_ms, record)
+        self._ring.add(event)
         if self._pending is not None:
-            self._pending.take(source, t_ms, record)
+            self._pending.add(source, t_ms, record)
         return None
 
     def _store_gap(self, source: tuple[str, str, int]) -> None:
-        (self._journal or self._ring).pass_over(source)
+        (self._journal or self._ring).skip_to(source)
         if self._pending is not None:
-            self._pending.pass_over(source)
+            self._pending.skip_to(source)
 
-    # --- at a member: the journal has our own events, and clients hear those of a director -----
+    # --- on a member: the journal has local events, and clients get those of a director -----
 
-    def relay_from(self, relayed: Relayed) -> None:
-        """Give snapshots and replays as another source has them; use `keep` and `tell` then."""
-        self._relayed = relayed
-        self._publisher.replay_from(relayed)
+    def relay_from(self, relay: RelaySource) -> None:
+        """Serve snapshots and replays from a director's data.
 
-    def keep(self, output: EventOutput) -> None:
-        """Tell the journal alone."""
+        After this call, use `store_only` and `publish_only` instead of `publish`.
+        """
+        self._relay = relay
+        self._publisher.replay_from(relay)
+
+    def store_only(self, output: EventOutput) -> None:
+        """Store a process event or a gap, without sending it to clients."""
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
                 self._store_gap((address, boot, number))
             case Publish(body, tuple()):
                 self._store(output, wall_clock_ms(), wire.encode(body)[1])
 
-    def tell(self, output: EventOutput) -> None:
-        """Tell the clients alone."""
+    def publish_only(self, output: EventOutput) -> None:
+        """Send an output to the clients, without storing it."""
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
-                self._publisher.pass_over((address, boot, number))
+                self._publisher.skip_to((address, boot, number))
             case Publish(body, source, facts, gone):
                 self._publisher.publish(body, source, facts, gone)
                 self._drain_soon()
             case PublishRemoval(body):
                 self._publisher.remove(body)
-                # a host that was removed is ISOLATED; one that only goes with its feed comes back
+                # A host that was removed from the cluster is ISOLATED. Any other host is only
+                # dropped together with the relay feed, and will return.
                 is_removed = isinstance(body, AddressStatus) and body.state is AddressState.ISOLATED
                 self._has_lost_address |= is_removed
                 self._drain_soon()
 
     def has_clients(self) -> bool:
-        """Tell whether anybody has subscribed to anything."""
+        """Return whether any client has a subscription."""
         return self._publisher.has_clients()
 
     def serve_waiting(self) -> None:
-        """Answer the clients that have waited for the relay."""
+        """Serve the requests that were held back until the relay was ready."""
         self._serve_later(self._publisher.due_s)
 
     # --- for peers and operators -----------------------------------------------------------
 
     @property
     def own_position(self) -> tuple[str, int] | None:
-        """Identity and safe position of our own journal, None without one."""
+        """`Journal.safe` of the local journal, or None if there is no journal."""
         return self._journal.safe if self._journal is not None else None
 
     def read_own(
         self,
-        answer: Callable[[PageRead | None], None],
+        respond: Callable[[PageRead | None], None],
         count: int,
         after: tuple[str, int] | None,
         since_ms: int,
     ) -> None:
-        """Read a page of our own journal, as `Journal.read` does; None stands for no journal."""
+        """Call `Journal.read` on the local journal, or pass None to `respond` without one."""
         if self._journal is None:
-            answer(None)
+            respond(None)
         else:
-            self._journal.read(answer, count, after=after, since_ms=since_ms)
+            self._journal.read(respond, count, after=after, since_ms=since_ms)
 
     @property
-    def told(self) -> Mapping[str, Sequence[tuple[str, int]]]:
-        """Which events the journal has; see `Started.told`."""
-        return self._journal.lives() if self._journal is not None else {}
+    def journal_incarnations(self) -> Mapping[str, Sequence[tuple[str, int]]]:
+        """The watermarks of the local journal (see `Journal.incarnations`); empty without one."""
+        return self._journal.incarnations() if self._journal is not None else {}
 
-    def recall(self, wanted: PastWanted, answer: Callable[[Past], None]) -> None:
-        """Have `answer` called with what a peer wants of the past; see `bus.Recall`."""
+    def recall(self, wanted: HistoryQuery, respond: Callable[[EventHistory], None]) -> None:
+        """Pass the past events that a peer has requested to `respond`."""
         if self._journal is not None:
-            recall(self._journal, wanted, answer)
+            recall(self._journal, wanted, respond)
         else:
-            answer(self._ring.answer(wanted))
+            respond(self._ring.read(wanted))
 
     def journal_counts(self) -> tuple[int, int, int] | None:
         """Return the journal's size in bytes, its last record and its lost events, or None."""
         journal = self._journal
         if journal is None:
             return None
-        return size_of(journal.directory), journal.last, journal.lost_count
+        return journal.size_bytes(), journal.last, journal.lost_count
 
     def warnings(self) -> list[str]:
-        """Return what an operator should look at."""
+        """Return the current warnings for the operator."""
         journal = self._journal or self._pending
         found = journal.warnings() if journal is not None else []
-        cuts = (
+        disconnects = (
             f"{count} event client connections were closed: {why}; 'ss -tnp' shows the programs "
             "that connect to event_port"
-            for why, (count, _) in sorted(self._cuts.items())
+            for why, (count, _) in sorted(self._recent_disconnects.items())
         )
-        return [*self._retry.warnings, *found, *self._publisher.warnings(), *cuts]
+        return [*self._retry.warnings, *found, *self._publisher.warnings(), *disconnects]
 
     def close(self) -> None:
-        """Let the last messages leave and the last events be kept, and close everything."""
-        self._beating.cancel()
-        if self._adding is not None:
-            self._adding.cancel()
-        if self._serving is not None:
-            self._serving.cancel()
+        """Send the queued messages, store the remaining events, and close everything."""
+        self._heartbeat_timer.cancel()
+        if self._add_port_task is not None:
+            self._add_port_task.cancel()
+        if self._serve_timer is not None:
+            self._serve_timer.cancel()
         for fileno in self._filenos:
             self._loop.remove_reader(fileno)
         self._publisher.close()
@@ -262,20 +265,20 @@ class EventService:
         if self._journal is not None:
             self._journal.close()
 
-    # --- the loop --------------------------------------------------------------------------
+    # --- event loop callbacks --------------------------------------------------------------
 
     def _drain_soon(self) -> None:
-        """Look for messages of clients in this turn: sending may have taken note of them.
+        """Schedule a check for client input, because a send can consume ZeroMQ's read signal.
 
         The first message of a loop iteration is sent at once, and the others in batches.
         """
-        if not self._is_due:
-            self._is_due = True
+        if not self._is_drain_scheduled:
+            self._is_drain_scheduled = True
             self._publisher.batch()
             self._loop.call_soon(self._drain_due)
 
     def _drain_due(self) -> None:
-        self._is_due = False
+        self._is_drain_scheduled = False
         self._drain()
 
     def _drain(self) -> None:
@@ -284,45 +287,52 @@ class EventService:
         self._publisher.drain()
         if self._publisher.has_messages():
             self._drain_soon()
-        if self._relayed is not None and self._publisher.has_clients():
-            self._relayed.want()
+        if self._relay is not None and self._publisher.has_clients():
+            self._relay.want()
         self._serve_later(self._publisher.due_s)
 
     def _serve_later(self, due_s: float | None) -> None:
-        if self._relayed is not None and not self._relayed.is_ready:
+        if self._relay is not None and not self._relay.is_ready:
             return
-        if due_s is not None and self._serving is None:
-            self._serving = self._loop.call_at(due_s, self._serve)
+        if due_s is not None and self._serve_timer is None:
+            self._serve_timer = self._loop.call_at(due_s, self._serve)
 
     def _serve(self) -> None:
-        self._serving = None
-        if self._relayed is not None and not self._relayed.is_ready:
+        self._serve_timer = None
+        if self._relay is not None and not self._relay.is_ready:
             return
         self._serve_later(self._publisher.serve(self._loop.time()))
         self._drain_soon()
 
-    def _beat(self) -> None:
+    def _send_heartbeat(self) -> None:
         if self._auth is not None:
-            self._publisher.cut_keys(self._auth.look())
+            self._publisher.disconnect_keys(self._auth.reload_keys())
         if self._has_lost_address:
             self._has_lost_address = False
             self._publisher.begin_stream()
         self._publisher.heartbeat()
-        self._tell_of_cuts()
+        self._report_disconnects()
         self._drain_soon()
-        self._beating = self._loop.call_later(HEARTBEAT_PERIOD_S, self._beat)
+        self._heartbeat_timer = self._loop.call_later(HEARTBEAT_PERIOD_S, self._send_heartbeat)
 
-    def _tell_of_cuts(self) -> None:
+    def _report_disconnects(self) -> None:
         now_s = self._loop.time()
-        counts = self._publisher.take_cuts()
-        self._cuts = {why: cut for why, cut in self._cuts.items() if now_s - cut[1] < TELL_PERIOD_S}
-        for why in counts.keys() & _WARNED:
-            self._cuts[why] = self._cuts.get(why, (0, 0.0))[0] + counts[why], now_s
-        self._unlogged_cuts += counts
-        if self._unlogged_cuts and now_s - self._reported_s >= TELL_PERIOD_S:
+        counts = self._publisher.pop_disconnect_counts()
+        self._recent_disconnects = {
+            why: entry
+            for why, entry in self._recent_disconnects.items()
+            if now_s - entry[1] < DISCONNECT_LOG_PERIOD_S
+        }
+        for why in counts.keys() & _WARNING_REASONS:
+            self._recent_disconnects[why] = (
+                self._recent_disconnects.get(why, (0, 0.0))[0] + counts[why],
+                now_s,
+            )
+        self._unlogged_disconnects += counts
+        if self._unlogged_disconnects and now_s - self._reported_s >= DISCONNECT_LOG_PERIOD_S:
             self._reported_s = now_s
-            for why, count in sorted(self._unlogged_cuts.items()):
+            for why, count in sorted(self._unlogged_disconnects.items()):
                 self._log.write(
                     "warn", "event clients were disconnected", [("why", str(why)), ("count", count)]
                 )
-            self._unlogged_cuts.clear()
+            self._unlogged_disconnects.clear()

@@ -1,7 +1,6 @@
-"""The present statuses, encoded, as snapshots hold them.
+"""Caches the encoded statuses from which snapshots are built.
 
-Invariants: what was published, folded: the last status of everything that was not said to be
-gone. It is encoded once, and its facts when a snapshot first needs them.
+Each status is encoded once. The facts of a process are encoded when a snapshot first needs them.
 """
 
 from __future__ import annotations
@@ -21,29 +20,29 @@ from supvisors.wire import HEADERS
 from supvisors.wire.dialect2 import encode_statuses, process_item
 
 Key = tuple[str, ...]
-#: A process whose facts are not encoded yet.
-_Bare = tuple[bytes, ProcessFacts | None]
+#: An encoded process status together with its facts, which are not encoded yet.
+_UnencodedProcess = tuple[bytes, ProcessFacts | None]
 
 
 class SnapshotCache:
-    """The last published status of everything."""
+    """The last published status of every item that has not been removed."""
 
     def __init__(self) -> None:
-        self._items: dict[str, dict[Key, bytes | _Bare]] = {
+        self._items: dict[str, dict[Key, bytes | _UnencodedProcess]] = {
             header: {} for header in HEADERS if header != PROCESS_EVENT_HEADER
         }
         self._version = 0
-        self._made: dict[tuple[str, ...], tuple[int, bytes]] = {}
+        self._snapshots: dict[tuple[str, ...], tuple[int, bytes]] = {}
 
-    def keep(
+    def update(
         self, header: str, body: Body, data: bytes, facts: ProcessFacts | None, *, gone: bool
     ) -> None:
-        """Take note of what was published.
+        """Record a published status. Process events are ignored.
 
         Args:
-            data: the body, encoded.
-            facts: of a process.
-            gone: it exists no longer.
+            data: the encoded body.
+            facts: the details of a process status.
+            gone: remove the item instead.
         """
         items = self._items.get(header)
         if items is None:
@@ -55,21 +54,22 @@ class SnapshotCache:
             items[_key(body)] = (data, facts) if isinstance(body, ProcessStatus) else data
 
     def snapshot(self, headers: tuple[str, ...]) -> bytes:
-        """Return the third frame of a snapshot; the same bytes while nothing changes."""
-        version, data = self._made.get(headers, (-1, b""))
+        """Return the third frame of a snapshot, which is cached until a status changes."""
+        version, data = self._snapshots.get(headers, (-1, b""))
         if version != self._version:
-            if any(made[0] != self._version for made in self._made.values()):
-                self._made.clear()
+            if any(cached[0] != self._version for cached in self._snapshots.values()):
+                self._snapshots.clear()
             items = {h: _encoded(self._items[h]) for h in headers if h in self._items}
             data = encode_statuses(items)
-            self._made[headers] = (self._version, data)
+            self._snapshots[headers] = (self._version, data)
         return data
 
 
-def _encoded(items: dict[Key, bytes | _Bare]) -> Iterator[bytes]:
+def _encoded(items: dict[Key, bytes | _UnencodedProcess]) -> Iterator[bytes]:
     for key, item in items.items():
         if not isinstance(item, bytes):
-            item = items[key] = process_item(*item)
+            item = process_item(*item)
+            items[key] = item
         yield item
 
 

@@ -1,7 +1,7 @@
-"""The rules file: XML in, a frozen `ClusterRules` or all mistakes at once out.
+"""Parses the XML rules file into an immutable `ClusterRules`.
 
-Invariants: any bytes give rules or one `ConfigError` that carries every mistake with file,
-line, element, value and cure (semantics, section 9).
+Invalid input raises a single `ConfigError` that lists all errors, each with its file, line,
+element, value and a hint (docs/internals/semantics.md, section 9).
 """
 
 from __future__ import annotations
@@ -10,53 +10,67 @@ from collections.abc import Sequence
 from typing import Final
 
 from supvisors.config import ConfigError, ConfigProblem, Where
-from supvisors.rules.book import ClusterRules
-from supvisors.rules.lint import against
+from supvisors.rules.cluster_rules import ClusterRules
+from supvisors.rules.diagnostics import Diagnostics
+from supvisors.rules.lint import lint_rules
 from supvisors.rules.table import BYTES_MAX
 
-__all__ = ["OPTION", "ClusterRules", "against", "load_rules", "parse_rules"]
+__all__ = ["OPTION", "ClusterRules", "lint_rules", "load_rules", "parse_rules"]
 
 OPTION: Final = "rules_file"
+_SCHEMA_HINT: Final = "Correct the element so that it matches the schema rules.xsd"
 
 
 def load_rules(
     path: str, addresses: Sequence[str] | None, where: Where
 ) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
-    """Return the rules of a file, and what the operator should be warned of.
+    """Read a rules file, and return its rules and any warnings.
 
     Args:
-        addresses: names of the address list, None when it is not known.
-        where: option -> file and line.
+        addresses: the valid host names, or None to accept any name.
+        where: locates the option `rules_file`, for the error about an unreadable file.
 
     Raises:
-        ConfigError: with every mistake.
+        ConfigError: the file is unreadable or invalid.
     """
     try:
         with open(path, "rb") as stream:
             data = stream.read(BYTES_MAX + 1)
     except (OSError, ValueError) as error:
         file, line = where(OPTION)
-        words = error.strerror if isinstance(error, OSError) else str(error)
-        problem = f"cannot read the rules file ({words})"
+        reason = error.strerror if isinstance(error, OSError) else str(error)
+        problem = f"cannot read the rules file ({reason})"
         hint = "Check the path, and that the agent's user can read the file"
-        mistake = ConfigProblem(file, line, OPTION, path, problem, hint, is_temporary=True)
-        raise ConfigError((mistake,)) from error
+        unreadable = ConfigProblem(file, line, OPTION, path, problem, hint, is_temporary=True)
+        raise ConfigError((unreadable,)) from error
     return parse_rules(data, path, addresses)
 
 
 def parse_rules(
     data: bytes, file: str, addresses: Sequence[str] | None
 ) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
-    """Return the rules that a text declares, and what the operator should be warned of.
+    """Parse the contents of a rules file, and return its rules and any warnings.
 
     Args:
-        file: its name, for what is said about it.
-        addresses: names of the address list, None when it is not known.
+        file: the file name for error messages.
+        addresses: the valid host names, or None to accept any name.
 
     Raises:
-        ConfigError: with every mistake, in the order of the file.
+        ConfigError: with all errors, sorted by line.
     """
-    # Only here: an agent without rules shall not load a parser of XML.
-    from supvisors.rules.parse import parse_text
+    # Imported here, so that an agent without rules does not load the XML parser.
+    from supvisors.rules import document, reader
+    from supvisors.rules.resolve import resolve
 
-    return parse_text(data, file, addresses)
+    parsed = document.parse(data, file)
+    diagnostics = Diagnostics(file)
+    rules = resolve(reader.read(parsed.root, addresses, diagnostics), file, diagnostics)
+    if not diagnostics.problems:
+        # The reader should find every schema violation, and has better messages. The schema is
+        # authoritative, though, so report anything that the reader has missed.
+        for line, reason in parsed.schema_errors:
+            diagnostics.add_error(line, "", reason, _SCHEMA_HINT)
+    if diagnostics.problems:
+        problems = sorted(diagnostics.problems, key=lambda problem: problem.line or 0)
+        raise ConfigError(tuple(problems), tuple(diagnostics.warnings))
+    return rules, tuple(diagnostics.warnings)

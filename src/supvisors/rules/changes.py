@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from enum import Enum
 
 from supvisors.model import AddressMarker, ApplicationRule, ExtraArgs, ProcessRule
-from supvisors.rules.book import ClusterRules, ManagedApplication
+from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 
 _Rule = ApplicationRule | ProcessRule
 

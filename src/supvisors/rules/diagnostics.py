@@ -1,4 +1,4 @@
-"""What was found wrong so far in one reading of a rules file."""
+"""Collects errors and warnings about a rules file."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from supvisors.config import ConfigProblem
 
 
 class Diagnostics:
-    """All that is to be said about one file."""
+    """The errors (`problems`) and `warnings` found in one file."""
 
     def __init__(self, file: str) -> None:
         self._file = file
-        self.mistakes: list[ConfigProblem] = []
+        self.problems: list[ConfigProblem] = []
         self.warnings: list[ConfigProblem] = []
 
-    def refuse(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
-        """Note a mistake; `path` names the element, from the outermost one inwards."""
-        self.mistakes.append(ConfigProblem(self._file, line, path, value, problem, hint, ""))
+    def add_error(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
+        """Record an error. `path` identifies the element; see `join`."""
+        self.problems.append(ConfigProblem(self._file, line, path, value, problem, hint, ""))
 
-    def warn(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
-        """Note what an operator should look at."""
+    def add_warning(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
+        """Record a warning. `path` identifies the element; see `join`."""
         self.warnings.append(ConfigProblem(self._file, line, path, value, problem, hint, ""))
 
 
@@ -31,10 +31,10 @@ def join(*parts: str) -> str:
 
 
 def name_hint(name: str, known: Iterable[str], what: str) -> str:
-    """Return what to write instead of a name that is not known.
+    """Return a hint for an unknown name: the closest known name, or else all known names.
 
     Args:
-        what: what the names are, in the plural.
+        what: a plural noun for the names, such as "models".
     """
     names = list(known)
     near = difflib.get_close_matches(name, names, n=1)

@@ -1,7 +1,7 @@
-"""From bytes to elements: the one place that knows XML.
+"""Parses XML into plain `Element` objects. This is the only module that uses the XML library.
 
-Invariants: any bytes give a document or one `ConfigError`. Nothing is fetched, no entity is
-expanded, no document type is accepted.
+The parser fetches no external resources, expands no entities, and rejects document type
+declarations. Invalid input never raises anything other than `ConfigError`.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ SCHEMA: Final = "rules.xsd"
 _FIX_SYNTAX: Final = "Check this line and the lines before it"
 
 _BYTE_ORDER_MARK: Final = b"\xef\xbb\xbf"
-#: What may stand before the first element, and a document type there. No part of it is tried
-#: a second time, so that it takes one pass over any text.
+#: Matches a document type declaration before the first element. The pattern never backtracks, so it
+#: runs in linear time.
 _DOCTYPE: Final = re.compile(rb"(?>\s+|<\?.*?\?>|<!--.*?-->)*+<!DOCTYPE", re.DOTALL)
 _SCHEMA_HINTS: Final = re.compile(
     r"\{http://www\.w3\.org/2001/XMLSchema-instance\}(noNamespaceS|s)chemaLocation"
@@ -32,11 +32,11 @@ _SCHEMA_HINTS: Final = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Element:
-    """One element of a file.
+    """One XML element.
 
     Attributes:
-        line: number from 1 of its start.
-        text: its own, without that of its children and without white space around it.
+        line: the 1-based line number of its start tag.
+        text: its own text, without that of its children and without surrounding whitespace.
     """
 
     tag: str
@@ -48,28 +48,28 @@ class Element:
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """A well-formed file.
+    """A well-formed XML document.
 
     Attributes:
-        complaints: line and words of what the schema has against it.
+        schema_errors: the line and message of each violation of `rules.xsd`.
     """
 
     root: Element
-    complaints: tuple[tuple[int, str], ...]
+    schema_errors: tuple[tuple[int, str], ...]
 
 
 def parse(data: bytes, file: str) -> Document:
-    """Return the elements of a file.
+    """Parse a rules file, and validate it against the schema.
 
     Args:
-        file: its name, for what is said about it.
+        file: the file name for error messages.
 
     Raises:
-        ConfigError: it is no XML, or not of a kind that is read here.
+        ConfigError: the data is too large, is not well-formed UTF-8 XML, or has a document type.
     """
-    trouble = _trouble(data)
-    if trouble is not None:
-        raise _error(file, *trouble)
+    rejection = _precheck(data)
+    if rejection is not None:
+        raise _error(file, *rejection)
     parser = etree.XMLParser(
         encoding="utf-8",
         resolve_entities=False,
@@ -91,12 +91,12 @@ def parse(data: bytes, file: str) -> Document:
     assert docinfo.internalDTD is None, "a document type came through"
     schema = _schema()
     schema.validate(root)
-    complaints = [(entry.line, str(entry.message)) for entry in schema.error_log]
-    return Document(_element(root), tuple(complaints))
+    schema_errors = [(entry.line, str(entry.message)) for entry in schema.error_log]
+    return Document(_element(root), tuple(schema_errors))
 
 
-def _trouble(data: bytes) -> tuple[int | None, str, str] | None:
-    """Return line, problem and cure of what is not even given to the parser."""
+def _precheck(data: bytes) -> tuple[int | None, str, str] | None:
+    """Return (line, error, hint) if the data must not be passed to the parser, otherwise None."""
     if len(data) > BYTES_MAX:
         return (
             None,

@@ -1,4 +1,4 @@
-"""Rules held against the programs of one host: what they name and do not find."""
+"""Warns about rules that do not match the programs configured on one host."""
 
 from __future__ import annotations
 
@@ -7,58 +7,60 @@ from typing import Final
 
 from supvisors.config import ConfigProblem
 from supvisors.model import AddressMarker, own_index
-from supvisors.rules.book import ClusterRules, ManagedApplication, Program
+from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 
 _ELSEWHERE: Final = ". Ignore this if it exists only on other hosts"
 
 
-def against(
-    book: ClusterRules, processes: Mapping[str, Sequence[str]], address_count: int
+def lint_rules(
+    rules: ClusterRules, processes: Mapping[str, Sequence[str]], address_count: int
 ) -> tuple[ConfigProblem, ...]:
-    """Return what an operator should look at, in the order of the file.
+    """Compare the rules with a host's processes, and return warnings sorted by line.
 
     Args:
-        processes: names of the processes by the name of their group.
-        address_count: length of the address list, for `#`.
+        processes: the process names of each group.
+        address_count: the length of the address list, for checking `#`.
     """
-    said = Diagnostics(book.file)
-    for managed in book.applications.values():
+    diagnostics = Diagnostics(rules.file)
+    for managed in rules.applications.values():
         names = processes.get(managed.name)
         if names is None:
             problem = "this host's Supervisor configuration has no group or program with this name"
             hint = name_hint(managed.name, processes, "groups") + _ELSEWHERE
-            said.warn(managed.line, managed.path, problem, hint)
+            diagnostics.add_warning(managed.line, managed.path, problem, hint)
             continue
-        _programs(managed, names, address_count, said)
-        _ranks(managed, names, said)
-    return tuple(sorted(said.warnings, key=lambda mistake: mistake.line or 0))
+        _check_programs(managed, names, address_count, diagnostics)
+        _check_start_sequences(managed, names, diagnostics)
+    return tuple(sorted(diagnostics.warnings, key=lambda problem: problem.line or 0))
 
 
-def _programs(
-    managed: ManagedApplication, names: Sequence[str], address_count: int, said: Diagnostics
+def _check_programs(
+    managed: ManagedApplication, names: Sequence[str], address_count: int, diagnostics: Diagnostics
 ) -> None:
-    holding = {name: managed.program_of(name) for name in names}
+    applicable = {name: managed.program_of(name) for name in names}
     for program in managed.programs:
-        fitting = [name for name in names if program.fits(name)]
-        if not fitting:
+        matching = [name for name in names if program.matches(name)]
+        if not matching:
             problem = f"no process of the group {managed.name} on this host matches this rule"
             hint = name_hint(program.text, names, "processes") + _ELSEWHERE
-            said.warn(program.line, program.path, problem, hint)
-        elif program not in holding.values():
+            diagnostics.add_warning(program.line, program.path, problem, hint)
+        elif program not in applicable.values():
             problem = (
                 "this rule is never used, because every matching process has a more specific rule"
             )
-            said.warn(
+            diagnostics.add_warning(
                 program.line, program.path, problem, "Remove the rule, or correct its pattern"
             )
         else:
-            held = [name for name in names if holding[name] is program]
-            _indexes(program, held, address_count, said)
+            governed = [name for name in names if applicable[name] is program]
+            _check_indexes(program, governed, address_count, diagnostics)
 
 
-def _indexes(program: Program, names: Sequence[str], address_count: int, said: Diagnostics) -> None:
-    """Warn of processes for which `#` gives no address."""
+def _check_indexes(
+    program: Program, names: Sequence[str], address_count: int, diagnostics: Diagnostics
+) -> None:
+    """Warn about processes for which `#` selects no host."""
     if program.rule.addresses is not AddressMarker.OWN_INDEX:
         return
     path = join(program.path, "addresses")
@@ -73,23 +75,27 @@ def _indexes(program: Program, names: Sequence[str], address_count: int, said: D
             )
         else:
             continue
-        said.warn(program.line, path, problem, "List the hosts by name, or rename the process", "#")
+        diagnostics.add_warning(
+            program.line, path, problem, "List the hosts by name, or rename the process", "#"
+        )
 
 
-def _ranks(managed: ManagedApplication, names: Sequence[str], said: Diagnostics) -> None:
-    """Warn of ranks that no automatic start reaches."""
-    holding = [managed.program_of(name) for name in names]
-    ranked = [each for each in holding if each is not None and each.rule.start_sequence > 0]
-    rank = managed.rule.start_sequence
+def _check_start_sequences(
+    managed: ManagedApplication, names: Sequence[str], diagnostics: Diagnostics
+) -> None:
+    """Warn if only the application, or only its programs, have a start sequence."""
+    applicable = [managed.program_of(name) for name in names]
+    sequenced = [each for each in applicable if each is not None and each.rule.start_sequence > 0]
+    sequence = managed.rule.start_sequence
     path = join(managed.path, "start_sequence")
-    if rank > 0 and not ranked:
+    if sequence > 0 and not sequenced:
         problem = "none of its programs has a start_sequence, so none starts automatically"
         hint = "Give its programs a start_sequence above 0, or remove this element"
-        said.warn(managed.line, path, problem, hint, str(rank))
-    elif rank <= 0 and ranked:
+        diagnostics.add_warning(managed.line, path, problem, hint, str(sequence))
+    elif sequence <= 0 and sequenced:
         problem = (
             "its programs have a start_sequence but the application has none, so it starts only "
             "when an operator starts it"
         )
         hint = "To start it automatically, give the application a start_sequence above 0"
-        said.warn(managed.line, managed.path, problem, hint)
+        diagnostics.add_warning(managed.line, managed.path, problem, hint)

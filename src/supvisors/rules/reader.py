@@ -1,6 +1,6 @@
-"""From elements to what is written in them, one by one.
+"""Validates the XML elements of a rules file and converts them to declarations.
 
-Invariants: it goes on behind every mistake, so that one reading finds them all.
+Reading continues after an error, so that one pass finds all errors.
 """
 
 from __future__ import annotations
@@ -14,38 +14,37 @@ from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.document import Element
 from supvisors.rules.table import (
     ADDRESS_LIST,
+    APPLICATION_ELEMENTS,
     NAME,
-    NAME_CURE,
+    NAME_HINT,
     NAME_PROBLEM,
-    OF_APPLICATION,
-    OF_PROGRAM,
+    PROGRAM_ELEMENTS,
     ElementRow,
 )
 
-#: Our own groups, which supervisord looks after.
+#: The process groups of Supvisors itself, which only supervisord manages.
 OWN_GROUPS: Final = {
     "supvisors": "the Supvisors agent",
     "supvisors_http": "the HTTP server of Supvisors",
 }
-_ROOT_HOLDS: Final = ("application", "model", "alias")
+_ROOT_CHILDREN: Final = ("application", "model", "alias")
 _ROWS: Final = {
-    "application": {row.name: row for row in OF_APPLICATION},
-    "program": {row.name: row for row in OF_PROGRAM},
-    "model": {row.name: row for row in OF_PROGRAM},
+    "application": {row.name: row for row in APPLICATION_ELEMENTS},
+    "program": {row.name: row for row in PROGRAM_ELEMENTS},
+    "model": {row.name: row for row in PROGRAM_ELEMENTS},
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Declaration:
-    """What one application, program or model says.
+    """The values written in one `<application>`, `<program>` or `<model>` element.
 
     Attributes:
-        name: its own; for a program also the pattern.
-        is_pattern: the name is the pattern of a program.
-        path: of the element, for what is said about it.
-        values: by name of the element.
-        lines: of these elements.
-        programs: of an application.
+        name: the `name` attribute, or the `pattern` attribute if `is_pattern` is true.
+        path, line: the location of the element, for messages.
+        values: the parsed value of each child element, by field name.
+        lines: the line of each child element, by field name.
+        programs: the programs of an application.
     """
 
     name: str
@@ -59,46 +58,50 @@ class Declaration:
 
 @dataclass(frozen=True, slots=True)
 class Declarations:
-    """All that is written in a file."""
+    """All declarations of one file."""
 
     applications: tuple[Declaration, ...]
     models: Mapping[str, Declaration]
 
 
-def read(root: Element, addresses: Sequence[str] | None, said: Diagnostics) -> Declarations:
-    """Return what a file says.
+def read(root: Element, addresses: Sequence[str] | None, diagnostics: Diagnostics) -> Declarations:
+    """Return the declarations of a file.
 
     Args:
-        addresses: names of the address list, None when it is not known.
-        said: takes every mistake.
+        addresses: the valid host names, or None to accept any name.
+        diagnostics: receives the errors.
     """
     if root.tag != "root":
-        said.refuse(root.line, f"<{root.tag}>", "the top-level element must be <root>", "Rename it")
+        diagnostics.add_error(
+            root.line, f"<{root.tag}>", "the top-level element must be <root>", "Rename it"
+        )
         return Declarations((), {})
-    return _Reader(addresses or (), addresses is not None, said).read(root)
+    return _Reader(addresses or (), addresses is not None, diagnostics).read(root)
 
 
 @dataclass
 class _Reader:
     addresses: Sequence[str]
     knows_addresses: bool
-    said: Diagnostics
+    diagnostics: Diagnostics
     aliases: dict[str, tuple[str, ...]] = field(default_factory=dict)
 
     def read(self, root: Element) -> Declarations:
-        self._check(root, "", (), _ROOT_HOLDS)
-        found: dict[str, list[Element]] = {tag: [] for tag in _ROOT_HOLDS}
+        self._check(root, "", (), _ROOT_CHILDREN)
+        found: dict[str, list[Element]] = {tag: [] for tag in _ROOT_CHILDREN}
         for child in root.children:
             found.get(child.tag, []).append(child)
         self._read_aliases(found["alias"])
         models = [self._read_rows(element, "", "model") for element in found["model"]]
         applications = [self._read_application(element) for element in found["application"]]
-        self._refuse_doubles(models)
-        self._refuse_doubles(applications)
+        self._reject_duplicates(models)
+        self._reject_duplicates(applications)
         for application in applications:
             if own := OWN_GROUPS.get(application.name):
                 problem = f"this group is {own}, which rules cannot manage"
-                self.said.refuse(application.line, application.path, problem, "Remove this rule")
+                self.diagnostics.add_error(
+                    application.line, application.path, problem, "Remove this rule"
+                )
         return Declarations(
             tuple(applications), {model.name: model for model in models if model.name}
         )
@@ -112,11 +115,11 @@ class _Reader:
             words = self._value(ADDRESS_LIST, element, path) or ()
             self._check_addresses(element, path, words, self.addresses)
             if name in self.aliases:
-                self._refuse_double(element.line, path)
+                self._reject_duplicate(element.line, path)
             elif name in self.addresses:
                 problem = "a host already has this name"
                 hint = "Rename the alias"
-                self.said.refuse(element.line, path, problem, hint)
+                self.diagnostics.add_error(element.line, path, problem, hint)
             if name:
                 self.aliases[name] = words
 
@@ -129,15 +132,15 @@ class _Reader:
                 problem = f"{word} is not a host of this cluster"
                 if len(known) > len(self.addresses):
                     problem += " or an alias"
-                self.said.refuse(element.line, path, problem, hint, element.text)
+                self.diagnostics.add_error(element.line, path, problem, hint, element.text)
 
-    def _dissolve(self, words: tuple[str, ...]) -> tuple[str, ...]:
-        """Return addresses with those of an alias in its place, each where it comes first."""
+    def _expand_aliases(self, words: tuple[str, ...]) -> tuple[str, ...]:
+        """Replace each alias with its hosts, keeping the first occurrence of each host."""
         each = [address for word in words for address in self.aliases.get(word, (word,))]
         return tuple(dict.fromkeys(each))
 
     def _name(self, element: Element, path: str, attributes: Sequence[str]) -> tuple[str, str]:
-        """Return the name of an element, '' when it has no good one, and its path."""
+        """Return an element's name ('' if it is missing or invalid) and its path."""
         given = [name for name in attributes if name in element.attributes]
         text = element.attributes[given[0]] if given else ""
         kind = "pattern " if given and given[0] == "pattern" else ""
@@ -149,11 +152,11 @@ class _Reader:
             if given:
                 problem = f"{' and '.join(attributes)} cannot be used together"
             hint = f"Use this form: {example}"
-            self.said.refuse(element.line, own, problem, hint)
+            self.diagnostics.add_error(element.line, own, problem, hint)
         elif not NAME.fullmatch(text):
             problem = NAME_PROBLEM
-            self.said.refuse(
-                element.line, join(path, element.tag, given[0]), problem, NAME_CURE, text
+            self.diagnostics.add_error(
+                element.line, join(path, element.tag, given[0]), problem, NAME_HINT, text
             )
             return "", own
         return text, own
@@ -167,7 +170,7 @@ class _Reader:
             for child in element.children
             if child.tag == "program"
         )
-        self._refuse_doubles(programs)
+        self._reject_duplicates(programs)
         return Declaration(
             application.name,
             False,
@@ -179,13 +182,13 @@ class _Reader:
         )
 
     def _read_rows(
-        self, element: Element, path: str, kind: str, besides: tuple[str, ...] = ()
+        self, element: Element, path: str, kind: str, other_children: tuple[str, ...] = ()
     ) -> Declaration:
-        """Return what the elements of an application, program or model say."""
+        """Parse the child elements of an application, program or model."""
         names = ("name", "pattern") if kind == "program" else ("name",)
         name, path = self._name(element, path, names)
         rows = _ROWS[kind]
-        self._check(element, path, names, (*rows, *besides))
+        self._check(element, path, names, (*rows, *other_children))
         values: dict[str, Any] = {}
         lines: dict[str, int] = {}
         for child in element.children:
@@ -195,7 +198,7 @@ class _Reader:
             own = join(path, child.tag)
             self._check(child, own, (), ())
             if row.field in lines:
-                self._refuse_double(child.line, own, lines[row.field])
+                self._reject_duplicate(child.line, own, lines[row.field])
                 continue
             lines[row.field] = child.line
             value = self._value(row, child, own)
@@ -211,50 +214,56 @@ class _Reader:
         if isinstance(value, AddressMarker):
             return value
         self._check_addresses(element, path, value, (*self.addresses, *self.aliases))
-        return self._dissolve(value)
+        return self._expand_aliases(value)
 
     def _value(self, row: ElementRow, element: Element, path: str) -> Any:
         try:
             return row.kind.read(element.text)
         except ValueError as error:
             problem = str(error) if element.text else "the value is empty"
-            self.said.refuse(element.line, path, problem, row.hint, element.text)
+            self.diagnostics.add_error(element.line, path, problem, row.hint, element.text)
             return None
 
     def _check(
         self, element: Element, path: str, attributes: Sequence[str], children: Sequence[str]
     ) -> None:
-        """Refuse attributes, elements and text that have no place in an element."""
+        """Report attributes, children and text that are not allowed in an element."""
         for name, value in element.attributes.items():
             if name not in attributes:
-                hint = _cure_of_place(name, attributes, "attributes")
+                hint = _misplaced_hint(name, attributes, "attributes")
                 own = join(path or element.tag, name)
-                self.said.refuse(
+                self.diagnostics.add_error(
                     element.line, own, "this attribute is not allowed here", hint, value
                 )
         for child in element.children:
             if child.tag not in children:
-                hint = _cure_of_place(child.tag, children, "elements")
+                hint = _misplaced_hint(child.tag, children, "elements")
                 problem = "this element is not allowed here"
-                self.said.refuse(child.line, join(path, child.tag), problem, hint, child.text)
+                self.diagnostics.add_error(
+                    child.line, join(path, child.tag), problem, hint, child.text
+                )
         if children and element.text:
             problem = "text is not allowed between elements"
-            self.said.refuse(element.line, path or element.tag, problem, "Remove it", element.text)
+            self.diagnostics.add_error(
+                element.line, path or element.tag, problem, "Remove it", element.text
+            )
 
-    # --- what is written twice -------------------------------------------------------------
+    # --- duplicates ------------------------------------------------------------------------
 
-    def _refuse_doubles(self, written: Sequence[Declaration]) -> None:
+    def _reject_duplicates(self, declarations: Sequence[Declaration]) -> None:
         first: dict[tuple[str, bool], int] = {}
-        for each in written:
+        for each in declarations:
             key = each.name, each.is_pattern
             if each.name and key in first:
-                self._refuse_double(each.line, each.path, first[key])
+                self._reject_duplicate(each.line, each.path, first[key])
             first.setdefault(key, each.line)
 
-    def _refuse_double(self, line: int, path: str, first: int | None = None) -> None:
+    def _reject_duplicate(self, line: int, path: str, first: int | None = None) -> None:
         where = f" (first on line {first})" if first else ""
-        self.said.refuse(line, path, f"this is defined twice{where}", "Remove one of them")
+        self.diagnostics.add_error(
+            line, path, f"this is defined twice{where}", "Remove one of them"
+        )
 
 
-def _cure_of_place(name: str, known: Sequence[str], what: str) -> str:
+def _misplaced_hint(name: str, known: Sequence[str], what: str) -> str:
     return name_hint(name, known, f"allowed {what}") if known else "Remove it"

@@ -1,7 +1,7 @@
-"""From what is written to rules: references, what is inherited, and what holds by default.
+"""Converts declarations to rules by applying references, inheritance and defaults.
 
-Invariants: an element wins over a reference beside it, a program over its application
-(semantics, section 9).
+A program's own elements override those of a referenced model, and both override those of the
+application (docs/internals/semantics.md, section 9).
 """
 
 from __future__ import annotations
@@ -10,52 +10,54 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from supvisors.model import ApplicationRule, ProcessRule
-from supvisors.rules.book import ClusterRules, ManagedApplication, Program
+from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.reader import Declaration, Declarations
 
-#: What a program that is silent about it has of its application.
+#: The fields that a program inherits from its application unless it sets them.
 _INHERITED = ("starting_failure_strategy", "running_failure_strategy", "self_fence")
 
 
-def resolve(sheet: Declarations, file: str, said: Diagnostics) -> ClusterRules:
-    """Return the rules of a file.
-
-    Args:
-        said: takes every mistake, and the warnings.
-    """
-    _check_references(sheet, said)
+def resolve(declarations: Declarations, file: str, diagnostics: Diagnostics) -> ClusterRules:
+    """Return the rules for a file's declarations, adding errors and warnings to `diagnostics`."""
+    _check_references(declarations, diagnostics)
     return ClusterRules(
-        file, {each.name: _application(each, sheet, said) for each in sheet.applications}
+        file,
+        {
+            each.name: _application(each, declarations, diagnostics)
+            for each in declarations.applications
+        },
     )
 
 
 def _application(
-    written: Declaration, sheet: Declarations, said: Diagnostics
+    declaration: Declaration, declarations: Declarations, diagnostics: Diagnostics
 ) -> ManagedApplication:
-    inherited = {name: written.values[name] for name in _INHERITED if name in written.values}
+    inherited = {
+        name: declaration.values[name] for name in _INHERITED if name in declaration.values
+    }
     programs = tuple(
         Program(
             program.name,
             program.is_pattern,
-            _process_rule(program, {**inherited, **_merged(program, sheet)}, said),
+            _process_rule(program, {**inherited, **_merged(program, declarations)}, diagnostics),
             program.line,
             program.path,
         )
-        for program in written.programs
+        for program in declaration.programs
     )
     return ManagedApplication(
-        written.name,
-        ApplicationRule(**written.values),
+        declaration.name,
+        ApplicationRule(**declaration.values),
         ProcessRule(**inherited),
         programs,
-        written.line,
-        written.path,
+        declaration.line,
+        declaration.path,
     )
 
 
 def _process_rule(
-    program: Declaration, values: Mapping[str, Any], said: Diagnostics
+    program: Declaration, values: Mapping[str, Any], diagnostics: Diagnostics
 ) -> ProcessRule:
     fields = dict(values)
     fields.pop("reference", None)
@@ -63,7 +65,7 @@ def _process_rule(
         fields["single"] = fields.pop("instances") == "one"
     rule = ProcessRule(**fields)
     if rule.required and rule.start_sequence <= 0:
-        said.warn(
+        diagnostics.add_warning(
             program.lines.get("required", program.line),
             join(program.path, "required"),
             "this element is ignored, because a program without a start_sequence is not started "
@@ -75,35 +77,41 @@ def _process_rule(
     return rule
 
 
-def _merged(written: Declaration, sheet: Declarations) -> dict[str, Any]:
-    """Return what a program says, and what those say to which it refers."""
-    chain = [written, *_referred(written, sheet)]
+def _merged(declaration: Declaration, declarations: Declarations) -> dict[str, Any]:
+    """Return a program's values, merged with those of the models that it references."""
+    chain = [declaration, *_referenced_models(declaration, declarations)]
     return {name: value for each in reversed(chain) for name, value in each.values.items()}
 
 
-def _referred(written: Declaration, sheet: Declarations) -> Iterator[Declaration]:
-    """Yield the model to which an element refers, that model's, and so on, each once."""
+def _referenced_models(
+    declaration: Declaration, declarations: Declarations
+) -> Iterator[Declaration]:
+    """Yield the chain of models that a declaration references, stopping at a cycle."""
     seen = set()
-    name: Any = written.values.get("reference")
-    while name in sheet.models and name not in seen:
+    name: Any = declaration.values.get("reference")
+    while name in declarations.models and name not in seen:
         seen.add(name)
-        yield sheet.models[name]
-        name = sheet.models[name].values.get("reference")
+        yield declarations.models[name]
+        name = declarations.models[name].values.get("reference")
 
 
-def _check_references(sheet: Declarations, said: Diagnostics) -> None:
-    programs = [program for each in sheet.applications for program in each.programs]
-    for written in (*sheet.models.values(), *programs):
-        name = written.values.get("reference")
-        if name is not None and name not in sheet.models:
-            hint = name_hint(name, sheet.models, "models")
-            said.refuse(*_at_reference(written), "no <model> element has this name", hint, name)
-    for model in sheet.models.values():
-        if model in list(_referred(model, sheet)):
+def _check_references(declarations: Declarations, diagnostics: Diagnostics) -> None:
+    programs = [program for each in declarations.applications for program in each.programs]
+    for declaration in (*declarations.models.values(), *programs):
+        name = declaration.values.get("reference")
+        if name is not None and name not in declarations.models:
+            hint = name_hint(name, declarations.models, "models")
+            diagnostics.add_error(
+                *_reference_location(declaration), "no <model> element has this name", hint, name
+            )
+    for model in declarations.models.values():
+        if model in list(_referenced_models(model, declarations)):
             name = model.values["reference"]
             problem = "the <reference> elements form a cycle that leads back to this <model>"
-            said.refuse(*_at_reference(model), problem, "Remove one of the references", name)
+            diagnostics.add_error(
+                *_reference_location(model), problem, "Remove one of the references", name
+            )
 
 
-def _at_reference(written: Declaration) -> tuple[int, str]:
-    return written.lines["reference"], join(written.path, "reference")
+def _reference_location(declaration: Declaration) -> tuple[int, str]:
+    return declaration.lines["reference"], join(declaration.path, "reference")

@@ -1,7 +1,6 @@
-"""The table of elements that a rules file may have, and the kinds of values they take.
+"""The table of elements in a rules file, and the parsers for their values.
 
-Invariants: a reader turns any text into a value or a ValueError that says what is wrong; it
-takes exactly what `rules.xsd` takes.
+The parsers must accept exactly the values that `rules.xsd` accepts.
 """
 
 from __future__ import annotations
@@ -21,25 +20,25 @@ from supvisors.model import (
 )
 from supvisors.runs import SELF_FENCE_MAX_S
 
-#: Length of a file: far more than any site needs.
+#: Maximum size of a rules file, far more than any cluster needs.
 BYTES_MAX: Final = 1024 * 1024
-RANK_MAX: Final = 9999
+SEQUENCE_MAX: Final = 9999
 PERCENT_MAX: Final = 100
 
 #: Names of groups and processes, as Supervisor allows them.
 NAME: Final = re.compile(r"[^ \t\r\n:/]+")
 NAME_PROBLEM: Final = "not a valid name"
-NAME_CURE: Final = "Use a name without spaces, colons or slashes"
+NAME_HINT: Final = "Use a name without spaces, colons or slashes"
 
 
 @dataclass(frozen=True, slots=True)
 class ElementKind:
-    """A kind of values.
+    """The type of an element's value.
 
     Attributes:
-        read: text -> value; its ValueError says what is wrong with the text.
-        allowed: what may be written, as it follows on "Use".
-        example: a text that is accepted.
+        read: parses a text. For any invalid text it raises `ValueError` with the reason.
+        allowed: describes the valid values. Hints show it after the word "Use".
+        example: a valid text.
     """
 
     read: Callable[[str], Any]
@@ -49,10 +48,10 @@ class ElementKind:
 
 @dataclass(frozen=True, slots=True)
 class ElementRow:
-    """One element.
+    """The definition of one element.
 
     Attributes:
-        alias_of: the name under which its value is kept, where it is not its own.
+        alias_of: the element for which this one is an alternative name, or ''.
     """
 
     name: str
@@ -65,7 +64,7 @@ class ElementRow:
 
     @property
     def hint(self) -> str:
-        """What to write instead of a wrong value."""
+        """The hint that is shown for an invalid value."""
         example = f"<{self.name}>{self.kind.example}</{self.name}>"
         return f"Use {self.kind.allowed}, for example: {example}"
 
@@ -124,7 +123,7 @@ def _read_name(text: str) -> str:
     return text
 
 
-_RANK = _integer(-RANK_MAX, RANK_MAX, 1)
+_SEQUENCE = _integer(-SEQUENCE_MAX, SEQUENCE_MAX, 1)
 _PERCENT = _integer(0, PERCENT_MAX, 25)
 _SELF_FENCE = _integer(0, SELF_FENCE_MAX_S, 30)
 _BOOLEAN = _one_of({"true": True, "false": False}, "true")
@@ -144,21 +143,21 @@ _RUNNING_FAILURE = _member_of(RunningFailureStrategy, RunningFailureStrategy.RES
 
 # --- The table -----------------------------------------------------------------------------
 
-OF_APPLICATION: Final = (
-    ElementRow("start_sequence", _RANK),
-    ElementRow("stop_sequence", _RANK),
+APPLICATION_ELEMENTS: Final = (
+    ElementRow("start_sequence", _SEQUENCE),
+    ElementRow("stop_sequence", _SEQUENCE),
     ElementRow("starting_strategy", _STARTING),
     ElementRow("starting_failure_strategy", _STARTING_FAILURE),
     ElementRow("running_failure_strategy", _RUNNING_FAILURE),
     ElementRow("self_fence", _SELF_FENCE),
 )
-#: Of a model too.
-OF_PROGRAM: Final = (
+#: The children of `<program>` and of `<model>`.
+PROGRAM_ELEMENTS: Final = (
     ElementRow("addresses", _ADDRESSES),
     ElementRow("instances", _INSTANCES),
     ElementRow("required", _BOOLEAN),
-    ElementRow("start_sequence", _RANK),
-    ElementRow("stop_sequence", _RANK),
+    ElementRow("start_sequence", _SEQUENCE),
+    ElementRow("stop_sequence", _SEQUENCE),
     ElementRow("wait_exit", _BOOLEAN),
     ElementRow("expected_loading", _PERCENT),
     ElementRow("loading", _PERCENT, "expected_loading"),
@@ -168,5 +167,5 @@ OF_PROGRAM: Final = (
     ElementRow("self_fence", _SELF_FENCE),
     ElementRow("reference", _REFERENCE),
 )
-#: What an alias holds.
+#: The content of an `<alias>` element.
 ADDRESS_LIST: Final = ElementRow("alias", _LIST)

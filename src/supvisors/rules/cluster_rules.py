@@ -1,7 +1,7 @@
-"""The rules of a site, and which of them holds for a process.
+"""The parsed rules of a cluster, and the lookup of the rule for a process.
 
-Invariants: which rule holds depends on names alone, not on the order in the file. The same
-rules have the same digest on every host, in every process and release.
+The lookup depends only on names, not on their order in the file. The same rules must have the same
+digest on every host, in every process and in every release.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ _NO_PROCESS_RULE: Final = ProcessRule()
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """The rule for the processes of one name, or with a name that contains a pattern.
+    """A `<program>` rule, which matches a process by its exact name or by a substring.
 
     Attributes:
-        text: the name, or the pattern.
-        line, path: of its element.
+        text: the name, or the substring if `is_pattern` is true.
+        line, path: the location of the element, for messages.
     """
 
     text: str
@@ -36,46 +36,46 @@ class Program:
     line: int
     path: str
 
-    def fits(self, name: str) -> bool:
+    def matches(self, name: str) -> bool:
         return self.text in name if self.is_pattern else self.text == name
 
     @property
-    def weight(self) -> tuple[bool, int]:
-        """What makes it win: a name over patterns, then the longer pattern."""
+    def precedence(self) -> tuple[bool, int]:
+        """The sort key among matching rules: an exact name wins, then the longest pattern."""
         return not self.is_pattern, len(self.text)
 
 
 @dataclass(frozen=True, slots=True)
 class ManagedApplication:
-    """An application that the rules name.
+    """An application that has an `<application>` element.
 
     Attributes:
-        otherwise: the rule of its processes that no program fits.
-        line, path: of its element.
+        default_process_rule: the rule for its processes that match none of `programs`.
+        line, path: the location of the element, for messages.
     """
 
     name: str
     rule: ApplicationRule
-    otherwise: ProcessRule
+    default_process_rule: ProcessRule
     programs: tuple[Program, ...]
     line: int
     path: str
 
     def program_of(self, name: str) -> Program | None:
-        """Return what holds for a process: its name, else the longest pattern in its name.
+        """Return the program rule for a process name, or None if no rule matches.
 
-        Of patterns that are equally long, the first one by alphabet.
+        An exact name wins, then the longest pattern, then the alphabetically first pattern.
         """
-        fitting = sorted(
-            (program for program in self.programs if program.fits(name)),
+        matching = sorted(
+            (program for program in self.programs if program.matches(name)),
             key=lambda program: program.text,
         )
-        return max(fitting, key=lambda program: program.weight, default=None)
+        return max(matching, key=lambda program: program.precedence, default=None)
 
 
 @dataclass(frozen=True)
 class ClusterRules:
-    """All rules of a file; without one nothing is managed."""
+    """All rules of one file. The default instance has no file and manages no application."""
 
     file: str = ""
     applications: Mapping[str, ManagedApplication] = field(default_factory=dict)
@@ -92,21 +92,21 @@ class ClusterRules:
         if managed is None:
             return _NO_PROCESS_RULE
         program = managed.program_of(name)
-        return managed.otherwise if program is None else program.rule
+        return managed.default_process_rule if program is None else program.rule
 
     @cached_property
     def host_names(self) -> frozenset[str]:
-        """The hosts that the rules of programs name."""
+        """The hosts that are named in program rules."""
         rules = (each.rule for managed in self.applications.values() for each in managed.programs)
         lists = (rule.addresses for rule in rules if isinstance(rule.addresses, tuple))
         return frozenset(name for names in lists for name in names)
 
     @cached_property
     def digest(self) -> str:
-        """Hash of what the rules mean, '' without a file.
+        """A hash of the effective rules, or '' if there is no rules file.
 
-        It does not depend on comments or on the order of elements. Nor does it depend on whether
-        something is written or follows from a default, a model or an alias.
+        It ignores comments, the order of elements, and whether a value is explicit or comes from a
+        default, a model or an alias.
         """
         if not self.file:
             return ""
@@ -129,9 +129,9 @@ class ClusterRules:
 def _differences(
     rule: ApplicationRule | ProcessRule, default: ApplicationRule | ProcessRule
 ) -> Iterator[tuple[str, object]]:
-    """Yield name and value of what a rule has other than by default.
+    """Yield the name and value of each field that differs from its default.
 
-    So a field that a later release adds changes the digest of no rule that does without it.
+    Omitting defaults keeps digests stable when a later release adds a field.
     """
     for each in sorted(each.name for each in dataclasses.fields(rule)):
         value = getattr(rule, each)
