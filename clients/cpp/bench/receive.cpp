@@ -1,8 +1,7 @@
-// Receives messages and notes when: bare ZeroMQ, the plain and the synchronised client.
+// Measures receive times with bare ZeroMQ, the plain client or the synchronised client.
 //
 // Usage: receive raw|plain|sync PORT COUNT. It connects, waits for a line on standard input, then
-// receives COUNT events and prints the time of each, in ns of the monotonic clock. bench/clients.py
-// runs it.
+// receives COUNT events and prints the monotonic time of each in ns. bench/clients.py runs it.
 
 #include <chrono>
 #include <cstdlib>
@@ -25,7 +24,7 @@ std::int64_t now_ns() {
     return std::chrono::duration_cast<std::chrono::nanoseconds>(now).count();
 }
 
-// Takes one event with each call of `receive` that gives true.
+// Records the time of each call of `receive` that returns true.
 void measure(std::size_t count, const std::function<bool()>& receive) {
     std::string line;
     std::getline(std::cin, line);

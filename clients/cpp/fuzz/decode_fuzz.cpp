@@ -1,7 +1,7 @@
-// Any bytes as messages: decoders and synchroniser may refuse them, and nothing else.
+// Checks that the decoders and the synchroniser accept or reject any input without crashing.
 //
-// An input is a sequence of messages with byte 0xFE between them, of frames with 0xFF between.
-// seeds.py writes the vectors and the transcripts in this form.
+// In an input, byte 0xFE separates messages and 0xFF separates frames. seeds.py converts the
+// vectors and the transcripts to this format.
 
 #include <cstddef>
 #include <cstdint>
@@ -35,7 +35,7 @@ void require(bool holds) {
     }
 }
 
-// What was decoded can be written, and is read again as the same.
+// Checks that a decoded message survives encoding and decoding unchanged.
 void check_plain(const std::vector<std::string_view>& frames) {
     try {
         const Event event = decode(frames);
@@ -85,7 +85,7 @@ void check_machine(const std::vector<std::string_view>& messages, std::size_t si
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
-    // libFuzzer gives bytes, and chars may look at bytes.
+    // Accessing bytes through a char pointer is allowed by the aliasing rules.
     const std::string_view input(reinterpret_cast<const char*>(data), size);
     check_machine(split(input, '\xFE'), size);
     return 0;

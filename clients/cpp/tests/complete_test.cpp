@@ -1,4 +1,4 @@
-// Nothing of the protocol is without its form here, nor without its vectors.
+// Checks that the client's schemas and the test vectors cover the whole protocol.
 
 #include <doctest/doctest.h>
 
@@ -115,7 +115,7 @@ TEST_CASE("every file of vectors and schemas has its header, and every header it
     CHECK(files == headers);
 }
 
-TEST_CASE("a form has the keys of its schema, in their order") {
+TEST_CASE("each message type has the keys of its JSON schema, in order") {
     for_each_body([](auto body) {
         using Body = decltype(body);
         const std::string header(header_of<Body>);

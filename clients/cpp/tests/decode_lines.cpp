@@ -1,5 +1,5 @@
-// Decodes messages for tests in other languages: one a line, its frames in hexadecimal with
-// blanks between. Prints for each the line of the event, or the reason why it is refused.
+// Decodes messages for tests in other languages. Each input line has the frames of one message in
+// hexadecimal, separated by spaces. Prints the event, or the reason for rejecting it.
 
 #include <cstddef>
 #include <iostream>

@@ -1,5 +1,4 @@
-// A publisher on a free port of loopback, which hears who subscribes to what: no test has to
-// wait for a subscription by guess.
+// A publisher on a free loopback port. It reports subscriptions, so that tests need not sleep.
 
 #pragma once
 
@@ -12,7 +11,7 @@
 
 class Publisher {
 public:
-    // With a secret key it speaks with those alone who know the public one.
+    // With a secret key, it accepts only clients that know the matching public key.
     explicit Publisher(int port = 0, const std::string& secret_key = {}) {
         if (!secret_key.empty()) {
             socket_.set(zmq::sockopt::curve_server, true);
@@ -29,13 +28,13 @@ public:
 
     [[nodiscard]] int port() const { return port_; }
 
-    // What a subscriber asked for next: byte 1 or 0, and the prefix. Empty when nobody did.
+    // Waits for the next subscription (byte 1 or 0, then the prefix). Empty on timeout.
     [[nodiscard]] std::string next_subscription() {
         zmq::message_t message;
         return socket_.recv(message) ? message.to_string() : std::string{};
     }
 
-    // The same, of those who asked already.
+    // Returns a subscription that has already arrived, if any.
     [[nodiscard]] std::optional<std::string> subscription() {
         zmq::message_t message;
         const bool is_there = socket_.recv(message, zmq::recv_flags::dontwait).has_value();

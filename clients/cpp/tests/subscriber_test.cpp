@@ -39,7 +39,7 @@ Event next(Subscriber& subscriber) {
 
 }  // namespace
 
-TEST_CASE("all valid vectors arrive, in order, and all invalid ones are counted and told") {
+TEST_CASE("all valid vectors arrive, in order, and all invalid ones are counted and reported") {
     Publisher publisher;
     Subscriber subscriber(publisher.port());
     std::vector<std::string> told;
@@ -94,7 +94,7 @@ TEST_CASE("each kind is subscribed to by its header, and unsubscribed from") {
     }
 }
 
-TEST_CASE("receive gives up in time, and only then") {
+TEST_CASE("receive returns at its timeout, and not before") {
     Publisher publisher;
     Subscriber subscriber(publisher.port());
     CHECK_FALSE(subscriber.receive(0ms));
@@ -107,7 +107,7 @@ TEST_CASE("a signal ends the wait") {
     static_assert(noexcept(std::declval<Subscriber&>().received()));
     Subscriber subscriber(Publisher().port());
     std::signal(SIGALRM, [](int) {});
-    // Again and again, should the first one come before the wait.
+    // Repeat the signal, in case the first one arrives before the wait.
     itimerval often{{0, 20'000}, {0, 20'000}};
     setitimer(ITIMER_REAL, &often, nullptr);
     const auto start = std::chrono::steady_clock::now();
@@ -117,7 +117,7 @@ TEST_CASE("a signal ends the wait") {
     setitimer(ITIMER_REAL, &never, nullptr);
 }
 
-TEST_CASE("the connection comes back with its subscriptions") {
+TEST_CASE("subscriptions are restored after a reconnection") {
     auto publisher = std::make_optional<Publisher>();
     const int port = publisher->port();
     Subscriber subscriber(port);
@@ -135,14 +135,14 @@ TEST_CASE("the connection comes back with its subscriptions") {
     CHECK(next(subscriber) == Event{SupvisorsStatus{SupvisorsState::operation}});
 }
 
-TEST_CASE("a listener is called for each kind until it is over") {
+TEST_CASE("a listener is called for each message type until is_over returns true") {
     struct Counting : Listener {
-        std::string heard;
-        void on_supvisors_status(const SupvisorsStatus&) override { heard += 's'; }
-        void on_address_status(const AddressStatus&) override { heard += 'a'; }
-        void on_application_status(const ApplicationStatus&) override { heard += 'g'; }
-        void on_process_status(const ProcessStatus&) override { heard += 'p'; }
-        void on_process_event(const ProcessEvent&) override { heard += 'e'; }
+        std::string received;
+        void on_supvisors_status(const SupvisorsStatus&) override { received += 's'; }
+        void on_address_status(const AddressStatus&) override { received += 'a'; }
+        void on_application_status(const ApplicationStatus&) override { received += 'g'; }
+        void on_process_status(const ProcessStatus&) override { received += 'p'; }
+        void on_process_event(const ProcessEvent&) override { received += 'e'; }
     };
     Publisher publisher;
     Subscriber subscriber(publisher.port());
@@ -158,14 +158,14 @@ TEST_CASE("a listener is called for each kind until it is over") {
         }
     }
     Counting counting;
-    subscriber.listen(counting, [&] { return counting.heard.size() == 5; });
-    CHECK(counting.heard == "epgas");
+    subscriber.listen(counting, [&] { return counting.received.size() == 5; });
+    CHECK(counting.received == "epgas");
     Listener deaf;
     publisher.send(operation);
     subscriber.listen(deaf, [&] { return subscriber.received() == 6; });
 }
 
-TEST_CASE("what a listener throws comes out, and the next call goes on") {
+TEST_CASE("a listener's exception propagates, and listen can resume") {
     struct Throwing : Listener {
         int calls = 0;
         void on_supvisors_status(const SupvisorsStatus&) override {
@@ -187,7 +187,7 @@ TEST_CASE("what a listener throws comes out, and the next call goes on") {
     CHECK(subscriber.received() == 2);
 }
 
-TEST_CASE("a subscriber can be moved, and assigned over a living one") {
+TEST_CASE("a subscriber can be moved, and move-assigned to an open one") {
     Publisher publisher;
     Subscriber first(publisher.port());
     first.subscribe_all();
@@ -199,7 +199,7 @@ TEST_CASE("a subscriber can be moved, and assigned over a living one") {
     CHECK(next(third) == Event{SupvisorsStatus{SupvisorsState::operation}});
 }
 
-TEST_CASE("a context can be the caller's, who keeps it") {
+TEST_CASE("a context supplied by the caller stays open") {
     Publisher publisher;
     zmq::context_t context;
     Options options;
@@ -217,7 +217,7 @@ TEST_CASE("a context can be the caller's, who keeps it") {
     context.close();  // hangs if a socket was left open
 }
 
-TEST_CASE("a port, a host or a key that is none is refused at once") {
+TEST_CASE("the constructor rejects an invalid port, host or key") {
     for (const int port : {0, -1, 65536, 125'538}) {
         CHECK_THROWS_AS(Subscriber{port}, std::invalid_argument);
     }
@@ -235,7 +235,7 @@ TEST_CASE("a port, a host or a key that is none is refused at once") {
     CHECK_THROWS_AS(static_cast<void>(Curve::load("x", __FILE__)), std::invalid_argument);
 }
 
-TEST_CASE("with keys events come from the host that has the right one, and from no other") {
+TEST_CASE("with CURVE, events arrive only from the host with the right key") {
     struct Pair {
         std::array<char, Curve::key_length + 1> public_key{};
         std::array<char, Curve::key_length + 1> secret_key{};

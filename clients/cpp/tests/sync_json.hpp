@@ -96,8 +96,8 @@ inline json of_meta(const detail::Meta& meta) {
 
 inline json of_sources(const detail::Sources& sources) {
     json found = json::object();
-    for (const auto& [address, life] : sources) {
-        found[address] = json::array({life.first, life.second});
+    for (const auto& [address, run] : sources) {
+        found[address] = json::array({run.first, run.second});
     }
     return found;
 }
@@ -154,8 +154,8 @@ inline json of_message(const detail::Message& message) {
                             {"meta", of_meta(removed.meta)},
                             {"removed", of_gone(removed.gone)}};
             },
-            [](const detail::Beat& beat) {
-                return json{{"kind", "beat"}, {"stand", of_positions(beat.positions)}};
+            [](const detail::Heartbeat& heartbeat) {
+                return json{{"kind", "beat"}, {"stand", of_positions(heartbeat.positions)}};
             },
             [](const detail::Snapshot& snapshot) {
                 return json{{"kind", "snapshot"},

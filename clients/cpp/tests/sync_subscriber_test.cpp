@@ -26,7 +26,7 @@ using namespace sync_json;
 
 constexpr auto sync_timeout = 30s;
 
-// What an agent publishes, with numbers of its own.
+// A fake agent that numbers the messages that it publishes.
 class Agent {
 public:
     explicit Agent(std::string stream) : stream_(std::move(stream)) {}
@@ -35,7 +35,7 @@ public:
 
     [[nodiscard]] int port() const { return publisher.port(); }
 
-    // Reads subscriptions until one begins like this; gives its topic.
+    // Reads subscriptions until one has this prefix, and returns its topic.
     std::string asked(const std::string& begin) {
         while (true) {
             const std::string subscription = publisher.next_subscription();
@@ -50,15 +50,15 @@ public:
         publisher.send({topic, positions().dump(), json{{"process", processes}}.dump()});
     }
 
-    void beat() { publisher.send({"\1beat", positions().dump()}); }
+    void heartbeat() { publisher.send({"\1beat", positions().dump()}); }
 
-    void tell_process(const std::string& name, int code, const std::string& state) {
+    void publish_process(const std::string& name, int code, const std::string& state) {
         json meta = next("process");
         meta["facts"] = nullptr;
         publisher.send({"\1process", meta.dump(), process(name, code, state).dump()});
     }
 
-    void tell_event(const std::string& name) {
+    void publish_event(const std::string& name) {
         json meta = next("event");
         meta["id"] = {"alpha", "b1", ++journal_};
         meta["record"] = journal_;
@@ -71,7 +71,7 @@ public:
         ++journal_;
     }
 
-    // All records from one on, as the last page.
+    // Sends the records from `first` on as the last page.
     void answer_replay(const std::string& topic, std::int64_t first) {
         json records = json::array();
         for (std::int64_t seq = first; seq <= journal_; ++seq) {
@@ -135,19 +135,19 @@ const json joined{{"joined", true}};
 
 }  // namespace
 
-TEST_CASE("first the state, then every change") {
+TEST_CASE("the cluster state is delivered first, then every change") {
     Agent agent("s1");
     SyncSubscriber subscriber(options_for(agent));
     agent.answer_snapshot(agent.asked("snap|"),
                           json::array({Agent::item(Agent::process("nginx", 0, "STOPPED"))}));
     CHECK(next(subscriber) == joined);
     CHECK(subscriber.cluster().processes().at("web:nginx").state == ProcessState::stopped);
-    agent.tell_process("nginx", 20, "RUNNING");
+    agent.publish_process("nginx", 20, "RUNNING");
     CHECK(next(subscriber)["body"]["statename"] == "RUNNING");
     CHECK(subscriber.cluster().processes().at("web:nginx").state == ProcessState::running);
 }
 
-TEST_CASE("an answer that does not come is asked for again") {
+TEST_CASE("an unanswered request is retried") {
     Agent agent("s1");
     SyncSubscriber subscriber(options_for(agent));
     const std::string first = agent.asked("snap|");
@@ -158,7 +158,7 @@ TEST_CASE("an answer that does not come is asked for again") {
     CHECK(next(subscriber) == joined);
 }
 
-TEST_CASE("at another connection nothing is asked for but the last request") {
+TEST_CASE("only the last request is resent after a reconnection") {
     auto publisher = std::make_unique<Publisher>();
     Options options;
     options.port = publisher->port();
@@ -179,7 +179,7 @@ TEST_CASE("at another connection nothing is asked for but the last request") {
     CHECK(snapshots == 1);
 }
 
-TEST_CASE("what is malformed is counted and told, and ends nothing") {
+TEST_CASE("a malformed message is counted, reported and skipped") {
     Agent agent("s1");
     SyncSubscriber subscriber(options_for(agent));
     std::vector<std::string> told;
@@ -194,20 +194,20 @@ TEST_CASE("what is malformed is counted and told, and ends nothing") {
     CHECK(subscriber.refused() == 2);
 }
 
-TEST_CASE("an event that is lost is had from the journal") {
+TEST_CASE("a lost event is replayed from the journal") {
     Agent agent("s1");
     SyncSubscriber subscriber(options_for(agent));
     agent.answer_snapshot(agent.asked("snap|"), json::array());
     CHECK(next(subscriber) == joined);
     agent.lose_event();
-    agent.tell_event("p2");
+    agent.publish_event("p2");
     CHECK_FALSE(subscriber.receive(300ms));
     agent.answer_replay(agent.asked("replay|"), 1);
     CHECK(next(subscriber)["event"]["name"] == "p1");
     CHECK(next(subscriber)["event"]["name"] == "p2");
 }
 
-TEST_CASE("the cursor holds what was handed out, and another client goes on from it") {
+TEST_CASE("another client can resume from the cursor after the last returned event") {
     Agent agent("s1");
     std::optional<Cursor> cursor;
     {
@@ -218,7 +218,7 @@ TEST_CASE("the cursor holds what was handed out, and another client goes on from
         agent.lose_event();
         agent.lose_event();
         agent.lose_event();
-        agent.beat();
+        agent.heartbeat();
         CHECK_FALSE(subscriber.receive(300ms));
         agent.answer_replay(agent.asked("replay|"), 1);
         CHECK(next(subscriber)["event"]["name"] == "p1");
@@ -239,7 +239,7 @@ TEST_CASE("the cursor holds what was handed out, and another client goes on from
     CHECK_FALSE(subscriber.receive(100ms));
 }
 
-TEST_CASE("the cursor is ahead of the position by live events, until a beat says they are safe") {
+TEST_CASE("the cursor is ahead of the position by live events, until a heartbeat confirms them") {
     Agent agent("s1");
     SyncSubscriber subscriber(options_for(agent));
     agent.answer_snapshot(agent.asked("snap|"), json::array());
@@ -251,13 +251,13 @@ TEST_CASE("the cursor is ahead of the position by live events, until a beat says
     };
     const auto none = std::optional<std::int64_t>();
     CHECK(numbers() == std::pair(std::int64_t{0}, none));
-    agent.tell_event("p1");
-    agent.tell_event("p2");
+    agent.publish_event("p1");
+    agent.publish_event("p2");
     CHECK(next(subscriber)["event"]["name"] == "p1");
     CHECK(numbers() == std::pair(std::int64_t{0}, std::make_optional<std::int64_t>(1)));
     CHECK(next(subscriber)["event"]["name"] == "p2");
     CHECK(numbers() == std::pair(std::int64_t{0}, std::make_optional<std::int64_t>(2)));
-    agent.beat();
+    agent.heartbeat();
     CHECK_FALSE(subscriber.receive(300ms));
     CHECK(numbers() == std::pair(std::int64_t{2}, none));
 }

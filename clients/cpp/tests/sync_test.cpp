@@ -1,4 +1,4 @@
-// The synchroniser: every transcript of wire/vectors/sync/, and what they do not reach.
+// Tests the synchroniser with the transcripts in wire/vectors/sync/, and with further cases.
 
 #include <doctest/doctest.h>
 
@@ -76,7 +76,7 @@ public:
     }
 
 private:
-    // What is told can be printed as it stands in a transcript.
+    // Checks that an output prints in the format of the transcripts.
     static void check_line(const Output& output) {
         std::visit(overloaded{
                        [](const Subscribe&) {},
@@ -100,7 +100,7 @@ Wish named(const std::string& name) {
 
 }  // namespace
 
-TEST_CASE("a transcript gives what it says") {
+TEST_CASE("each transcript produces its expected outputs") {
     std::size_t count = 0;
     for (const auto& path : vectors::files_of(vectors::wire / "vectors" / "sync")) {
         ++count;
@@ -139,7 +139,7 @@ TEST_CASE("the transcripts reach every output") {
     CHECK(reached == known);
 }
 
-TEST_CASE("a message of dialect 2 is read, or refused for its reason") {
+TEST_CASE("a message of dialect 2 is decoded, or rejected with the expected reason") {
     std::size_t count = 0;
     for (const auto& path : vectors::files_of(vectors::wire / "vectors" / "dialect2")) {
         const vectors::Json content = vectors::load(path);
@@ -163,7 +163,7 @@ TEST_CASE("a message of dialect 2 is read, or refused for its reason") {
     CHECK(count > 0);
 }
 
-TEST_CASE("a cursor is read again, and nothing else is") {
+TEST_CASE("Cursor::decode accepts an encoded cursor and rejects other text") {
     Cursor cursor{"j1", 7, {{"alpha", {{"b2", 3}, {"b1", 9}}}, {"beta", {}}}};
     const std::string text_before =
         R"({"journal":"j1","seq":7,"high":{"alpha":[["b2",3],["b1",9]],"beta":[]}})";
@@ -189,14 +189,14 @@ TEST_CASE("a cursor is read again, and nothing else is") {
     }
 }
 
-TEST_CASE("what was told stays ahead of a position that moves on, and of no other") {
+TEST_CASE("the last delivered record is kept only when the position moves forward") {
     using detail::JournalPosition;
     using detail::Position;
     const Cursor cursor{"j1", 10, {}, 14};
     const auto told_after = [&](const std::optional<Position>& position) {
         JournalPosition journal_position(cursor);
         journal_position.move(position);
-        return journal_position.told();
+        return journal_position.delivered();
     };
     CHECK(told_after(Position{"j1", 10}) == 14);
     CHECK(told_after(Position{"j1", 12}) == 14);
@@ -204,25 +204,25 @@ TEST_CASE("what was told stays ahead of a position that moves on, and of no othe
     CHECK(told_after(Position{"j1", 9}) == 9);
     CHECK(told_after(Position{"j2", 12}) == 12);
     CHECK(told_after(std::nullopt) == 0);
-    CHECK(JournalPosition(Cursor{"j1", 10, {}, 3}).told() == 10);
+    CHECK(JournalPosition(Cursor{"j1", 10, {}, 3}).delivered() == 10);
 }
 
-TEST_CASE("a record that is told moves what was told, and not the position") {
+TEST_CASE("delivering a record does not move the position") {
     const detail::HighWatermarks high;
     detail::JournalPosition journal_position(std::nullopt);
-    journal_position.tell(7);
-    CHECK(journal_position.told() == 0);
+    journal_position.advance(7);
+    CHECK(journal_position.delivered() == 0);
     CHECK_FALSE(journal_position.cursor(high));
     journal_position.move(detail::Position{"j1", 10});
     CHECK_FALSE(journal_position.cursor(high)->told);
-    journal_position.tell(12);
-    journal_position.tell(11);
-    journal_position.tell(std::nullopt);
+    journal_position.advance(12);
+    journal_position.advance(11);
+    journal_position.advance(std::nullopt);
     CHECK(journal_position.cursor(high)->seq == 10);
     CHECK(journal_position.cursor(high)->told == 12);
 }
 
-TEST_CASE("a wish that makes no sense is refused") {
+TEST_CASE("an invalid Wish is rejected") {
     std::vector<Wish> wishes(7, named("c"));
     wishes[0].headers = {};
     wishes[1].headers = {"process", "nonsense"};
@@ -238,7 +238,7 @@ TEST_CASE("a wish that makes no sense is refused") {
     }
 }
 
-TEST_CASE("a topic is a request only as it is spelt") {
+TEST_CASE("only a topic in canonical form is a request") {
     using detail::parse_request;
     using detail::RequestKind;
     const auto kind = [](const std::string& rest) { return parse_request('\1' + rest); };

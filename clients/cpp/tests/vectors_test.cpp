@@ -16,7 +16,7 @@ using namespace supvisors::event;
 using vectors::Case;
 using vectors::Json;
 
-// Name of the reason for which frames are refused; empty when they are not.
+// Returns the reason for rejecting the frames, or an empty string if they are valid.
 std::string refusal(const std::vector<std::string>& frames) {
     try {
         static_cast<void>(decode(vectors::views(frames)));
@@ -33,7 +33,7 @@ std::string body_of(const Event& event) {
 
 }  // namespace
 
-TEST_CASE("what is valid is decoded") {
+TEST_CASE("valid vectors are decoded") {
     for (const Case& one : vectors::cases()) {
         if (one.valid) {
             CAPTURE(one.id);
@@ -46,7 +46,7 @@ TEST_CASE("what is valid is decoded") {
     }
 }
 
-TEST_CASE("what was written is read again, and is the same value") {
+TEST_CASE("encoding and decoding returns the same value") {
     for (const Case& one : vectors::cases()) {
         if (one.valid) {
             CAPTURE(one.id);
@@ -58,7 +58,7 @@ TEST_CASE("what was written is read again, and is the same value") {
     }
 }
 
-TEST_CASE("what our own publisher writes is what we would, but for blanks") {
+TEST_CASE("to_json matches the publisher's output apart from whitespace") {
     for (const Case& one : vectors::cases()) {
         if (one.valid) {
             CAPTURE(one.id);
@@ -69,7 +69,7 @@ TEST_CASE("what our own publisher writes is what we would, but for blanks") {
     }
 }
 
-TEST_CASE("what is invalid is refused for its reason") {
+TEST_CASE("invalid vectors are rejected with the expected reason") {
     for (const Case& one : vectors::cases()) {
         if (!one.valid) {
             CAPTURE(one.id);
@@ -93,7 +93,7 @@ TEST_CASE("values of one kind are equal when all their fields are") {
     }
 }
 
-TEST_CASE("vectors with bytes changed, cut or put in give a value or a reason") {
+TEST_CASE("mutated vectors yield a value or a WireError") {
     std::mt19937 random(1);  // NOLINT: the same bytes in every run
     const auto below = [&](std::size_t end) { return random() % end; };
     for (int round = 0; round < 200; ++round) {
@@ -115,7 +115,7 @@ TEST_CASE("vectors with bytes changed, cut or put in give a value or a reason") 
     }
 }
 
-TEST_CASE("neither depth nor length is a danger") {
+TEST_CASE("very deep or long input does not crash the decoder") {
     const std::string deep(1'000'000, '[');
     CHECK(refusal({"supvisors", deep}) == "bad_json");
     CHECK(refusal({"supvisors", deep + std::string(deep.size(), ']')}) == "not_an_object");
@@ -128,7 +128,7 @@ TEST_CASE("neither depth nor length is a danger") {
     CHECK(refusal({std::string(1'000'000, 'h'), "{}"}) == "unknown_header");
 }
 
-TEST_CASE("an integer of any length is an integer") {
+TEST_CASE("a very long integer is still treated as an integer") {
     const std::string digits(60, '9');
     CHECK(refusal({"supvisors", "{\"statecode\":" + digits + ",\"statename\":\"x\"}"}) ==
           "unknown_code");

@@ -73,7 +73,7 @@ struct Options {
 
 namespace detail {
 
-// The endpoint of the options. Throws std::invalid_argument for what is no host or no port.
+// Returns the ZeroMQ endpoint. Throws std::invalid_argument for an invalid host or port.
 [[nodiscard]] inline std::string endpoint_of(const Options& options) {
     constexpr std::string_view allowed =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:%-";
@@ -95,8 +95,8 @@ class Connection {
 public:
     using Clock = std::chrono::steady_clock;
 
-    // The topics of dialect 2 need an XSUB socket. They begin with 0x01, and a SUB socket of ZeroMQ
-    // 4.3 never forgets such a topic: at each connection it would ask again whatever it ever asked.
+    // Dialect 2 needs an XSUB socket. Its topics begin with 0x01, and a SUB socket of ZeroMQ 4.3
+    // never removes such a topic, so it would repeat all earlier requests on every reconnection.
     explicit Connection(const Options& options, zmq::socket_type kind = zmq::socket_type::sub)
         : own_(options.context == nullptr ? std::make_unique<zmq::context_t>() : nullptr),
           socket_(own_ ? *own_ : *options.context, kind),
@@ -109,7 +109,7 @@ public:
     Connection& operator=(const Connection&) = delete;
     Connection(Connection&&) = default;
     Connection& operator=(Connection&& other) noexcept {
-        socket_ = std::move(other.socket_);  // first: a context waits for its sockets
+        socket_ = std::move(other.socket_);  // first, as closing a context waits for its sockets
         own_ = std::move(other.own_);
         kind_ = other.kind_;
         parts_ = std::move(other.parts_);
@@ -131,12 +131,12 @@ public:
         }
     }
 
-    // All frames of the next message, valid until the next call; none when no message came until
-    // the deadline (without one: for ever) or when a signal was handled meanwhile.
+    // Returns the frames of the next message, which are valid until the next call. Returns
+    // std::nullopt at the deadline, if there is one, or when a signal interrupts the wait.
     [[nodiscard]] std::optional<std::vector<std::string_view>> receive(
         std::optional<Clock::time_point> deadline) {
         try {
-            while (!take()) {
+            while (!try_receive()) {
                 const auto wait = remaining(deadline);
                 zmq::pollitem_t item{socket_.handle(), 0, ZMQ_POLLIN, 0};
                 if (zmq::poll(&item, 1, wait) == 0 && deadline && Clock::now() >= *deadline) {
@@ -162,13 +162,13 @@ public:
 private:
     void configure(const Options& options) {
         socket_.set(zmq::sockopt::linger, 0);
-        // The publisher speaks first 0.3 s after it opened its port: by then we are there.
+        // An agent starts publishing 0.3 s after it opens its port, so reconnect sooner than that.
         socket_.set(zmq::sockopt::reconnect_ivl, 50);
-        // A host that vanished answers nothing, not even a refusal.
+        // An unreachable host does not even reject the connection.
         socket_.set(zmq::sockopt::connect_timeout, 3'000);
-        // The system asks whether the host of the publisher is there, and gives up after 30 s. No
-        // heartbeats of ZMTP: a publisher that ends while a callback is slow would have ZeroMQ
-        // abort this whole process at the next one ("Assertion failed: !_io_error").
+        // TCP keepalive detects a dead host within 30 s. ZMTP heartbeats are not used: if the
+        // publisher exits during a slow callback, ZeroMQ aborts this process at the next heartbeat
+        // ("Assertion failed: !_io_error").
         socket_.set(zmq::sockopt::tcp_keepalive, 1);
         socket_.set(zmq::sockopt::tcp_keepalive_idle, 10);
         socket_.set(zmq::sockopt::tcp_keepalive_intvl, 10);
@@ -196,8 +196,8 @@ private:
         socket_.send(zmq::buffer(message), zmq::send_flags::none);
     }
 
-    // Takes a message that is there already. ZeroMQ hands over all frames of one or none.
-    bool take() {
+    // Receives a queued message without waiting. ZeroMQ delivers all of its frames or none.
+    bool try_receive() {
         parts_.clear();
         do {
             parts_.emplace_back();
@@ -223,7 +223,7 @@ private:
     std::vector<zmq::message_t> parts_;
 };
 
-// Until when to wait; a negative time-out waits for ever, as everywhere in ZeroMQ.
+// Converts a timeout to a deadline. As in ZeroMQ, a negative timeout means no deadline.
 [[nodiscard]] inline std::optional<Connection::Clock::time_point> deadline_after(
     std::chrono::milliseconds timeout) {
     if (timeout.count() < 0) {

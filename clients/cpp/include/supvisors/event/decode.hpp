@@ -19,21 +19,21 @@
 
 namespace supvisors::event::detail {
 
-inline Fault misfit(Reason reason, std::string_view key, const char* wanted) {
+inline JsonError mismatch(Reason reason, std::string_view key, const char* wanted) {
     return {reason, std::string(key) + " is not " + wanted};
 }
 
-// The integer that a field is. One that needs more than 64 bits is one too, out of any range.
+// Returns the field's integer, or -1 (outside every valid range) if it exceeds 64 bits.
 inline std::int64_t integer_of(const Field& field) {
-    if (field.kind != Kind::integer && field.kind != Kind::beyond) {
-        throw misfit(Reason::wrong_type, field.key, "an integer");
+    if (field.kind != Kind::integer && field.kind != Kind::huge_integer) {
+        throw mismatch(Reason::wrong_type, field.key, "an integer");
     }
     return field.kind == Kind::integer ? field.integer : -1;
 }
 
 inline void expect(Kind kind, const Field& field, const char* wanted) {
     if (field.kind != kind) {
-        throw misfit(Reason::wrong_type, field.key, wanted);
+        throw mismatch(Reason::wrong_type, field.key, wanted);
     }
 }
 
@@ -47,7 +47,7 @@ inline void fill(std::vector<std::string>& member, Field& field) {
     member.reserve(field.items.size());
     for (Field& item : field.items) {
         if (item.kind != Kind::text) {
-            throw misfit(Reason::wrong_type, field.key, "a list of strings");
+            throw mismatch(Reason::wrong_type, field.key, "a list of strings");
         }
         member.push_back(std::move(item.text));
     }
@@ -63,13 +63,13 @@ void fill(Body& body, const Key<Body, Type>& key, Field& field) {
     if constexpr (std::is_enum_v<Type>) {
         const std::optional<Type> state = state_of<Type>(integer_of(field));
         if (!state) {
-            throw misfit(Reason::unknown_code, field.key, "a known state code");
+            throw mismatch(Reason::unknown_code, field.key, "a known state code");
         }
         body.*key.member = *state;
     } else if constexpr (std::is_integral_v<Type> && !std::is_same_v<Type, bool>) {
         const std::int64_t integer = integer_of(field);
         if (integer < 0 || integer > key.max) {
-            throw misfit(Reason::out_of_range, field.key, "in the valid range");
+            throw mismatch(Reason::out_of_range, field.key, "in the valid range");
         }
         body.*key.member = static_cast<Type>(integer);
     } else {
@@ -77,16 +77,16 @@ void fill(Body& body, const Key<Body, Type>& key, Field& field) {
     }
 }
 
-// The state was filled before: its code stands before its name in every form.
+// Checks a state name. The state is already set, because every schema lists the code first.
 template <class Body, class State>
 void fill(Body& body, const NameOf<Body, State>& key, Field& field) {
     expect(Kind::text, field, "a string");
     if (field.text != to_string(body.*key.member)) {
-        throw misfit(Reason::contradiction, field.key, "the name that matches the state code");
+        throw mismatch(Reason::contradiction, field.key, "the name that matches the state code");
     }
 }
 
-// The field with a key. Keys stand mostly in the order of the form: looked at there first.
+// Returns the field with this key, or nullptr. Tries the expected index `likely` first.
 inline Field* find(std::vector<Field>& fields, std::size_t likely, std::string_view key) {
     if (likely < fields.size() && fields[likely].key == key) {
         return &fields[likely];
@@ -96,7 +96,7 @@ inline Field* find(std::vector<Field>& fields, std::size_t likely, std::string_v
     return found == fields.end() ? nullptr : &*found;
 }
 
-inline void refuse_duplicates(const std::vector<Field>& fields) {
+inline void reject_duplicates(const std::vector<Field>& fields) {
     std::vector<std::string_view> keys;
     keys.reserve(fields.size());
     for (const Field& field : fields) {
@@ -104,29 +104,29 @@ inline void refuse_duplicates(const std::vector<Field>& fields) {
     }
     std::sort(keys.begin(), keys.end());
     if (std::adjacent_find(keys.begin(), keys.end()) != keys.end()) {
-        throw Fault{Reason::duplicate_key, "a key occurs twice"};
+        throw JsonError{Reason::duplicate_key, "a key occurs twice"};
     }
 }
 
-// The body that fields are.
+// Builds a message body from its fields. Throws JsonError if they do not match the schema.
 template <class Body>
 Body body_of(std::vector<Field>& fields) {
     std::size_t count = 0;
     for_each_key<Body>([&](const auto& key) {
         if (find(fields, count++, key.name) == nullptr) {
-            throw Fault{Reason::missing_key, std::string(key.name) + " is missing"};
+            throw JsonError{Reason::missing_key, std::string(key.name) + " is missing"};
         }
     });
-    if (fields.size() > count) {  // where all are there, a key that stands twice is one too many
-        refuse_duplicates(fields);
-        throw Fault{Reason::extra_key, "unexpected key for this header"};
+    if (fields.size() > count) {  // no key is missing, so one is duplicated or unexpected
+        reject_duplicates(fields);
+        throw JsonError{Reason::extra_key, "unexpected key for this header"};
     }
     Body body;
     std::size_t index = 0;
     for_each_key<Body>(
         [&](const auto& key) { fill(body, key, *find(fields, index++, key.name)); });
     if (const std::string_view fault = contradiction(body); !fault.empty()) {
-        throw Fault{Reason::contradiction, std::string(fault)};
+        throw JsonError{Reason::contradiction, std::string(fault)};
     }
     return body;
 }
@@ -137,12 +137,12 @@ Body read_body(std::string_view raw) {
     return body_of<Body>(fields);
 }
 
-// Tries the alternatives of Event one after the other.
+// Decodes the body as the Event alternative that has this header, if there is one.
 template <std::size_t index = 0>
 std::optional<Event> read_event(std::string_view header, std::string_view raw) {
     if constexpr (index < std::variant_size_v<Event>) {
         using Body = std::variant_alternative_t<index, Event>;
-        if (header == Form<Body>::header) {
+        if (header == Schema<Body>::header) {
             return read_body<Body>(raw);
         }
         return read_event<index + 1>(header, raw);
@@ -150,8 +150,8 @@ std::optional<Event> read_event(std::string_view header, std::string_view raw) {
     return std::nullopt;
 }
 
-// What a WireError keeps of a header: it may be of any length.
-inline std::string shown(std::string_view header) { return std::string(header.substr(0, 64)); }
+// Truncates a header for a WireError, because a received header can have any length.
+inline std::string truncated(std::string_view header) { return std::string(header.substr(0, 64)); }
 
 // Decodes a message from its header and its JSON body. Throws WireError if they are invalid.
 [[nodiscard]] inline Event decode_body(std::string_view header, std::string_view raw) {
@@ -159,10 +159,10 @@ inline std::string shown(std::string_view header) { return std::string(header.su
         if (std::optional<Event> event = read_event(header, raw)) {
             return std::move(*event);
         }
-    } catch (const Fault& fault) {
-        throw WireError(fault.reason, shown(header), fault.detail);
+    } catch (const JsonError& fault) {
+        throw WireError(fault.reason, truncated(header), fault.detail);
     }
-    throw WireError(Reason::unknown_header, shown(header), "not a known header");
+    throw WireError(Reason::unknown_header, truncated(header), "not a known header");
 }
 
 }  // namespace supvisors::event::detail
@@ -174,7 +174,7 @@ namespace supvisors::event {
 [[nodiscard]] inline Event decode(const std::vector<std::string_view>& frames) {
     const std::string_view header = frames.empty() ? std::string_view{} : frames.front();
     if (frames.size() != 2) {
-        throw WireError(Reason::frame_count, detail::shown(header),
+        throw WireError(Reason::frame_count, detail::truncated(header),
                         std::to_string(frames.size()) + " frames instead of 2");
     }
     return detail::decode_body(header, frames.back());

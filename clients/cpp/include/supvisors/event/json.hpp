@@ -1,10 +1,7 @@
-// Strict JSON: what RFC 8259 lets readers choose is refused here.
+// A strict JSON reader, which rejects the input that RFC 8259 leaves to the implementation.
 //
-// Holds: read_value and read_object, which make fields of what nlohmann's parser finds; is_utf8.
-// Must not touch: which keys there should be.
-// Invariants: any bytes give fields or a Fault, in time and memory of the order of their length.
-//     What is nested deeper than any message is read and forgotten, so recursion is bounded.
-// Tests: clients/cpp/tests/vectors_test.cpp, clients/cpp/fuzz/.
+// Any input yields fields or throws JsonError, in time and memory proportional to its length.
+// Values nested deeper than in any valid message are discarded, which bounds the recursion.
 
 #pragma once
 
@@ -22,8 +19,8 @@
 
 namespace supvisors::event::detail {
 
-// Why bytes hold no such object. Internal: whoever knows the header makes a WireError of it.
-struct Fault {
+// An internal decoding error. A caller that knows the header converts it to a WireError.
+struct JsonError {
     Reason reason;
     std::string detail;
 };
@@ -32,15 +29,16 @@ enum class Kind {
     null,
     boolean,
     integer,
-    beyond,    // an integer that needs more than 64 bits
+    huge_integer,    // an integer that needs more than 64 bits
     fraction,  // a number with a fraction or an exponent
     text,
     list,
     object,
 };
 
-// A value, in the member that its kind says; a boolean is the integer 0 or 1. A nlohmann::json
-// would not show a key that stands twice, and allocates for each key and each string.
+// A JSON value. `kind` selects the member that holds it; a boolean is the integer 0 or 1.
+// nlohmann::json is not used because it hides duplicate keys and allocates for every key and
+// string.
 struct Field {
     std::string key;  // empty outside of an object
     Kind kind = Kind::null;
@@ -49,14 +47,14 @@ struct Field {
     std::vector<Field> items;  // of a list or an object, in the order of the text
 };
 
-// Whether bytes are UTF-8: no overlong forms, no surrogates, nothing above U+10FFFF.
+// Returns whether the text is valid UTF-8: no overlong forms, surrogates or values above U+10FFFF.
 [[nodiscard]] inline bool is_utf8(std::string_view text) noexcept {
     const auto byte = [&](std::size_t at) { return static_cast<unsigned char>(text[at]); };
     for (std::size_t at = 0; at < text.size();) {
         const unsigned first = byte(at);
         std::size_t more = 0;
-        unsigned low = 0x80;   // what the second byte may be at least
-        unsigned high = 0xBF;  // and at most
+        unsigned low = 0x80;   // the lower bound of the second byte
+        unsigned high = 0xBF;  // its upper bound
         if (first < 0x80) {
             ++at;
             continue;
@@ -87,24 +85,24 @@ struct Field {
     return true;
 }
 
-// Takes the events of nlohmann's parser and keeps the values.
+// A SAX handler for nlohmann's parser that builds a tree of Field values.
 class FieldReader {
 public:
     Field root;
     std::string error;  // of the parser
 
-    bool null() { return take(Kind::null); }
-    bool boolean(bool value) { return take(Kind::boolean, value ? 1 : 0); }
-    bool number_integer(std::int64_t value) { return take(Kind::integer, value); }
+    bool null() { return store(Kind::null); }
+    bool boolean(bool value) { return store(Kind::boolean, value ? 1 : 0); }
+    bool number_integer(std::int64_t value) { return store(Kind::integer, value); }
     bool number_unsigned(std::uint64_t value) {
         constexpr auto max = static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max());
-        return value > max ? take(Kind::beyond)
-                           : take(Kind::integer, static_cast<std::int64_t>(value));
+        return value > max ? store(Kind::huge_integer)
+                           : store(Kind::integer, static_cast<std::int64_t>(value));
     }
     bool number_float(double /*value*/, const std::string& text) {
-        // The parser gives integers of more than 64 bits as numbers with a fraction.
+        // The parser reports integers of more than 64 bits as floats.
         const bool is_integer = text.find_first_of(".eE") == std::string::npos;
-        return take(is_integer ? Kind::beyond : Kind::fraction);
+        return store(is_integer ? Kind::huge_integer : Kind::fraction);
     }
     bool string(std::string& value) {
         if (Field* field = next(Kind::text)) {
@@ -133,10 +131,10 @@ public:
 private:
     // The deepest list of the protocol holds the addresses of a process in a snapshot.
     static constexpr std::size_t depth_max = 5;
-    // A live message has no more lists and objects than this, and no more keys in one of them.
+    // A live message has at most this many lists and objects, and this many keys per object.
     static constexpr std::size_t usual_count = 8;
 
-    // The field that the value at hand goes into, with its kind; none where it stands too deep.
+    // Returns the field for the current value and sets its kind, or nullptr if it is too deep.
     Field* next(Kind kind) {
         if (depth_ > depth_max) {
             return nullptr;
@@ -149,7 +147,7 @@ private:
         field->kind = kind;
         return field;
     }
-    bool take(Kind kind, std::int64_t integer = 0) {
+    bool store(Kind kind, std::int64_t integer = 0) {
         if (Field* field = next(kind)) {
             field->integer = integer;
         }
@@ -159,7 +157,7 @@ private:
         Field* field = next(kind);
         if (depth_ < depth_max) {
             open_[depth_] = field;
-            // Room ahead in every list would let a few bytes take much memory.
+            // Reserving space in every list would let a small input allocate a lot of memory.
             if (++opened_ <= usual_count) {
                 field->items.reserve(usual_count);
             }
@@ -172,32 +170,32 @@ private:
         return true;
     }
 
-    std::array<Field*, depth_max> open_{};  // they stay in place: only the innermost one grows
+    std::array<Field*, depth_max> open_{};  // stable, because only the innermost one grows
     std::size_t depth_ = 0;
     std::size_t opened_ = 0;
 };
 
-// The one JSON value that the bytes are. Throws Fault.
+// Parses exactly one JSON value. Throws JsonError for any other input.
 [[nodiscard]] inline Field read_value(std::string_view raw) {
     FieldReader reader;
-    // The parser would skip a byte order mark, and a NUL is the end to it.
+    // The parser would skip a byte order mark, and treat a NUL as the end of the input.
     if (raw.substr(0, 3) == "\xEF\xBB\xBF" || raw.find('\0') != std::string_view::npos) {
         reader.error = "unexpected byte order mark or NUL";
     } else if (nlohmann::json::sax_parse(raw, &reader)) {
         return std::move(reader.root);
     }
-    // The parser takes nothing but UTF-8, so this look is needed only to name the reason.
+    // The parser already rejects invalid UTF-8. This check only selects the right reason.
     if (!is_utf8(raw)) {
-        throw Fault{Reason::not_utf8, "the body is not valid UTF-8"};
+        throw JsonError{Reason::not_utf8, "the body is not valid UTF-8"};
     }
-    throw Fault{Reason::bad_json, reader.error};
+    throw JsonError{Reason::bad_json, reader.error};
 }
 
-// The fields of the one JSON object that the bytes are, in their order. Throws Fault.
+// Parses exactly one JSON object and returns its fields in order. Throws JsonError otherwise.
 [[nodiscard]] inline std::vector<Field> read_object(std::string_view raw) {
     Field value = read_value(raw);
     if (value.kind != Kind::object) {
-        throw Fault{Reason::not_an_object, "the body is not a JSON object"};
+        throw JsonError{Reason::not_an_object, "the body is not a JSON object"};
     }
     return std::move(value.items);
 }

@@ -1,10 +1,8 @@
-// The keys of each body: the one table from which messages are read and written.
+// The keys of each message body, used for both decoding and encoding.
 //
-// Holds: one Form for each struct of the model, with its header and its keys in their order.
-//     A new header is one struct, one Form and one alternative of Event.
-// Must not touch: the text of JSON, sockets.
-// Invariants: these are the keys, ranges and orders of wire/schema/.
-// Tests: clients/cpp/tests/vectors_test.cpp.
+// Each struct in model.hpp has a Schema with its header and keys. The keys, their order and their
+// ranges must match wire/schema/. A new header needs a struct, a Schema and an alternative of
+// Event.
 
 #pragma once
 
@@ -17,12 +15,12 @@
 
 namespace supvisors::event::detail {
 
-// Times end where JSON readers cease to agree: above 2^53-1 some of them round.
+// The largest integer that all JSON parsers read exactly; some round above 2^53-1.
 inline constexpr std::int64_t time_max = (std::int64_t{1} << 53) - 1;
 inline constexpr std::int64_t percent_max = 100;
 inline constexpr std::int64_t pid_max = 2147483647;
 
-// A key and the member that it fills; for an integer, the highest that it may be.
+// Maps a JSON key to a struct member. For an integer, `max` is the highest valid value.
 template <class Body, class Type>
 struct Key {
     constexpr Key(std::string_view key, Type Body::*filled, std::int64_t highest = 0) noexcept
@@ -33,7 +31,7 @@ struct Key {
     std::int64_t max;
 };
 
-// A key that repeats a state by its name.
+// A key that holds the name of a state whose code is in another key.
 template <class Body, class State>
 struct NameOf {
     constexpr NameOf(std::string_view key, State Body::*named) noexcept
@@ -44,10 +42,10 @@ struct NameOf {
 };
 
 template <class Body>
-struct Form;
+struct Schema;
 
 template <>
-struct Form<SupvisorsStatus> {
+struct Schema<SupvisorsStatus> {
     static constexpr std::string_view header = "supvisors";
     static constexpr std::tuple keys{
         Key{"statecode", &SupvisorsStatus::state},
@@ -56,7 +54,7 @@ struct Form<SupvisorsStatus> {
 };
 
 template <>
-struct Form<AddressStatus> {
+struct Schema<AddressStatus> {
     static constexpr std::string_view header = "address";
     static constexpr std::tuple keys{
         Key{"address_name", &AddressStatus::address_name},
@@ -69,7 +67,7 @@ struct Form<AddressStatus> {
 };
 
 template <>
-struct Form<ApplicationStatus> {
+struct Schema<ApplicationStatus> {
     static constexpr std::string_view header = "application";
     static constexpr std::tuple keys{
         Key{"application_name", &ApplicationStatus::application_name},
@@ -81,7 +79,7 @@ struct Form<ApplicationStatus> {
 };
 
 template <>
-struct Form<ProcessStatus> {
+struct Schema<ProcessStatus> {
     static constexpr std::string_view header = "process";
     static constexpr std::tuple keys{
         Key{"application_name", &ProcessStatus::application_name},
@@ -95,7 +93,7 @@ struct Form<ProcessStatus> {
 };
 
 template <>
-struct Form<ProcessEvent> {
+struct Schema<ProcessEvent> {
     static constexpr std::string_view header = "event";
     static constexpr std::tuple keys{
         Key{"group", &ProcessEvent::group},
@@ -111,11 +109,11 @@ struct Form<ProcessEvent> {
 // Calls a function with each key of a body, in their order.
 template <class Body, class Function>
 constexpr void for_each_key(Function&& function) {
-    std::apply([&](const auto&... keys) { (function(keys), ...); }, Form<Body>::keys);
+    std::apply([&](const auto&... keys) { (function(keys), ...); }, Schema<Body>::keys);
 }
 
-// What two keys say against each other, or an empty text. Only an exit can be unexpected, and
-// only what runs or is being stopped has a pid.
+// Describes how two fields contradict each other, or returns an empty string. Only an exit can be
+// unexpected, and only a running or stopping process has a pid.
 [[nodiscard]] inline std::string_view contradiction(const ProcessStatus& body) noexcept {
     const bool fine = body.expected_exit || body.state == ProcessState::exited;
     return fine ? "" : "expected_exit is false in a state other than EXITED";
@@ -140,8 +138,8 @@ template <class Body>
 
 namespace supvisors::event {
 
-// The headers of the event interface: what a message begins with, and what can be subscribed to.
+// The header of a message type: the first frame of its messages, and the topic to subscribe to.
 template <class Body>
-inline constexpr std::string_view header_of = detail::Form<Body>::header;
+inline constexpr std::string_view header_of = detail::Schema<Body>::header;
 
 }  // namespace supvisors::event

@@ -17,16 +17,16 @@
 
 namespace supvisors::event::detail {
 
-// Bytes that are not UTF-8 become U+FFFD: only values that were not decoded can hold some.
+// Quotes a string. Invalid UTF-8, which decoded values never contain, becomes U+FFFD.
 inline std::string json_string(std::string_view text) {
     return nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
-inline std::string written(const std::string& text) { return json_string(text); }
-inline std::string written(bool flag) { return flag ? "true" : "false"; }
-inline std::string written(std::int64_t integer) { return std::to_string(integer); }
-inline std::string written(std::int32_t integer) { return std::to_string(integer); }
-inline std::string written(const std::vector<std::string>& texts) {
+inline std::string json_of(const std::string& text) { return json_string(text); }
+inline std::string json_of(bool flag) { return flag ? "true" : "false"; }
+inline std::string json_of(std::int64_t integer) { return std::to_string(integer); }
+inline std::string json_of(std::int32_t integer) { return std::to_string(integer); }
+inline std::string json_of(const std::vector<std::string>& texts) {
     std::string list = "[";
     for (const std::string& text : texts) {
         list += list.size() > 1 ? ", " : "";
@@ -36,16 +36,16 @@ inline std::string written(const std::vector<std::string>& texts) {
 }
 
 template <class Body, class Type>
-std::string written(const Body& body, const Key<Body, Type>& key) {
+std::string json_of(const Body& body, const Key<Body, Type>& key) {
     if constexpr (std::is_enum_v<Type>) {
-        return written(static_cast<std::int64_t>(body.*key.member));
+        return json_of(static_cast<std::int64_t>(body.*key.member));
     } else {
-        return written(body.*key.member);
+        return json_of(body.*key.member);
     }
 }
 
 template <class Body, class State>
-std::string written(const Body& body, const NameOf<Body, State>& key) {
+std::string json_of(const Body& body, const NameOf<Body, State>& key) {
     return json_string(to_string(body.*key.member));
 }
 
@@ -59,7 +59,7 @@ template <class Body>
     std::string object = "{";
     detail::for_each_key<Body>([&](const auto& key) {
         object += object.size() > 1 ? ", \"" : "\"";
-        object += std::string(key.name) + "\": " + detail::written(body, key);
+        object += std::string(key.name) + "\": " + detail::json_of(body, key);
     });
     return object + "}";
 }

@@ -1,10 +1,7 @@
-// From JSON to the values of dialect 2.
+// Converts the JSON objects of dialect 2 to structs.
 //
-// Holds: one function for each object that a frame can be.
-// Must not touch: frames, sockets.
-// Invariants: what does not fit is a Misfit. Unknown keys are ignored outside the bodies of
-//     dialect 1, so that more can be added.
-// Tests: clients/cpp/tests/sync_test.cpp, clients/cpp/fuzz/decode_fuzz.cpp.
+// Invalid input throws SchemaError. Outside dialect 1 bodies, unknown keys are ignored so that
+// later versions can add keys.
 
 #pragma once
 
@@ -31,11 +28,11 @@
 
 namespace supvisors::event::detail {
 
-struct Misfit {
+struct SchemaError {
     std::string detail;
 };
 
-// The value of a key, if this is an object that has it. Of a key that stands twice the last counts.
+// Returns an object's value for a key, or nullptr. If the key occurs twice, the last value wins.
 inline const Field* member(const Field& object, std::string_view key) {
     for (auto item = object.items.rbegin(); item != object.items.rend(); ++item) {
         if (item->key == key) {
@@ -45,7 +42,7 @@ inline const Field* member(const Field& object, std::string_view key) {
     return nullptr;
 }
 
-// The same for all keys of an object.
+// Returns an object's values by key. If a key occurs twice, the last value wins.
 [[nodiscard]] inline std::map<std::string_view, const Field*> members(const Field& object) {
     std::map<std::string_view, const Field*> found;
     for (const Field& item : object.items) {
@@ -57,7 +54,7 @@ inline const Field* member(const Field& object, std::string_view key) {
 inline const Field& at(const Field& object, const char* key) {
     const Field* found = member(object, key);
     if (found == nullptr) {
-        throw Misfit{std::string(key) + " is missing"};
+        throw SchemaError{std::string(key) + " is missing"};
     }
     return *found;
 }
@@ -68,7 +65,7 @@ inline const Field& at(const Field& object, const char* key) {
 
 [[nodiscard]] inline std::int64_t integer(const Field& value, std::int64_t min, std::int64_t max) {
     if (value.kind != Kind::integer || value.integer < min || value.integer > max) {
-        throw Misfit{"an integer is missing or out of its range"};
+        throw SchemaError{"an integer is missing or out of its range"};
     }
     return value.integer;
 }
@@ -77,7 +74,7 @@ inline const Field& at(const Field& object, const char* key) {
 
 [[nodiscard]] inline std::string text(const Field& value) {
     if (value.kind != Kind::text) {
-        throw Misfit{"a string is missing"};
+        throw SchemaError{"a string is missing"};
     }
     return value.text;
 }
@@ -85,12 +82,12 @@ inline const Field& at(const Field& object, const char* key) {
 [[nodiscard]] inline std::string identity(const Field& value) {
     std::string name = text(value);
     if (!is_identity(name)) {
-        throw Misfit{"an ID must have 1 to 32 characters of A-Z a-z 0-9 _ -"};
+        throw SchemaError{"an ID must have 1 to 32 characters of A-Z a-z 0-9 _ -"};
     }
     return name;
 }
 
-// The text of a key that may be missing.
+// Returns the string under a key, or an empty string if the key is missing.
 [[nodiscard]] inline std::string text_or_empty(const Field& object, const char* key) {
     const Field* found = member(object, key);
     return found == nullptr ? std::string{} : text(*found);
@@ -100,7 +97,7 @@ inline void check_version(const Field& object) {
     static_cast<void>(integer(at(object, "v"), sync_version, sync_version));
 }
 
-// The value of a key that may be missing or null, read by a function.
+// Converts the value of a key with `read`. Returns std::nullopt if it is missing or null.
 template <class Read>
 auto optional_at(const Field& object, const char* key, Read&& read)
     -> std::optional<decltype(read(object))> {
@@ -113,14 +110,14 @@ auto optional_at(const Field& object, const char* key, Read&& read)
 
 [[nodiscard]] inline SourceId read_source(const Field& value) {
     if (!is_list_of(value, 3)) {
-        throw Misfit{"id must be a list of three items"};
+        throw SchemaError{"id must be a list of three items"};
     }
     return {text(value.items[0]), text(value.items[1]), number(value.items[2])};
 }
 
 [[nodiscard]] inline Facts read_facts(const Field& value) {
     if (value.kind != Kind::object) {
-        throw Misfit{"facts must be an object"};
+        throw SchemaError{"facts must be an object"};
     }
     const auto code = [](const Field& item) {
         using Limits = std::numeric_limits<std::int32_t>;
@@ -141,7 +138,7 @@ auto optional_at(const Field& object, const char* key, Read&& read)
     return {identity(at(value, "id")), number(at(value, "seq"))};
 }
 
-// How far the events of each address go; nothing where that is left out.
+// Reads the last event ID of each host. The result is empty if "sources" is missing.
 [[nodiscard]] inline Sources read_sources(const Field& object) {
     Sources sources;
     const Field* value = member(object, "sources");
@@ -149,13 +146,13 @@ auto optional_at(const Field& object, const char* key, Read&& read)
         return sources;
     }
     if (value->kind != Kind::object) {
-        throw Misfit{"sources must be an object"};
+        throw SchemaError{"sources must be an object"};
     }
-    for (const auto& [address, life] : members(*value)) {
-        if (!is_list_of(*life, 2)) {
-            throw Misfit{"a source must be a list of two items"};
+    for (const auto& [address, run] : members(*value)) {
+        if (!is_list_of(*run, 2)) {
+            throw SchemaError{"a source must be a list of two items"};
         }
-        sources.emplace(address, std::pair(text(life->items[0]), number(life->items[1])));
+        sources.emplace(address, std::pair(text(run->items[0]), number(run->items[1])));
     }
     return sources;
 }
@@ -180,9 +177,9 @@ auto optional_at(const Field& object, const char* key, Read&& read)
     for (const auto& [name, seq] : members(at(value, "seqs"))) {
         positions.seqs.emplace(name, number(*seq));
     }
-    const auto is_told = [&](std::string_view name) { return positions.seqs.count(name) != 0; };
-    if (!std::all_of(all_headers.begin(), all_headers.end(), is_told) || !is_told(removed_name)) {
-        throw Misfit{"seqs must contain every header and 'removed'"};
+    const auto has_seq = [&](std::string_view name) { return positions.seqs.count(name) != 0; };
+    if (!std::all_of(all_headers.begin(), all_headers.end(), has_seq) || !has_seq(removed_name)) {
+        throw SchemaError{"seqs must contain every header and 'removed'"};
     }
     positions.journal = optional_at(value, "journal", read_position);
     positions.sources = read_sources(value);
@@ -203,10 +200,10 @@ auto optional_at(const Field& object, const char* key, Read&& read)
                      static_cast<int>(meta.live_from.has_value()) +
                      static_cast<int>(meta.gone.has_value());
     if (ends != 1) {
-        throw Misfit{"a page must have exactly one of next, live_from and gone"};
+        throw SchemaError{"a page must have exactly one of next, live_from and gone"};
     }
     if (!meta.journal && !meta.gone) {
-        throw Misfit{"a page has records but no journal ID"};
+        throw SchemaError{"a page has records but no journal ID"};
     }
     return meta;
 }
@@ -214,7 +211,7 @@ auto optional_at(const Field& object, const char* key, Read&& read)
 template <class Body>
 [[nodiscard]] Body body_of(const Field& value) {
     if (value.kind != Kind::object) {
-        throw Misfit{"a body must be an object"};
+        throw SchemaError{"a body must be an object"};
     }
     std::vector<Field> fields;
     fields.reserve(value.items.size());
@@ -231,10 +228,10 @@ void read_statuses(const Field& lists, std::vector<StatusItem>& statuses) {
         return;
     }
     if (found->kind != Kind::list) {
-        throw Misfit{"each group of statuses must be a list"};
+        throw SchemaError{"each group of statuses must be a list"};
     }
     for (const Field& item : found->items) {
-        // Made where it stays: g++ 12 warns of a variant that is moved there (maybe-uninitialized).
+        // Constructed in place, because g++ 12 warns (maybe-uninitialized) if the variant is moved.
         StatusItem& status = statuses.emplace_back();
         if constexpr (std::is_same_v<Body, ProcessStatus>) {
             status.body.emplace<Body>(body_of<Body>(at(item, "body")));
@@ -252,7 +249,7 @@ template <std::size_t... index>
 [[nodiscard]] std::vector<StatusItem> read_all_statuses(
     const Field& lists, std::index_sequence<index...> /*all*/) {
     if (lists.kind != Kind::object) {
-        throw Misfit{"statuses must be an object"};
+        throw SchemaError{"statuses must be an object"};
     }
     std::vector<StatusItem> statuses;
     const auto read = [&](auto kind) {
@@ -278,7 +275,7 @@ template <std::size_t... index>
 
 [[nodiscard]] inline std::vector<Record> read_records(const Field& value) {
     if (value.kind != Kind::list || value.items.size() > page_records_max) {
-        throw Misfit{"records must be a list of at most 1,000 items"};
+        throw SchemaError{"records must be a list of at most 1,000 items"};
     }
     std::vector<Record> records;
     records.reserve(value.items.size());

@@ -1,11 +1,8 @@
-// The process events of a client: live ones, joined to those of the journal.
+// Merges live process events with those replayed from the agent's journal.
 //
-// Holds: EventLog: numbers, what waits for a replay, the cursor.
-// Must not touch: subscriptions, but through its RetryingRequest; statuses.
-// Invariants: an event is told once, by its source. Live events wait while a replay goes on, so
-//     that all are told in the order of their publication. The numbers of a life of a supervisord
-//     have no holes: those that were not told are Missed.
-// Tests: clients/cpp/tests/sync_test.cpp.
+// Each event is delivered once, based on its source ID. Live events are buffered during a replay to
+// preserve the order of publication. Events are numbered consecutively within one run of a
+// supervisord, so skipped numbers are reported as Missed.
 
 #pragma once
 
@@ -30,7 +27,7 @@ namespace supvisors::event::detail {
 
 class EventLog {
 public:
-    // Begins where the cursor or the time says; without them, with what is published next.
+    // Starts at the cursor or the time if one is given, and otherwise at the next live event.
     EventLog(RetryingRequest& request, const std::optional<Cursor>& cursor,
              std::optional<std::int64_t> since_ms)
         : request_(&request),
@@ -38,7 +35,7 @@ public:
           watermarks_(cursor ? cursor->high : Lives{}),
           journal_position_(cursor) {}
 
-    // How far everything was told.
+    // The journal position up to which all events were delivered.
     [[nodiscard]] const JournalPosition& journal_position() const noexcept {
         return journal_position_;
     }
@@ -46,10 +43,10 @@ public:
         return journal_position_.cursor(watermarks_);
     }
 
-    // Sources that are known since the last call, though no event of them was told.
-    [[nodiscard]] std::vector<SourceId> take_noted() { return std::exchange(noted_, {}); }
+    // Returns the event IDs that became known since the last call without being delivered.
+    [[nodiscard]] std::vector<SourceId> take_noted() { return std::exchange(skipped_, {}); }
 
-    // The page that is wanted now: journal, and from where on.
+    // Returns the journal ID and the starting point for the next replay request.
     [[nodiscard]] std::pair<std::string, std::string> wanted() const {
         if (const auto& position = journal_position_.position()) {
             return {position->journal, std::to_string(position->seq)};
@@ -57,14 +54,14 @@ public:
         return {std::string(any_journal), "t" + std::to_string(since_ms_.value_or(0))};
     }
 
-    // Another stream: its numbers begin anew, and the end of the last one may be lost.
+    // Switches to a new stream. Numbering restarts, and the end of the old stream may be lost.
     [[nodiscard]] Outputs enter(Instant now) {
-        if (!held_) {
+        if (!last_seq_) {
             return {};
         }
         waiting_.clear();
-        const std::int64_t lost_from = *held_ + 1;
-        held_ = 0;
+        const std::int64_t lost_from = *last_seq_ + 1;
+        last_seq_ = 0;
         if (is_replaying_) {
             return {};
         }
@@ -75,14 +72,14 @@ public:
         return {};
     }
 
-    // A live event.
-    [[nodiscard]] Outputs take(Instant now, Live&& live) {
+    // Delivers a live event, or buffers it until earlier events have been replayed.
+    [[nodiscard]] Outputs handle(Instant now, Live&& live) {
         const std::int64_t seq = live.meta.seq;
-        if (!held_ || seq <= *held_) {
+        if (!last_seq_ || seq <= *last_seq_) {
             return {};
         }
-        if (!is_replaying_ && waiting_.empty() && seq == *held_ + 1) {
-            return tell_live(std::move(live));  // as nearly all: it has nothing to wait for
+        if (!is_replaying_ && waiting_.empty() && seq == *last_seq_ + 1) {
+            return emit_live(std::move(live));  // the usual case: no buffering is needed
         }
         if (waiting_.size() < waiting_max) {
             waiting_.insert_or_assign(seq, std::move(live));
@@ -90,53 +87,53 @@ public:
         return is_replaying_ ? Outputs{} : drain(now);
     }
 
-    // Notices that the last events were lost, or that all up to here are there.
+    // Compares the publisher's position with ours, to detect lost events or advance the cursor.
     [[nodiscard]] Outputs compare(Instant now, const Positions& positions) {
         const std::int64_t seq = positions.seq_of(header_of<ProcessEvent>);
-        if (!held_) {
+        if (!last_seq_) {
             return begin(now, positions, seq);
         }
         if (is_replaying_) {
             return {};
         }
         Outputs outputs;
-        if (seq > *held_) {
-            outputs = miss(now, seq);
-        } else if (seq == *held_) {
+        if (seq > *last_seq_) {
+            outputs = recover(now, seq);
+        } else if (seq == *last_seq_) {
             move_to(positions);
         }
-        if (seq == *held_) {
+        if (seq == *last_seq_) {
             append(outputs, reach(positions.sources));
         }
         return outputs;
     }
 
-    // A page of the replay that is under way.
-    [[nodiscard]] Outputs turn(Instant now, const Page& page) {
+    // Handles one page of the current replay.
+    [[nodiscard]] Outputs handle(Instant now, const Page& page) {
         if (page.meta.gone) {
-            return lose(now, page.meta, *page.meta.gone);
+            return resync(now, page.meta, *page.meta.gone);
         }
-        const Position& journal = *page.meta.journal;  // no page of records is without one
+        const Position& journal = *page.meta.journal;  // always set on a page of records
         Outputs outputs;
         for (const Record& record : page.records) {
             append(outputs, read(journal.journal, record));
         }
         if (page.meta.next) {
             settle({journal.journal, *page.meta.next});
-            request_->go_on(now);
+            request_->request_next(now);
             return outputs;
         }
         if (!journal_position_.position()) {
             settle(journal);
         }
-        held_ = std::max(*held_, *page.meta.live_from - 1);
+        last_seq_ = std::max(*last_seq_, *page.meta.live_from - 1);
         append(outputs, reach(page.meta.sources));
         append(outputs, end_replay(now));
         return outputs;
     }
 
 private:
-    // Live events that wait for a replay; later ones are asked for again.
+    // The most live events buffered during a replay. Further ones are requested again later.
     static constexpr std::size_t waiting_max = 100'000;
 
     static Gap gap(std::int64_t first, std::int64_t last) {
@@ -144,7 +141,7 @@ private:
     }
 
     Outputs begin(Instant now, const Positions& positions, std::int64_t seq) {
-        held_ = seq;
+        last_seq_ = seq;
         Outputs outputs;
         if (!journal_position_.position() && !since_ms_) {
             move_to(positions);
@@ -152,13 +149,13 @@ private:
             replay(now);
             return {};
         } else {
-            outputs = give_up();
+            outputs = abandon_journal();
         }
         append(outputs, reach(positions.sources));
         return outputs;
     }
 
-    // Everything up to a stand was told.
+    // Adopts the publisher's journal position, after all events up to it were delivered.
     void move_to(const Positions& positions) {
         if (positions.journal) {
             settle(*positions.journal);
@@ -167,7 +164,7 @@ private:
         }
     }
 
-    // Everything up to this number of the journal was told.
+    // Records that all events up to this journal position were delivered.
     void settle(const Position& position) {
         const auto& before = journal_position_.position();
         if (!before || before->journal != position.journal || before->seq < position.seq) {
@@ -177,7 +174,7 @@ private:
 
     void replay(Instant now) {
         is_replaying_ = true;
-        request_->want(now);
+        request_->schedule(now);
     }
 
     Outputs read(const std::string& journal, const Record& record) {
@@ -186,25 +183,25 @@ private:
             if (record.seq <= position->seq) {
                 return {};
             }
-            if (record.seq > journal_position_.told() + 1) {
-                outputs.emplace_back(gap(journal_position_.told() + 1, record.seq - 1));
+            if (record.seq > journal_position_.delivered() + 1) {
+                outputs.emplace_back(gap(journal_position_.delivered() + 1, record.seq - 1));
             }
         }
         journal_position_.move(Position{journal, record.seq});
-        append(outputs, tell({record.body, record.facts, record.id, record.time_ms, record.seq}));
+        append(outputs, emit({record.body, record.facts, record.id, record.time_ms, record.seq}));
         return outputs;
     }
 
-    // What was asked for is gone: say so, go on with what is left.
-    Outputs lose(Instant now, const PageMeta& meta, std::int64_t first_held) {
+    // Reports a gap for records that the journal no longer has, and resumes after them.
+    Outputs resync(Instant now, const PageMeta& meta, std::int64_t first_held) {
         if (!meta.journal) {
-            Outputs outputs = give_up();
+            Outputs outputs = abandon_journal();
             append(outputs, end_replay(now));
             return outputs;
         }
         Outputs outputs;
         const auto& position = journal_position_.position();
-        const std::int64_t lost_from = journal_position_.told() + 1;
+        const std::int64_t lost_from = journal_position_.delivered() + 1;
         if (position && position->journal != meta.journal->journal) {
             outputs.emplace_back(gap(lost_from, 0));
         } else if (position && first_held > lost_from) {
@@ -212,13 +209,13 @@ private:
         }
         journal_position_.move(
             Position{meta.journal->journal, std::max<std::int64_t>(0, first_held - 1)});
-        request_->go_on(now);
+        request_->request_next(now);
         return outputs;
     }
 
-    // There is no journal any more.
-    Outputs give_up() {
-        const std::int64_t lost_from = journal_position_.told() + 1;
+    // Reports a gap and clears the position, because the agent has no journal.
+    Outputs abandon_journal() {
+        const std::int64_t lost_from = journal_position_.delivered() + 1;
         journal_position_.move(std::nullopt);
         since_ms_.reset();
         return {gap(lost_from, 0)};
@@ -230,49 +227,50 @@ private:
         return drain(now);
     }
 
-    // Tells what waited, as far as it has no hole.
+    // Delivers the buffered events in order, until a gap starts a replay.
     Outputs drain(Instant now) {
         Outputs outputs;
         while (!waiting_.empty()) {
             const std::int64_t seq = waiting_.begin()->first;
-            if (seq > *held_ + 1) {
-                append(outputs, miss(now, seq - 1));
+            if (seq > *last_seq_ + 1) {
+                append(outputs, recover(now, seq - 1));
                 if (is_replaying_) {
                     break;
                 }
             }
             Live live = std::move(waiting_.extract(waiting_.begin()).mapped());
-            if (seq > *held_) {
-                append(outputs, tell_live(std::move(live)));
+            if (seq > *last_seq_) {
+                append(outputs, emit_live(std::move(live)));
             }
         }
         return outputs;
     }
 
-    Outputs tell_live(Live&& live) {
-        held_ = live.meta.seq;
-        return tell({std::move(live.body), std::move(live.meta.facts), std::move(live.meta.id),
+    Outputs emit_live(Live&& live) {
+        last_seq_ = live.meta.seq;
+        return emit({std::move(live.body), std::move(live.meta.facts), std::move(live.meta.id),
                      live.meta.time_ms, live.meta.record});
     }
 
-    Outputs tell(Change&& change) {
+    Outputs emit(Change&& change) {
         Outputs outputs;
-        journal_position_.tell(change.record);
+        journal_position_.advance(change.record);
         miss_before(*change.id, outputs);
-        if (watermarks_.take(*change.id)) {
+        if (watermarks_.add(*change.id)) {
             outputs.emplace_back(std::move(change));
         }
         return outputs;
     }
 
-    // All that was published up to here was told: what its sources had beyond is missed.
+    // Reports undelivered events up to these IDs as missed. Call it only after all published events
+    // were delivered.
     Outputs reach(const Sources& sources) {
         Outputs outputs;
-        for (const auto& [address, life] : sources) {
-            const SourceId last{address, life.first, life.second};
-            const bool is_missed = miss_before({address, life.first, life.second + 1}, outputs);
-            if (watermarks_.take(last) && !is_missed) {
-                noted_.push_back(last);
+        for (const auto& [address, run] : sources) {
+            const SourceId last{address, run.first, run.second};
+            const bool is_missed = miss_before({address, run.first, run.second + 1}, outputs);
+            if (watermarks_.add(last) && !is_missed) {
+                skipped_.push_back(last);
             }
         }
         return outputs;
@@ -287,14 +285,14 @@ private:
         return numbers.has_value();
     }
 
-    // Events up to `last` did not come: have them replayed, or say that they are lost.
-    Outputs miss(Instant now, std::int64_t last) {
+    // Requests a replay of the events up to `last`, or reports a gap if there is no journal.
+    Outputs recover(Instant now, std::int64_t last) {
         if (journal_position_.position()) {
             replay(now);
             return {};
         }
-        const std::int64_t first = *held_ + 1;
-        held_ = last;
+        const std::int64_t first = *last_seq_ + 1;
+        last_seq_ = last;
         return {gap(first, last)};
     }
 
@@ -302,10 +300,10 @@ private:
     std::optional<std::int64_t> since_ms_;
     HighWatermarks watermarks_;
     JournalPosition journal_position_;
-    std::optional<std::int64_t> held_;  // number in the stream of the last event told
+    std::optional<std::int64_t> last_seq_;  // sequence number of the last delivered event
     bool is_replaying_ = false;
     std::map<std::int64_t, Live> waiting_;
-    std::vector<SourceId> noted_;
+    std::vector<SourceId> skipped_;
 };
 
 }  // namespace supvisors::event::detail

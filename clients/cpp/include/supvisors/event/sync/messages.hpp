@@ -1,9 +1,4 @@
-// Dialect 2 of the event interface: from frames to values.
-//
-// Holds: decode_sync, which is given all frames of one message.
-// Must not touch: sockets, clocks; what a client makes of a message.
-// Invariants: any bytes give a message or a WireError.
-// Tests: clients/cpp/tests/sync_test.cpp, clients/cpp/fuzz/decode_fuzz.cpp.
+// Decodes the frames of a dialect 2 message. Any input yields a Message or throws a WireError.
 
 #pragma once
 
@@ -27,21 +22,21 @@ using Frames = std::vector<std::string_view>;
 
 inline void check_count(const Frames& frames, std::size_t count) {
     if (frames.size() != count) {
-        throw WireError(Reason::frame_count, shown(frames.front()),
+        throw WireError(Reason::frame_count, truncated(frames.front()),
                         std::to_string(frames.size()) + " frames instead of " +
                             std::to_string(count));
     }
 }
 
-// Reads one frame; what is wrong with it is of the reason.
+// Parses one frame with `read`, and converts any failure to a WireError with `reason`.
 template <class Read>
 auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& read) {
     try {
         return read(read_value(frames[index]));
-    } catch (const Misfit& misfit) {
-        throw WireError(reason, shown(frames.front()), misfit.detail);
-    } catch (const Fault& fault) {
-        throw WireError(reason, shown(frames.front()), fault.detail);
+    } catch (const SchemaError& mismatch) {
+        throw WireError(reason, truncated(frames.front()), mismatch.detail);
+    } catch (const JsonError& fault) {
+        throw WireError(reason, truncated(frames.front()), fault.detail);
     }
 }
 
@@ -82,7 +77,7 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
                 read_frame(frames, 2, Reason::bad_content, read_records)};
 }
 
-// The message of dialect 2 that frames are. Throws WireError for everything else.
+// Decodes a dialect 2 message. Throws WireError if the frames are invalid.
 [[nodiscard]] inline Message decode_sync(const Frames& frames) {
     const std::string_view topic = frames.empty() ? std::string_view{} : frames.front();
     const bool is_marked = topic.substr(0, 1) == std::string_view(&mark, 1);
@@ -94,16 +89,16 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
     if (name == removed_name) {
         return read_removed(frames);
     }
-    if (name == beat_name) {
+    if (name == heartbeat_name) {
         check_count(frames, 2);
-        return Beat{read_frame(frames, 1, Reason::bad_meta, read_positions)};
+        return Heartbeat{read_frame(frames, 1, Reason::bad_meta, read_positions)};
     }
     switch (parse_request(topic)) {
         case RequestKind::snapshot: return read_snapshot(frames);
         case RequestKind::replay: return read_page(frames);
         case RequestKind::none: break;
     }
-    throw WireError(Reason::unknown_header, shown(topic), "not a dialect 2 topic");
+    throw WireError(Reason::unknown_header, truncated(topic), "not a dialect 2 topic");
 }
 
 [[nodiscard]] inline const std::string& stream_of(const Message& message) {
@@ -111,7 +106,7 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
         overloaded{
             [](const Live& live) -> const std::string& { return live.meta.stream; },
             [](const Removed& removed) -> const std::string& { return removed.meta.stream; },
-            [](const Beat& beat) -> const std::string& { return beat.positions.stream; },
+            [](const Heartbeat& last) -> const std::string& { return last.positions.stream; },
             [](const Snapshot& snapshot) -> const std::string& {
                 return snapshot.positions.stream;
             },

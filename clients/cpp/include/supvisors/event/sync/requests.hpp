@@ -1,8 +1,5 @@
-// The topics of dialect 2, and what a subscription to one of them asks for.
-//
-// Holds: the topics; the spelling of the requests that travel as subscriptions.
-// Must not touch: what a publisher answers; frames other than the topic.
-// Tests: clients/cpp/tests/sync_test.cpp. The protocol: wire/README.md, section "Dialect 2".
+// Builds and parses the topics of dialect 2. A client sends a request by subscribing to a topic.
+// See the section "Dialect 2" of wire/README.md.
 
 #pragma once
 
@@ -22,7 +19,7 @@
 
 namespace supvisors::event::detail {
 
-// Names of what is sequenced: the headers, in the order of their table, and `removed`.
+// Returns the headers in the order of Event. Each, and `removed`, has its own sequence numbers.
 template <std::size_t... index>
 constexpr std::array<std::string_view, sizeof...(index)> headers_of(
     std::index_sequence<index...> /*all*/) {
@@ -31,14 +28,14 @@ constexpr std::array<std::string_view, sizeof...(index)> headers_of(
 inline constexpr auto all_headers =
     headers_of(std::make_index_sequence<std::variant_size_v<Event>>());
 inline constexpr std::string_view removed_name = "removed";
-inline constexpr std::string_view beat_name = "beat";
+inline constexpr std::string_view heartbeat_name = "beat";
 
 // First byte of every topic of dialect 2; no header begins with it.
 inline constexpr char mark = '\1';
 inline constexpr int slot_count = 8;
 inline constexpr std::size_t topic_bytes_max = 200;
 inline constexpr std::size_t identity_max = 32;
-// Stands for whatever journal there is, in a request by time.
+// The journal ID that matches any journal, used in a replay request by time.
 inline constexpr std::string_view any_journal = "*";
 
 [[nodiscard]] inline std::string topic_of(std::string_view name) {
@@ -69,19 +66,19 @@ inline constexpr std::string_view any_journal = "*";
            text.find_first_not_of(allowed) == std::string_view::npos;
 }
 
-// A number without leading zeros, up to 2^53-1.
+// Returns whether the text is an integer up to 2^53-1 without leading zeros.
 [[nodiscard]] inline bool is_number(std::string_view text) {
     constexpr std::size_t digits_max = 16;
-    const bool is_spelt = !text.empty() && text.size() <= digits_max &&
+    const bool is_canonical = !text.empty() && text.size() <= digits_max &&
                           text.find_first_not_of("0123456789") == std::string_view::npos &&
                           (text.size() == 1 || text.front() != '0');
-    return is_spelt && std::stoll(std::string(text)) <= time_max;
+    return is_canonical && std::stoll(std::string(text)) <= time_max;
 }
 
 enum class RequestKind { none, snapshot, replay };
 
 [[nodiscard]] inline bool is_list_of_headers(std::string_view text) {
-    std::size_t known = 0;  // as many headers as this were looked at: each once, in their order
+    std::size_t known = 0;  // headers must be unique and in protocol order
     while (true) {
         const std::size_t comma = text.find(',');
         const std::string_view name = text.substr(0, comma);
@@ -98,7 +95,7 @@ enum class RequestKind { none, snapshot, replay };
     }
 }
 
-// What a topic asks for; none when it is no request of dialect 2.
+// Returns the kind of request that a topic encodes, or `none` if it is not a valid request.
 [[nodiscard]] inline RequestKind parse_request(std::string_view topic) {
     if (topic.size() > topic_bytes_max || topic.substr(0, 1) != std::string_view(&mark, 1)) {
         return RequestKind::none;
@@ -110,14 +107,14 @@ enum class RequestKind { none, snapshot, replay };
             break;
         }
     }
-    const auto is_asked = [&](std::string_view verb, std::size_t count) {
+    const auto matches = [&](std::string_view verb, std::size_t count) {
         return words.size() == count && words[0] == verb && is_identity(words[1]) &&
                words[2].size() == 1 && words[2] >= "0" && words[2] <= "7";
     };
-    if (is_asked("snap", 4) && is_list_of_headers(words[3])) {
+    if (matches("snap", 4) && is_list_of_headers(words[3])) {
         return RequestKind::snapshot;
     }
-    if (is_asked("replay", 5)) {
+    if (matches("replay", 5)) {
         const bool by_time = words[4].substr(0, 1) == "t";
         const bool is_journal = by_time ? words[3] == any_journal : is_identity(words[3]);
         const bool is_begin = is_number(words[4].substr(by_time ? 1 : 0));

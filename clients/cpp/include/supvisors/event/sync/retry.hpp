@@ -1,10 +1,7 @@
-// Requests that are answered, or asked again.
+// Retries requests with exponential back-off. The caller passes in the time.
 //
-// Holds: Slots, the eight of a client; RetryingRequest, one kind of request with its back-off.
-// Must not touch: what is asked for; clocks: the time is given.
-// Invariants: at most one topic of a question is subscribed at any time; two first tries of one
-//     question are at least retry_first apart.
-// Tests: clients/cpp/tests/sync_test.cpp.
+// A request has at most one subscribed topic at a time, and two first attempts are at least
+// retry_first apart. The requests of one client use its eight slots in rotation.
 
 #pragma once
 
@@ -18,14 +15,14 @@
 
 namespace supvisors::event {
 
-// A monotonic time, from whatever beginning.
+// A monotonic time in seconds, with an arbitrary origin.
 using Instant = std::chrono::duration<double>;
 
 namespace detail {
 
 class Slots {
 public:
-    int take() noexcept {
+    int next() noexcept {
         last_ = (last_ + 1) % slot_count;
         return last_;
     }
@@ -38,15 +35,15 @@ class RetryingRequest {
 public:
     explicit RetryingRequest(Slots& slots) noexcept : slots_(&slots) {}
 
-    // Asks as soon as may be, if nothing is under way.
-    void want(Instant now) {
+    // Schedules the request as early as the rate limit allows, unless it is already pending.
+    void schedule(Instant now) {
         if (!due_) {
             wait_ = retry_first;
-            due_ = asked_ ? std::max(now, *asked_ + retry_first) : now;
+            due_ = sent_ ? std::max(now, *sent_ + retry_first) : now;
         }
     }
 
-    // Waits for an answer that comes by itself; asks when it does not.
+    // Waits for a response that should arrive anyway, and sends the request if it does not.
     void expect(Instant now) {
         if (!due_) {
             wait_ = retry_first;
@@ -54,41 +51,41 @@ public:
         }
     }
 
-    // Gives what to unsubscribe from (nothing, if empty); `topic` is then what to subscribe to.
+    // Starts an attempt. Returns the old topic to unsubscribe from, if any; topic() is the new one.
     template <class TopicOfSlot>
-    [[nodiscard]] std::string ask(Instant now, TopicOfSlot&& topic_of_slot) {
-        asked_ = now;
+    [[nodiscard]] std::string send(Instant now, TopicOfSlot&& topic_of_slot) {
+        sent_ = now;
         due_ = now + wait_;
         wait_ = std::min(2 * wait_, retry_last);
-        return std::exchange(topic_, topic_of_slot(slots_->take()));
+        return std::exchange(topic_, topic_of_slot(slots_->next()));
     }
 
-    // Gives what to unsubscribe from, now that the answer is here.
+    // Clears the topic after a response, and returns it so that the caller can unsubscribe.
     [[nodiscard]] std::string release() { return std::exchange(topic_, {}); }
 
-    // Wants nothing more.
+    // Marks the request as complete, which stops the retries.
     void answered() noexcept { due_.reset(); }
 
-    // The answer came, and there is more to ask at once.
-    void go_on(Instant now) {
+    // Schedules a follow-up request immediately.
+    void request_next(Instant now) {
         wait_ = retry_first;
         due_ = now;
     }
 
-    // What is subscribed to; empty before the first request.
+    // Returns the subscribed topic, or an empty string if there is none.
     [[nodiscard]] const std::string& topic() const noexcept { return topic_; }
-    // When to ask, or to ask again; none when nothing is wanted.
+    // Returns the time of the next attempt, or std::nullopt if no request is pending.
     [[nodiscard]] std::optional<Instant> due() const noexcept { return due_; }
     [[nodiscard]] bool is_due(Instant now) const noexcept { return due_ && *due_ <= now; }
 
 private:
-    // How long an answer is waited for at first, and at the most: twice as long each time.
+    // The first and the longest response timeout. It doubles after each attempt.
     static constexpr Instant retry_first{1};
     static constexpr Instant retry_last{16};
 
     Slots* slots_;
     Instant wait_ = retry_first;
-    std::optional<Instant> asked_;
+    std::optional<Instant> sent_;
     std::optional<Instant> due_;
     std::string topic_;
 };

@@ -1,9 +1,5 @@
-// The statuses and removals of a client: numbers, gaps, and the mirror.
-//
-// Holds: Statuses.
-// Must not touch: events; subscriptions, but through its RetryingRequest.
-// Invariants: the mirror is what the outputs add up to.
-// Tests: clients/cpp/tests/sync_test.cpp.
+// Applies statuses and removals to the client's copy of the cluster state, and detects gaps in
+// their sequence numbers.
 
 #pragma once
 
@@ -37,11 +33,11 @@ public:
     [[nodiscard]] const Cluster& cluster() const noexcept { return cluster_; }
     [[nodiscard]] bool has_joined() const noexcept { return has_joined_; }
 
-    // Takes nothing before the snapshot of the new stream.
-    void enter() { held_.clear(); }
+    // Switches to a new stream, whose messages are ignored until its snapshot arrives.
+    void enter() { last_seqs_.clear(); }
 
-    // The next status, or not the next.
-    [[nodiscard]] Outputs take(Instant now, Live live) {
+    // Applies a live status, unless it is a duplicate or precedes the snapshot.
+    [[nodiscard]] Outputs handle(Instant now, Live live) {
         Outputs outputs;
         if (advance_to(now, live.header, live.meta.seq, outputs)) {
             StatusItem item{std::move(live.body), std::move(live.meta.facts)};
@@ -51,7 +47,7 @@ public:
         return outputs;
     }
 
-    [[nodiscard]] Outputs take(Instant now, Removed removed) {
+    [[nodiscard]] Outputs handle(Instant now, Removed removed) {
         Outputs outputs;
         if (advance_to(now, removed_name, removed.meta.seq, outputs) &&
             cluster_.remove(removed.gone)) {
@@ -60,26 +56,26 @@ public:
         return outputs;
     }
 
-    // Notices that the last messages were lost.
+    // Reports gaps and requests a snapshot if the publisher's sequence numbers are ahead.
     [[nodiscard]] Outputs compare(Instant now, const Positions& positions) {
         Outputs outputs = catch_up(positions);
         if (!outputs.empty()) {
-            request_->want(now);
+            request_->schedule(now);
         }
         return outputs;
     }
 
-    // Makes the mirror what a snapshot says, unless it is older than the mirror.
+    // Replaces the cluster state with a snapshot, unless the snapshot is older.
     [[nodiscard]] Outputs adopt(const Snapshot& snapshot) {
-        const bool is_old = std::any_of(held_.begin(), held_.end(), [&](const auto& held) {
-            return snapshot.positions.seq_of(held.first) < held.second;
+        const bool is_old = std::any_of(last_seqs_.begin(), last_seqs_.end(), [&](const auto& seq) {
+            return snapshot.positions.seq_of(seq.first) < seq.second;
         });
         if (is_old) {
             return {};
         }
         Outputs outputs = catch_up(snapshot.positions);
         for (const std::string_view name : names_) {
-            held_[name] = snapshot.positions.seq_of(name);
+            last_seqs_[name] = snapshot.positions.seq_of(name);
         }
         request_->answered();
         Outputs changes = difference(snapshot);
@@ -96,15 +92,16 @@ private:
         return {std::move(item.body), std::move(item.facts), std::nullopt, time_ms};
     }
 
-    // Whether a message of a number is to be taken; then it is the last one that is held.
+    // Records a sequence number and returns whether it is new. If numbers were skipped, reports a
+    // gap and requests a snapshot.
     bool advance_to(Instant now, std::string_view name, std::int64_t seq, Outputs& outputs) {
-        const auto held = held_.find(name);
-        if (held == held_.end() || seq <= held->second) {
+        const auto held = last_seqs_.find(name);
+        if (held == last_seqs_.end() || seq <= held->second) {
             return false;
         }
         append(outputs, advance(name, seq - 1));
         if (!outputs.empty()) {
-            request_->want(now);
+            request_->schedule(now);
         }
         held->second = seq;
         return true;
@@ -113,7 +110,7 @@ private:
     Outputs catch_up(const Positions& positions) {
         Outputs outputs;
         for (const std::string_view name : names_) {
-            if (held_.count(name) != 0) {
+            if (last_seqs_.count(name) != 0) {
                 append(outputs, advance(name, positions.seq_of(name)));
             }
         }
@@ -121,7 +118,7 @@ private:
     }
 
     Outputs advance(std::string_view name, std::int64_t seq) {
-        std::int64_t& held = held_[name];
+        std::int64_t& held = last_seqs_[name];
         if (seq <= held) {
             return {};
         }
@@ -143,8 +140,8 @@ private:
     }
 
     RetryingRequest* request_;
-    std::vector<std::string_view> names_;            // of what has numbers of its own
-    std::map<std::string_view, std::int64_t> held_;  // the last of each; empty before a snapshot
+    std::vector<std::string_view> names_;            // the sequenced message types
+    std::map<std::string_view, std::int64_t> last_seqs_;  // empty before a snapshot
     Cluster cluster_;
     bool has_joined_ = false;
 };

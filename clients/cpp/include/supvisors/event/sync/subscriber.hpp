@@ -51,17 +51,17 @@ public:
         const auto deadline = detail::deadline_after(timeout);
         while (waiting_.empty()) {
             settle();
-            if (!take_message(deadline)) {
+            if (!poll_once(deadline)) {
                 return std::nullopt;
             }
         }
         Happening next = std::move(waiting_.front());
         waiting_.pop_front();
         if (const auto* change = std::get_if<Change>(&next); change != nullptr && change->id) {
-            watermarks_.take(*change->id);
-            journal_position_.tell(change->record);
+            watermarks_.add(*change->id);
+            journal_position_.advance(change->record);
         } else if (const auto* missed = std::get_if<Missed>(&next)) {
-            watermarks_.take({missed->address, missed->boot, missed->last});
+            watermarks_.add({missed->address, missed->boot, missed->last});
         }
         if (waiting_.empty()) {
             settle();
@@ -91,7 +91,7 @@ private:
 
     static Instant now() { return Clock::now().time_since_epoch(); }
 
-    // The wish, with a name made up for a client that has none.
+    // Generates a random client name if the Wish has none.
     static const Wish& named(Wish& wish) {
         constexpr std::string_view letters = "abcdefghijklmnopqrstuvwxyz0123456789";
         constexpr std::size_t length = 16;
@@ -104,16 +104,17 @@ private:
         return wish;
     }
 
-    // Everything that the machine told was handed out.
+    // Catches up with the state machine's cursor, once all of its outputs have been returned.
     void settle() {
         journal_position_ = machine_->journal_position();
         for (const SourceId& source : machine_->take_noted()) {
-            watermarks_.take(source);
+            watermarks_.add(source);
         }
     }
 
-    // Takes one message, or asks again for what is due. False when the deadline has passed.
-    bool take_message(std::optional<Clock::time_point> deadline) {
+    // Handles one message, or retries the requests that are due. Returns false at the deadline or
+    // after a signal.
+    bool poll_once(std::optional<Clock::time_point> deadline) {
         const std::optional<Instant> due = machine_->deadline();
         auto until = deadline;
         if (due) {
@@ -150,7 +151,7 @@ private:
 
     detail::Connection connection_;
     std::unique_ptr<Synchroniser> machine_;
-    detail::HighWatermarks watermarks_;         // of what was handed out
+    detail::HighWatermarks watermarks_;         // covers only what receive has returned
     detail::JournalPosition journal_position_;  // the same
     std::deque<Happening> waiting_;
     RefusedHandler handler_;

@@ -68,8 +68,8 @@ public:
             outputs.emplace_back(Subscribe{detail::topic_of(header)});
         }
         outputs.emplace_back(Subscribe{detail::topic_of(detail::removed_name)});
-        outputs.emplace_back(Subscribe{detail::topic_of(detail::beat_name)});
-        snapshot_.want(now);
+        outputs.emplace_back(Subscribe{detail::topic_of(detail::heartbeat_name)});
+        snapshot_.schedule(now);
         detail::append(outputs, wake(now));
         return outputs;
     }
@@ -79,11 +79,11 @@ public:
         detail::Message message = detail::decode_sync(frames);
         const std::string& stream = detail::stream_of(message);
         Outputs outputs;
-        if (!contains(past_, stream) && is_expected(message)) {
+        if (!contains(old_streams_, stream) && is_expected(message)) {
             if (stream != stream_) {
                 outputs = enter(now, stream);
             }
-            detail::append(outputs, take(now, std::move(message)));
+            detail::append(outputs, handle(now, std::move(message)));
         }
         detail::append(outputs, wake(now));
         return outputs;
@@ -93,13 +93,13 @@ public:
     [[nodiscard]] Outputs wake(Instant now) {
         Outputs outputs;
         if (snapshot_.is_due(now)) {
-            swap(outputs, snapshot_.ask(now, [&](int slot) {
+            swap(outputs, snapshot_.send(now, [&](int slot) {
                 return detail::snapshot_topic(client_, slot, headers_);
             }), snapshot_.topic());
         }
         if (replay_.is_due(now)) {
             const auto [journal, from] = events_.wanted();
-            swap(outputs, replay_.ask(now, [&, &journal = journal, &from = from](int slot) {
+            swap(outputs, replay_.send(now, [&, &journal = journal, &from = from](int slot) {
                 return detail::replay_topic(client_, slot, journal, from);
             }), replay_.topic());
         }
@@ -128,15 +128,15 @@ public:
     [[nodiscard]] std::vector<SourceId> take_noted() { return events_.take_noted(); }
 
 private:
-    // Streams that are over and whose late messages are known as such.
-    static constexpr std::size_t past_streams = 8;
+    // The number of finished streams to remember, so that their late messages are ignored.
+    static constexpr std::size_t old_streams_max = 8;
 
     template <class Items, class Item>
     static bool contains(const Items& items, const Item& item) {
         return std::find(items.begin(), items.end(), item) != items.end();
     }
 
-    // The headers of a wish, in the order of their table.
+    // Validates a Wish, and returns its headers in protocol order.
     static std::vector<std::string_view> chosen(const Wish& wish) {
         for (const std::string& header : wish.headers) {
             if (!contains(detail::all_headers, header)) {
@@ -175,22 +175,22 @@ private:
         outputs.emplace_back(Subscribe{after});
     }
 
-    // Whether a message is anything but an answer that nobody waits for.
+    // Returns false for a response that does not match the current request.
     [[nodiscard]] bool is_expected(const detail::Message& message) const {
         if (const auto* snapshot = std::get_if<detail::Snapshot>(&message)) {
             return snapshot->topic == snapshot_.topic();
         }
-        // A page that was kept would be sent again at every connection.
+        // A page is unsubscribed once received, or the agent would resend it on every reconnection.
         const auto* page = std::get_if<detail::Page>(&message);
         return page == nullptr || (page->topic == replay_.topic() && replay_.due());
     }
 
-    // Another publisher answers: nothing is known of its numbers.
+    // Switches to the stream of a new publisher, whose sequence numbers are not yet known.
     Outputs enter(Instant now, const std::string& stream) {
         if (!stream_.empty()) {
-            past_.push_back(stream_);
-            if (past_.size() > past_streams) {
-                past_.pop_front();
+            old_streams_.push_back(stream_);
+            if (old_streams_.size() > old_streams_max) {
+                old_streams_.pop_front();
             }
         }
         stream_ = stream;
@@ -199,36 +199,36 @@ private:
         return has_events_ ? events_.enter(now) : Outputs{};
     }
 
-    Outputs take(Instant now, detail::Message&& message) {
-        return std::visit([&](auto& kind) { return take(now, kind); }, message);
+    Outputs handle(Instant now, detail::Message&& message) {
+        return std::visit([&](auto& kind) { return handle(now, kind); }, message);
     }
 
-    Outputs take(Instant now, detail::Live& live) {
+    Outputs handle(Instant now, detail::Live& live) {
         if (live.header != header_of<ProcessEvent>) {
-            return statuses_.take(now, std::move(live));
+            return statuses_.handle(now, std::move(live));
         }
-        return has_events_ ? events_.take(now, std::move(live)) : Outputs{};
+        return has_events_ ? events_.handle(now, std::move(live)) : Outputs{};
     }
 
-    Outputs take(Instant now, detail::Removed& removed) {
-        return statuses_.take(now, std::move(removed));
+    Outputs handle(Instant now, detail::Removed& removed) {
+        return statuses_.handle(now, std::move(removed));
     }
 
-    Outputs take(Instant now, const detail::Beat& beat) {
-        Outputs outputs = statuses_.compare(now, beat.positions);
-        detail::append(outputs, compare(now, beat.positions));
+    Outputs handle(Instant now, const detail::Heartbeat& heartbeat) {
+        Outputs outputs = statuses_.compare(now, heartbeat.positions);
+        detail::append(outputs, compare(now, heartbeat.positions));
         return outputs;
     }
 
-    Outputs take(Instant now, const detail::Snapshot& snapshot) {
+    Outputs handle(Instant now, const detail::Snapshot& snapshot) {
         Outputs outputs = statuses_.adopt(snapshot);
         detail::append(outputs, compare(now, snapshot.positions));
         return outputs;
     }
 
-    Outputs take(Instant now, const detail::Page& page) {
+    Outputs handle(Instant now, const detail::Page& page) {
         Outputs outputs{Unsubscribe{replay_.release()}};
-        detail::append(outputs, events_.turn(now, page));
+        detail::append(outputs, events_.handle(now, page));
         return outputs;
     }
 
@@ -243,7 +243,7 @@ private:
     detail::RetryingRequest snapshot_{slots_};
     detail::RetryingRequest replay_{slots_};
     std::string stream_;
-    std::deque<std::string> past_;
+    std::deque<std::string> old_streams_;
     detail::Statuses statuses_;
     detail::EventLog events_;
 };

@@ -17,20 +17,20 @@ namespace supvisors::event::detail {
 
 template <class Value>
 std::string or_null(const std::optional<Value>& value) {
-    return value ? written(*value) : "null";
+    return value ? json_of(*value) : "null";
 }
 
-inline std::string written(const Facts& facts) {
+inline std::string json_of(const Facts& facts) {
     return "{\"exit_code\": " + or_null(facts.exit_code) +
            ", \"signal\": " + or_null(facts.signal) +
            ", \"run_time_ms\": " + or_null(facts.run_time_ms) +
            ", \"spawn_error\": " + json_string(facts.spawn_error) +
-           ", \"restarts\": " + written(facts.restarts) +
+           ", \"restarts\": " + json_of(facts.restarts) +
            ", \"reason\": " + json_string(facts.reason) + "}";
 }
 
-inline std::string written(const SourceId& id) {
-    return "[" + json_string(id.address) + ", " + json_string(id.boot) + ", " + written(id.seq) +
+inline std::string json_of(const SourceId& id) {
+    return "[" + json_string(id.address) + ", " + json_string(id.boot) + ", " + json_of(id.seq) +
            "]";
 }
 
@@ -39,7 +39,7 @@ inline std::string body_line(const Change& change) {
         [&](const auto& body) {
             using Body = std::decay_t<decltype(body)>;
             if (change.id) {
-                return "\"event\": " + to_json(body) + ", \"id\": " + written(*change.id);
+                return "\"event\": " + to_json(body) + ", \"id\": " + json_of(*change.id);
             }
             return "\"status\": \"" + std::string(header_of<Body>) +
                    "\", \"body\": " + to_json(body);
@@ -60,8 +60,8 @@ namespace supvisors::event {
             [](const Joined&) { return std::string(R"({"joined": true})"); },
             [](const Change& change) {
                 return "{" + detail::body_line(change) +
-                       ", \"facts\": " + (change.facts ? detail::written(*change.facts) : "null") +
-                       ", \"t\": " + detail::written(change.time_ms) + "}";
+                       ", \"facts\": " + (change.facts ? detail::json_of(*change.facts) : "null") +
+                       ", \"t\": " + detail::json_of(change.time_ms) + "}";
             },
             [](const Vanished& gone) {
                 return R"({"removed": {"application": )" + detail::json_string(gone.application) +
@@ -69,13 +69,13 @@ namespace supvisors::event {
             },
             [](const Gap& gap) {
                 return R"({"gap": [)" + detail::json_string(gap.header) + ", " +
-                       detail::written(gap.first) + ", " + detail::written(gap.last) + "]}";
+                       detail::json_of(gap.first) + ", " + detail::json_of(gap.last) + "]}";
             },
             [](const Missed& missed) {
                 return R"({"missed": {"address": )" + detail::json_string(missed.address) +
                        ", \"boot\": " + detail::json_string(missed.boot) +
-                       ", \"first\": " + detail::written(missed.first) +
-                       ", \"last\": " + detail::written(missed.last) + "}}";
+                       ", \"first\": " + detail::json_of(missed.first) +
+                       ", \"last\": " + detail::json_of(missed.last) + "}}";
             },
         },
         happening);

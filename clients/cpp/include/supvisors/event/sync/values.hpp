@@ -1,8 +1,4 @@
-// The values that the messages of dialect 2 carry.
-//
-// Holds: one struct for each message and for what they share.
-// Must not touch: JSON, sockets.
-// Tests: clients/cpp/tests/sync_test.cpp.
+// The structs for the messages of dialect 2.
 
 #pragma once
 
@@ -22,7 +18,7 @@
 
 namespace supvisors::event::detail {
 
-// Version of everything around the bodies.
+// The protocol version of dialect 2 metadata.
 inline constexpr std::int64_t sync_version = 2;
 inline constexpr std::size_t page_records_max = 1'000;
 
@@ -35,14 +31,14 @@ struct Meta {
     std::optional<std::int64_t> record;  // of an event: its number in the publisher's journal
 };
 
-// How far a journal goes.
+// A journal ID and a record number in that journal.
 struct Position {
     std::string journal;
     std::int64_t seq = 0;
 };
 
-// For each address: life of its supervisord, and number of the last event of it that was published
-// or can be had nowhere.
+// For each host: the ID of its supervisord's run, and the number of the last event that was
+// published or is lost for good.
 using Sources = std::map<std::string, std::pair<std::string, std::int64_t>, std::less<>>;
 
 struct Positions {
@@ -76,7 +72,7 @@ struct Removed {
     Vanished gone;
 };
 
-struct Beat {
+struct Heartbeat {
     Positions positions;
 };
 
@@ -105,6 +101,6 @@ struct Page {
     std::vector<Record> records;
 };
 
-using Message = std::variant<Live, Removed, Beat, Snapshot, Page>;
+using Message = std::variant<Live, Removed, Heartbeat, Snapshot, Page>;
 
 }  // namespace supvisors::event::detail

@@ -49,9 +49,9 @@ struct Cursor {
     [[nodiscard]] static Cursor decode(std::string_view text) {
         try {
             return read(detail::read_value(text));
-        } catch (const detail::Misfit& misfit) {
-            throw std::invalid_argument("not a cursor: " + misfit.detail);
-        } catch (const detail::Fault& fault) {
+        } catch (const detail::SchemaError& mismatch) {
+            throw std::invalid_argument("not a cursor: " + mismatch.detail);
+        } catch (const detail::JsonError& fault) {
             throw std::invalid_argument("not a cursor: " + fault.detail);
         }
     }
@@ -63,129 +63,130 @@ private:
         cursor.seq = detail::number(detail::at(value, "seq"));
         const detail::Field& high = detail::at(value, "high");
         if (high.kind != detail::Kind::object) {
-            throw detail::Misfit{"high must be an object"};
+            throw detail::SchemaError{"high must be an object"};
         }
-        for (const auto& [address, lives] : detail::members(high)) {
-            cursor.high.emplace(address, read_lives(*lives));
+        for (const auto& [address, runs] : detail::members(high)) {
+            cursor.high.emplace(address, read_runs(*runs));
         }
         cursor.told = detail::optional_at(value, "told", detail::number);
         return cursor;
     }
 
-    static Lives::mapped_type read_lives(const detail::Field& value) {
+    static Lives::mapped_type read_runs(const detail::Field& value) {
         if (value.kind != detail::Kind::list) {
-            throw detail::Misfit{"high must map each host to a list"};
+            throw detail::SchemaError{"high must map each host to a list"};
         }
-        Lives::mapped_type lives;
-        for (const detail::Field& life : value.items) {
-            if (!detail::is_list_of(life, 2)) {
-                throw detail::Misfit{"expected [boot, number] in high"};
+        Lives::mapped_type runs;
+        for (const detail::Field& run : value.items) {
+            if (!detail::is_list_of(run, 2)) {
+                throw detail::SchemaError{"expected [boot, number] in high"};
             }
-            lives.emplace_back(detail::text(life.items[0]), detail::number(life.items[1]));
+            runs.emplace_back(detail::text(run.items[0]), detail::number(run.items[1]));
         }
-        return lives;
+        return runs;
     }
 };
 
 namespace detail {
 
-// Identities of boots have no order, so several are kept for each address: the event that a
-// restarted agent tells again may be of the life before this one.
+// The highest event number received from each run of each supervisord. Run IDs are unordered, so
+// several are kept per host: a restarted agent may resend events of the previous run.
 class HighWatermarks {
 public:
     HighWatermarks() = default;
-    explicit HighWatermarks(Lives lives) : lives_(std::move(lives)) {}
+    explicit HighWatermarks(Lives runs) : runs_(std::move(runs)) {}
 
-    // The first and the last number that lack before an event of its life. Of an address of which
-    // nothing is known nothing lacks: who has just come does not miss what was before.
+    // Returns the range of events missing before this one in its run. Nothing is missing for an
+    // unknown host, because a new client does not expect earlier events.
     [[nodiscard]] std::optional<std::pair<std::int64_t, std::int64_t>> missing(
         const SourceId& source) const {
-        const auto lives = lives_.find(source.address);
-        if (lives == lives_.end()) {
+        const auto runs = runs_.find(source.address);
+        if (runs == runs_.end()) {
             return std::nullopt;
         }
         std::int64_t last = 0;
-        for (const auto& [boot, number] : lives->second) {
+        for (const auto& [boot, number] : runs->second) {
             last = boot == source.boot ? number : last;
         }
         return last + 1 < source.seq ? std::make_optional(std::pair(last + 1, source.seq - 1))
                                      : std::nullopt;
     }
 
-    // Takes an event, and all before it; tells whether it is new.
-    bool take(const SourceId& source) {
-        auto& lives = lives_[source.address];
-        const auto known = std::find_if(lives.begin(), lives.end(), [&](const auto& life) {
-            return life.first == source.boot;
+    // Marks an event and all earlier ones as received, and returns whether the event is new.
+    bool add(const SourceId& source) {
+        auto& runs = runs_[source.address];
+        const auto known = std::find_if(runs.begin(), runs.end(), [&](const auto& run) {
+            return run.first == source.boot;
         });
-        if (known != lives.end()) {
+        if (known != runs.end()) {
             const bool is_new = source.seq > known->second;
             known->second = std::max(known->second, source.seq);
             return is_new;
         }
-        if (lives.size() >= lives_max) {
-            lives.resize(lives_max - 1);
+        if (runs.size() >= runs_max) {
+            runs.resize(runs_max - 1);
         }
-        lives.emplace(lives.begin(), source.boot, source.seq);
+        runs.emplace(runs.begin(), source.boot, source.seq);
         return true;
     }
 
-    [[nodiscard]] const Lives& lives() const noexcept { return lives_; }
+    [[nodiscard]] const Lives& runs() const noexcept { return runs_; }
 
 private:
-    // An event of an earlier life comes late only while agents restart, and then the life before
-    // the last is the oldest that can.
-    static constexpr std::size_t lives_max = 4;
+    // The number of runs kept per host. Events of an earlier run arrive late only while agents
+    // restart, and then only from the most recent runs.
+    static constexpr std::size_t runs_max = 4;
 
-    Lives lives_;
+    Lives runs_;
 };
 
-// How far a client is in a journal, if it is in one.
+// A client's position in the agent's journal, if it has one.
 class JournalPosition {
 public:
-    // Where the cursor is; without one, nowhere.
+    // Starts at the cursor, or without a position if there is no cursor.
     explicit JournalPosition(const std::optional<Cursor>& cursor) {
         if (cursor) {
             position_ = Position{cursor->journal, cursor->seq};
-            told_ = std::max(cursor->seq, cursor->told.value_or(0));
+            delivered_ = std::max(cursor->seq, cursor->told.value_or(0));
         }
     }
 
-    // Journal, and number of the record after which to go on.
+    // The journal ID, and the number of the record after which to resume.
     [[nodiscard]] const std::optional<Position>& position() const noexcept { return position_; }
 
-    // Up to where it has everything, what is not safe on disk yet included; 0 in no journal.
-    [[nodiscard]] std::int64_t told() const noexcept { return told_; }
+    // The last delivered record, which may not be on the agent's disk yet; 0 without a position.
+    [[nodiscard]] std::int64_t delivered() const noexcept { return delivered_; }
 
-    // Moves the position. What was told stays ahead of it only if that is on in one journal: the
-    // numbers of another one, and of one that lost its end, mean other records.
+    // Sets or clears the position. The last delivered record is kept only if the position moves
+    // forward in the same journal. In a different or truncated journal, its number means another
+    // record.
     void move(std::optional<Position> position) {
         const bool is_on = position_ && position && position_->journal == position->journal &&
                            position_->seq <= position->seq;
         const std::int64_t reached = position ? position->seq : 0;
-        told_ = is_on ? std::max(told_, reached) : reached;
+        delivered_ = is_on ? std::max(delivered_, reached) : reached;
         position_ = std::move(position);
     }
 
-    // The client has this record, and all before it.
-    void tell(std::optional<std::int64_t> record) {
+    // Marks this record and all earlier ones as delivered.
+    void advance(std::optional<std::int64_t> record) {
         if (position_ && record) {
-            told_ = std::max(told_, *record);
+            delivered_ = std::max(delivered_, *record);
         }
     }
 
-    // The cursor of who has come so far; none in no journal.
+    // Returns the cursor for this position, or std::nullopt without a position.
     [[nodiscard]] std::optional<Cursor> cursor(const HighWatermarks& high) const {
         if (!position_) {
             return std::nullopt;
         }
-        return Cursor{position_->journal, position_->seq, high.lives(),
-                      told_ > position_->seq ? std::make_optional(told_) : std::nullopt};
+        return Cursor{position_->journal, position_->seq, high.runs(),
+                      delivered_ > position_->seq ? std::make_optional(delivered_) : std::nullopt};
     }
 
 private:
     std::optional<Position> position_;
-    std::int64_t told_ = 0;
+    std::int64_t delivered_ = 0;
 };
 
 }  // namespace detail

@@ -16,26 +16,25 @@ import java.util.Map;
  * the decoded cursor to the next subscriber to resume without missing or repeating events.
  */
 public final class Cursor {
-    /** The highest number of one life of a supervisord. */
-    record Life(String boot, long number) {}
+    /** The ID of one run of a supervisord, and the highest event number received from it. */
+    record Run(String boot, long number) {}
 
     private final SyncMessage.Position position;
-    private final long told;
-    private final Map<String, List<Life>> high;
+    private final long delivered;
+    private final Map<String, List<Run>> high;
 
     /**
-     * A cursor in a journal.
+     * Creates a cursor.
      *
-     * @param position where to go on
-     * @param told number up to which the client has everything; what is above the position may not
-     *     be safe on disk yet
-     * @param high which events it has, by their source
+     * @param position the journal record after which to resume
+     * @param delivered the last delivered record, which may not be on the agent's disk yet
+     * @param high the highest received event numbers, by host
      */
-    Cursor(SyncMessage.Position position, long told, Map<String, List<Life>> high) {
+    Cursor(SyncMessage.Position position, long delivered, Map<String, List<Run>> high) {
         this.position = position;
-        this.told = Math.max(told, position.seq());
-        Map<String, List<Life>> copy = new LinkedHashMap<>();
-        high.forEach((address, lives) -> copy.put(address, List.copyOf(lives)));
+        this.delivered = Math.max(delivered, position.seq());
+        Map<String, List<Run>> copy = new LinkedHashMap<>();
+        high.forEach((address, runs) -> copy.put(address, List.copyOf(runs)));
         this.high = Collections.unmodifiableMap(copy);
     }
 
@@ -43,12 +42,12 @@ public final class Cursor {
         return position;
     }
 
-    /** Not below the number of the position. */
-    long told() {
-        return told;
+    /** Returns the last delivered record number, which is never below the position. */
+    long delivered() {
+        return delivered;
     }
 
-    Map<String, List<Life>> high() {
+    Map<String, List<Run>> high() {
         return high;
     }
 
@@ -60,23 +59,23 @@ public final class Cursor {
             json.writeStringField("journal", position.journal());
             json.writeNumberField("seq", position.seq());
             json.writeObjectFieldStart("high");
-            for (Map.Entry<String, List<Life>> entry : high.entrySet()) {
+            for (Map.Entry<String, List<Run>> entry : high.entrySet()) {
                 json.writeArrayFieldStart(entry.getKey());
-                for (Life life : entry.getValue()) {
+                for (Run run : entry.getValue()) {
                     json.writeStartArray();
-                    json.writeString(life.boot());
-                    json.writeNumber(life.number());
+                    json.writeString(run.boot());
+                    json.writeNumber(run.number());
                     json.writeEndArray();
                 }
                 json.writeEndArray();
             }
             json.writeEndObject();
-            if (told > position.seq()) {
-                json.writeNumberField("told", told);
+            if (delivered > position.seq()) {
+                json.writeNumberField("told", delivered);
             }
             json.writeEndObject();
         } catch (IOException error) {
-            throw new UncheckedIOException(error); // a StringWriter has none
+            throw new UncheckedIOException(error); // a StringWriter never throws
         }
         return text.toString();
     }
@@ -90,56 +89,56 @@ public final class Cursor {
      */
     public static Cursor decode(String text) {
         try {
-            MetaFields.Refusal refusal =
+            MetaFields.ErrorFactory errors =
                     detail ->
                             new WireException(WireException.Reason.BAD_CONTENT, "cursor", detail);
             Object value = StrictJson.value("cursor", text.getBytes(StandardCharsets.UTF_8));
-            MetaFields fields = MetaFields.of(value, refusal);
+            MetaFields fields = MetaFields.of(value, errors);
             return new Cursor(
                     new SyncMessage.Position(fields.identity("journal"), fields.number("seq")),
                     fields.has("told") ? fields.number("told") : 0,
-                    lives(fields.value("high"), refusal));
+                    runs(fields.value("high"), errors));
         } catch (WireException error) {
             throw new IllegalArgumentException(
                     "not a cursor; start without one: " + error.getMessage(), error);
         }
     }
 
-    private static Map<String, List<Life>> lives(Object value, MetaFields.Refusal refusal)
+    private static Map<String, List<Run>> runs(Object value, MetaFields.ErrorFactory errors)
             throws WireException {
         if (!(value instanceof Map<?, ?> map)) {
-            throw refusal.of("high is not an object");
+            throw errors.of("high is not an object");
         }
-        Map<String, List<Life>> high = new LinkedHashMap<>();
+        Map<String, List<Run>> high = new LinkedHashMap<>();
         for (Map.Entry<String, Object> entry : StrictJson.asObject(map).entrySet()) {
             if (!(entry.getValue() instanceof List<?> items)) {
-                throw refusal.of("high must map each host to a list");
+                throw errors.of("high must map each host to a list");
             }
-            List<Life> lives = new ArrayList<>();
+            List<Run> runs = new ArrayList<>();
             for (Object item : items) {
-                lives.add(life(item, refusal));
+                runs.add(run(item, errors));
             }
-            high.put(entry.getKey(), lives);
+            high.put(entry.getKey(), runs);
         }
         return high;
     }
 
-    private static Life life(Object value, MetaFields.Refusal refusal) throws WireException {
+    private static Run run(Object value, MetaFields.ErrorFactory errors) throws WireException {
         if (value instanceof List<?> pair
                 && pair.size() == 2
                 && pair.get(0) instanceof String boot
                 && pair.get(1) instanceof Long number
                 && number >= 0) {
-            return new Life(boot, number);
+            return new Run(boot, number);
         }
-        throw refusal.of("expected [boot, number] in high, not " + value);
+        throw errors.of("expected [boot, number] in high, not " + value);
     }
 
     @Override
     public boolean equals(Object other) {
         return other instanceof Cursor cursor
                 && position.equals(cursor.position)
-                && told == cursor.told
+                && delivered == cursor.delivered
                 && high.equals(cursor.high);
     }
 

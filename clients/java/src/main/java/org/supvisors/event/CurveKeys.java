@@ -37,7 +37,7 @@ public record CurveKeys(String serverKey, String publicKey, String secretKey) {
 
     private static void check(String name, String key) {
         if (!KEY.matcher(key).matches()) {
-            // the key is not shown: it may be the secret one
+            // Do not include the key, because it may be the secret one.
             throw new IllegalArgumentException(
                     name + " has " + key.length() + " characters; a Z85 key must have 40");
         }

@@ -29,7 +29,7 @@ public final class EventDecoder {
      * @throws WireException if the frames are not exactly one valid dialect 1 message
      */
     public static SupvisorsMessage decode(List<byte[]> frames) throws WireException {
-        // bytes that are not UTF-8 become a replacement character, which no header has
+        // Invalid UTF-8 becomes U+FFFD, which matches no header.
         String header = frames.isEmpty() ? "" : new String(frames.get(0), StandardCharsets.UTF_8);
         if (frames.size() != 2) {
             throw new WireException(

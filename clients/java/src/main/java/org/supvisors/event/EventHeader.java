@@ -55,19 +55,19 @@ public enum EventHeader {
             "pid",
             "address");
 
-    /** Makes a body of its fields. */
+    /** Builds a message from the fields of its body. */
     @FunctionalInterface
-    interface Form {
+    interface Factory {
         SupvisorsMessage of(Fields fields) throws WireException;
     }
 
     private final String text;
-    private final Form form;
+    private final Factory factory;
     private final List<String> keys;
 
-    EventHeader(String text, Form form, String... keys) {
+    EventHeader(String text, Factory factory, String... keys) {
         this.text = text;
-        this.form = form;
+        this.factory = factory;
         this.keys = List.of(keys);
     }
 
@@ -81,17 +81,17 @@ public enum EventHeader {
         return keys;
     }
 
-    /** The subscription that gives messages with this header. */
+    /** Returns the ZeroMQ topic for messages with this header. */
     byte[] topic() {
         return text.getBytes(StandardCharsets.UTF_8);
     }
 
-    /** The message that fields stand for. */
+    /** Validates the values of a JSON body and builds the message. */
     SupvisorsMessage message(Map<String, Object> values) throws WireException {
-        return form.of(new Fields(this, values));
+        return factory.of(new Fields(this, values));
     }
 
-    /** The keys joined with their values, which come in the same order. */
+    /** Returns a map from this header's keys to the values, which must be in the same order. */
     Map<String, Object> body(Object... values) {
         Map<String, Object> body = new LinkedHashMap<>();
         for (int i = 0; i < values.length; i++) {

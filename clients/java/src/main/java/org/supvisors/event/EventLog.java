@@ -8,18 +8,19 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The process events of one client: live ones, joined to those of the journal. An event is told
- * once, by its source. Live events wait while a replay goes on, so that all are told in the order of
- * their publication. The numbers of a life of a supervisord have no holes: those that were not told
- * are {@link Missed}.
+ * Merges live process events with those replayed from the agent's journal.
+ *
+ * <p>Each event is delivered once, based on its source ID. Live events are buffered during a replay
+ * to preserve the order of publication. Events are numbered consecutively within one run of a
+ * supervisord, so skipped numbers are reported as {@link Missed}.
  */
 final class EventLog {
     private static final String EVENT = EventHeader.EVENT.getText();
 
-    /** Live events that wait for a replay; later ones are asked for again. */
+    /** The most live events buffered during a replay. Further ones are requested again later. */
     private static final int WAITING_MAX = 100_000;
 
-    private static final long NOTHING_HELD = -1;
+    private static final long NO_SEQ = -1;
 
     private final RetryingRequest request;
     private final HighWatermarks watermarks;
@@ -28,12 +29,12 @@ final class EventLog {
 
     private Long sinceMs;
 
-    /** Number in the stream of the last event told. */
-    private long held = NOTHING_HELD;
+    /** The stream sequence number of the last delivered event. */
+    private long lastSeq = NO_SEQ;
 
     private boolean isReplaying;
 
-    private List<EventSource> noted = new ArrayList<>();
+    private List<EventSource> skipped = new ArrayList<>();
 
     EventLog(RetryingRequest request, Cursor cursor, Long sinceMs) {
         this.request = request;
@@ -42,46 +43,46 @@ final class EventLog {
         journalPosition = new JournalPosition(cursor);
     }
 
-    /** Journal, and number of the record after which to go on; null when it is not known. */
+    /** The journal ID and the record after which to resume, or null if they are unknown. */
     SyncMessage.Position position() {
         return journalPosition.position();
     }
 
-    /** Number in that journal up to which everything was told, live events included. */
-    long told() {
-        return journalPosition.told();
+    /** Returns the journal record up to which all events, including live ones, were delivered. */
+    long delivered() {
+        return journalPosition.delivered();
     }
 
-    /** Where to go on later; null before the first snapshot or without a journal. */
+    /** Returns the cursor, or null before the first snapshot or without a journal. */
     Cursor cursor() {
         return journalPosition.cursor(watermarks);
     }
 
-    /** Sources that are known since the last call, though no event of them was told. */
-    List<EventSource> takeNoted() {
-        if (noted.isEmpty()) {
+    /** Returns the event IDs that became known since the last call without being delivered. */
+    List<EventSource> drainSkipped() {
+        if (skipped.isEmpty()) {
             return List.of();
         }
-        List<EventSource> taken = noted;
-        noted = new ArrayList<>();
+        List<EventSource> taken = skipped;
+        skipped = new ArrayList<>();
         return taken;
     }
 
-    /** The topic of the page that is wanted now. */
+    /** Returns the topic that requests the next page of the replay. */
     String wanted(String client, int slot) {
         return position() == null
                 ? Topics.replaySince(client, slot, sinceMs == null ? 0 : sinceMs)
                 : Topics.replayAfter(client, slot, position());
     }
 
-    /** Another stream: its numbers begin anew, and the end of the last one may be lost. */
+    /** Switches to a new stream. Numbering restarts, and the end of the old stream may be lost. */
     void enter(double nowS, List<SyncOutput> outputs) {
-        if (held == NOTHING_HELD) {
+        if (lastSeq == NO_SEQ) {
             return;
         }
         waiting.clear();
-        long lostFrom = held + 1;
-        held = 0;
+        long lostFrom = lastSeq + 1;
+        lastSeq = 0;
         if (isReplaying) {
             return;
         }
@@ -92,15 +93,15 @@ final class EventLog {
         }
     }
 
-    /** Takes a live event. */
-    void take(double nowS, SyncMessage.Live message, List<SyncOutput> outputs) {
+    /** Delivers a live event, or buffers it until earlier events have been replayed. */
+    void handle(double nowS, SyncMessage.Live message, List<SyncOutput> outputs) {
         long seq = message.meta().seq();
-        if (held == NOTHING_HELD || seq <= held) {
+        if (lastSeq == NO_SEQ || seq <= lastSeq) {
             return;
         }
-        if (!isReplaying && waiting.isEmpty() && seq == held + 1) {
-            held = seq; // as nearly all: it has nothing to wait for
-            tell(eventOf(message), outputs);
+        if (!isReplaying && waiting.isEmpty() && seq == lastSeq + 1) {
+            lastSeq = seq; // the usual case: no buffering is needed
+            emit(eventOf(message), outputs);
             return;
         }
         if (waiting.size() < WAITING_MAX) {
@@ -111,42 +112,42 @@ final class EventLog {
         }
     }
 
-    /** Notices that the last events were lost, or that all up to here are there. */
+    /** Compares the publisher's position with ours, to detect lost events or advance the cursor. */
     void compare(double nowS, SyncMessage.Positions positions, List<SyncOutput> outputs) {
         long seq = positions.seqs().get(EVENT);
-        if (held == NOTHING_HELD) {
+        if (lastSeq == NO_SEQ) {
             begin(nowS, positions, seq, outputs);
             return;
         }
         if (isReplaying) {
             return;
         }
-        if (seq > held) {
-            miss(nowS, seq, outputs);
-        } else if (seq == held) {
-            moveTo(positions);
+        if (seq > lastSeq) {
+            recover(nowS, seq, outputs);
+        } else if (seq == lastSeq) {
+            advanceTo(positions);
         }
-        if (seq == held) {
+        if (seq == lastSeq) {
             reach(positions.sources(), outputs);
         }
     }
 
     private void begin(
             double nowS, SyncMessage.Positions positions, long seq, List<SyncOutput> outputs) {
-        held = seq;
+        lastSeq = seq;
         if (position() == null && sinceMs == null) {
-            moveTo(positions);
+            advanceTo(positions);
         } else if (positions.journal() != null) {
             replay(nowS);
             return;
         } else {
-            giveUp(outputs);
+            abandonJournal(outputs);
         }
         reach(positions.sources(), outputs);
     }
 
-    /** Everything up to a stand was told. */
-    private void moveTo(SyncMessage.Positions positions) {
+    /** Adopts the publisher's journal position, after all events up to it were delivered. */
+    private void advanceTo(SyncMessage.Positions positions) {
         if (positions.journal() == null) {
             journalPosition.move(null);
         } else {
@@ -154,11 +155,11 @@ final class EventLog {
         }
     }
 
-    /** Takes a page of the replay that is under way. */
-    void turn(double nowS, SyncMessage.Page page, List<SyncOutput> outputs) {
+    /** Handles one page of the current replay. */
+    void handle(double nowS, SyncMessage.Page page, List<SyncOutput> outputs) {
         SyncMessage.PageMeta meta = page.meta();
         if (meta.gone() != null) {
-            lose(nowS, meta, outputs);
+            resync(nowS, meta, outputs);
             return;
         }
         for (SyncMessage.Entry entry : page.entries()) {
@@ -166,18 +167,18 @@ final class EventLog {
         }
         if (meta.next() != null) {
             settle(new SyncMessage.Position(meta.journal().journal(), meta.next()));
-            request.goOn(nowS);
+            request.requestNext(nowS);
             return;
         }
         if (position() == null) {
             settle(meta.journal());
         }
-        held = Math.max(held, meta.liveFrom() - 1);
+        lastSeq = Math.max(lastSeq, meta.liveFrom() - 1);
         reach(meta.sources(), outputs);
         endReplay(nowS, outputs);
     }
 
-    /** Everything up to this number of the journal was told. */
+    /** Records that all events up to this journal position were delivered. */
     private void settle(SyncMessage.Position safe) {
         SyncMessage.Position position = position();
         if (position == null
@@ -189,7 +190,7 @@ final class EventLog {
 
     private void replay(double nowS) {
         isReplaying = true;
-        request.want(nowS);
+        request.schedule(nowS);
     }
 
     private void read(String journal, SyncMessage.Entry entry, List<SyncOutput> outputs) {
@@ -197,25 +198,25 @@ final class EventLog {
             if (entry.seq() <= position().seq()) {
                 return;
             }
-            long missing = journalPosition.told() + 1;
+            long missing = journalPosition.delivered() + 1;
             if (entry.seq() > missing) {
                 outputs.add(new Gap(EVENT, missing, entry.seq() - 1));
             }
         }
         journalPosition.move(new SyncMessage.Position(journal, entry.seq()));
-        tell(entry.event(), outputs);
+        emit(entry.event(), outputs);
     }
 
-    /** What was asked for is gone: says so, and goes on with what is left. */
-    private void lose(double nowS, SyncMessage.PageMeta meta, List<SyncOutput> outputs) {
+    /** Reports a gap for records that the journal no longer has, and resumes after them. */
+    private void resync(double nowS, SyncMessage.PageMeta meta, List<SyncOutput> outputs) {
         if (meta.journal() == null) {
-            giveUp(outputs);
+            abandonJournal(outputs);
             endReplay(nowS, outputs);
             return;
         }
         String journal = meta.journal().journal();
         if (position() != null) {
-            long missing = journalPosition.told() + 1;
+            long missing = journalPosition.delivered() + 1;
             if (!position().journal().equals(journal)) {
                 outputs.add(new Gap(EVENT, missing, 0));
             } else if (meta.gone() > missing) {
@@ -223,12 +224,12 @@ final class EventLog {
             }
         }
         journalPosition.move(new SyncMessage.Position(journal, Math.max(0, meta.gone() - 1)));
-        request.goOn(nowS);
+        request.requestNext(nowS);
     }
 
-    /** There is no journal any more. */
-    private void giveUp(List<SyncOutput> outputs) {
-        outputs.add(new Gap(EVENT, journalPosition.told() + 1, 0));
+    /** Reports a gap and clears the position, because the agent has no journal. */
+    private void abandonJournal(List<SyncOutput> outputs) {
+        outputs.add(new Gap(EVENT, journalPosition.delivered() + 1, 0));
         journalPosition.move(null);
         sinceMs = null;
     }
@@ -239,19 +240,19 @@ final class EventLog {
         drain(nowS, outputs);
     }
 
-    /** Tells what waited, as far as it has no hole. */
+    /** Delivers the buffered events in order, until a gap starts a replay. */
     private void drain(double nowS, List<SyncOutput> outputs) {
         for (long seq : new ArrayList<>(waiting.keySet())) {
-            if (seq > held + 1) {
-                miss(nowS, seq - 1, outputs);
+            if (seq > lastSeq + 1) {
+                recover(nowS, seq - 1, outputs);
                 if (isReplaying) {
                     return;
                 }
             }
             SyncMessage.Live message = waiting.remove(seq);
-            if (seq > held) {
-                held = seq;
-                tell(eventOf(message), outputs);
+            if (seq > lastSeq) {
+                lastSeq = seq;
+                emit(eventOf(message), outputs);
             }
         }
     }
@@ -263,34 +264,40 @@ final class EventLog {
                 body, meta.source(), meta.facts(), meta.timeMs(), meta.record());
     }
 
-    private void tell(SyncOutput.Event event, List<SyncOutput> outputs) {
-        journalPosition.tell(event.record());
+    private void emit(SyncOutput.Event event, List<SyncOutput> outputs) {
+        journalPosition.advance(event.record());
         watermarks.missingBefore(event.source()).ifPresent(outputs::add);
-        if (watermarks.take(event.source())) {
+        if (watermarks.add(event.source())) {
             outputs.add(event);
         }
     }
 
-    /** All that was published up to here was told: what its sources had beyond is missed. */
+    /**
+     * Reports undelivered events up to these IDs as missed. Call it only after all published events
+     * were delivered.
+     */
     private void reach(List<EventSource> sources, List<SyncOutput> outputs) {
         for (EventSource last : sources) {
             Optional<Missed> missed =
                     watermarks.missingBefore(
                             new EventSource(last.address(), last.boot(), last.number() + 1));
             missed.ifPresent(outputs::add);
-            if (watermarks.take(last) && missed.isEmpty()) {
-                noted.add(last);
+            if (watermarks.add(last) && missed.isEmpty()) {
+                skipped.add(last);
             }
         }
     }
 
-    /** Events up to a number did not come: has them replayed, or says that they are lost. */
-    private void miss(double nowS, long last, List<SyncOutput> outputs) {
+    /**
+     * Requests a replay of the events up to number {@code last}, or reports a gap without a
+     * journal.
+     */
+    private void recover(double nowS, long last, List<SyncOutput> outputs) {
         if (position() != null) {
             replay(nowS);
             return;
         }
-        outputs.add(new Gap(EVENT, held + 1, last));
-        held = last;
+        outputs.add(new Gap(EVENT, lastSeq + 1, last));
+        lastSeq = last;
     }
 }

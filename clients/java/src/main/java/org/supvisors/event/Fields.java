@@ -7,29 +7,29 @@ import java.util.TreeSet;
 import java.util.function.ToIntFunction;
 
 /**
- * The values of one JSON body, each taken out with the type and the range that it must have. What
- * does not fit is a {@link WireException} with the reason that wire/README.md gives it.
+ * Reads the values of one JSON body, checking the type and range of each. An invalid value throws a
+ * {@link WireException} with the reason that wire/README.md specifies.
  */
 final class Fields {
-    /** Times and numbers end where JSON readers cease to agree: above 2^53-1 some of them round. */
+    /** The largest integer that all JSON parsers read exactly; some round above 2^53-1. */
     static final long NUMBER_MAX = (1L << 53) - 1;
 
     private final EventHeader header;
     private final Map<String, Object> values;
 
-    /** Takes values as {@link StrictJson} gives them: all keys of the header, and no others. */
+    /** Checks that values parsed by {@link StrictJson} have exactly the keys of the header. */
     Fields(EventHeader header, Map<String, Object> values) throws WireException {
         this.header = header;
         this.values = values;
         for (String key : header.getKeys()) {
             if (!values.containsKey(key)) {
-                throw refusal(WireException.Reason.MISSING_KEY, key);
+                throw wireError(WireException.Reason.MISSING_KEY, key);
             }
         }
         if (values.size() > header.getKeys().size()) {
             TreeSet<String> extra = new TreeSet<>(values.keySet());
             header.getKeys().forEach(extra::remove);
-            throw refusal(WireException.Reason.EXTRA_KEY, extra.toString());
+            throw wireError(WireException.Reason.EXTRA_KEY, extra.toString());
         }
     }
 
@@ -65,20 +65,20 @@ final class Fields {
         return integer(key, NUMBER_MAX);
     }
 
-    /** An integer in [0;max]. */
+    /** Returns an integer between 0 and {@code max} inclusive. */
     long integer(String key, long max) throws WireException {
         Object value = values.get(key);
         if (value instanceof Long number && number >= 0 && number <= max) {
             return number;
         }
         if (value instanceof Long || value instanceof StrictJson.HugeInteger) {
-            throw refusal(
+            throw wireError(
                     WireException.Reason.OUT_OF_RANGE, key + " is not in [0;" + max + "]: " + value);
         }
         throw wrongType(key, "an integer");
     }
 
-    /** The state that has the code written under a key. */
+    /** Returns the state whose code is the value of a key. */
     <S> S state(String key, S[] states, ToIntFunction<S> code) throws WireException {
         Object value = values.get(key);
         if (!(value instanceof Long || value instanceof StrictJson.HugeInteger)) {
@@ -89,7 +89,7 @@ final class Fields {
                 return state;
             }
         }
-        throw refusal(WireException.Reason.UNKNOWN_CODE, key + " " + value);
+        throw wireError(WireException.Reason.UNKNOWN_CODE, key + " " + value);
     }
 
     void checkName(String key, Enum<?> state) throws WireException {
@@ -111,16 +111,16 @@ final class Fields {
     }
 
     private WireException contradiction(String detail) {
-        return refusal(WireException.Reason.CONTRADICTION, detail);
+        return wireError(WireException.Reason.CONTRADICTION, detail);
     }
 
     private WireException wrongType(String key, String wanted) {
-        return refusal(
+        return wireError(
                 WireException.Reason.WRONG_TYPE,
                 key + " is not " + wanted + ": " + values.get(key));
     }
 
-    private WireException refusal(WireException.Reason reason, String detail) {
+    private WireException wireError(WireException.Reason reason, String detail) {
         return new WireException(reason, header.getText(), detail);
     }
 }

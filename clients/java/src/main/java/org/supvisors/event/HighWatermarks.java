@@ -7,31 +7,31 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The highest number taken of each life of each supervisord. Identities of lives have no order, so
- * several are kept for each address: what a restarted agent tells again may be of the life before.
+ * The highest event number received from each run of each supervisord. Run IDs are unordered, so
+ * several are kept per host: a restarted agent may resend events of the previous run.
  */
 final class HighWatermarks {
-    private static final int LIVES_MAX = 4;
+    private static final int RUNS_MAX = 4;
 
-    /** Lives of each address, the latest first. */
-    private final Map<String, List<Cursor.Life>> lives = new LinkedHashMap<>();
+    /** The runs of each host's supervisord, newest first. */
+    private final Map<String, List<Cursor.Run>> runs = new LinkedHashMap<>();
 
-    HighWatermarks(Map<String, List<Cursor.Life>> known) {
-        known.forEach((address, list) -> lives.put(address, new ArrayList<>(list)));
+    HighWatermarks(Map<String, List<Cursor.Run>> known) {
+        known.forEach((address, list) -> runs.put(address, new ArrayList<>(list)));
     }
 
     /**
-     * What lacks before an event of its life. Of an address of which nothing is known nothing lacks:
-     * who has just come does not miss what was before.
+     * Returns the range of events missing before this one in its run. Nothing is missing for an
+     * unknown host, because a new client does not expect earlier events.
      */
     Optional<Missed> missingBefore(EventSource source) {
-        List<Cursor.Life> known = lives.get(source.address());
+        List<Cursor.Run> known = runs.get(source.address());
         if (known == null) {
             return Optional.empty();
         }
         long last = 0;
-        for (Cursor.Life life : known) {
-            last = life.boot().equals(source.boot()) ? life.number() : last;
+        for (Cursor.Run run : known) {
+            last = run.boot().equals(source.boot()) ? run.number() : last;
         }
         return last + 1 < source.number()
                 ? Optional.of(
@@ -40,28 +40,28 @@ final class HighWatermarks {
                 : Optional.empty();
     }
 
-    /** Takes an event, and all before it; returns whether it is new. */
-    boolean take(EventSource source) {
-        List<Cursor.Life> known =
-                lives.computeIfAbsent(source.address(), address -> new ArrayList<>());
-        Cursor.Life life = new Cursor.Life(source.boot(), source.number());
+    /** Marks an event and all earlier ones as received, and returns whether the event is new. */
+    boolean add(EventSource source) {
+        List<Cursor.Run> known =
+                runs.computeIfAbsent(source.address(), address -> new ArrayList<>());
+        Cursor.Run run = new Cursor.Run(source.boot(), source.number());
         for (int i = 0; i < known.size(); i++) {
             if (known.get(i).boot().equals(source.boot())) {
                 if (source.number() <= known.get(i).number()) {
                     return false;
                 }
-                known.set(i, life);
+                known.set(i, run);
                 return true;
             }
         }
-        while (known.size() >= LIVES_MAX) {
+        while (known.size() >= RUNS_MAX) {
             known.remove(known.size() - 1);
         }
-        known.add(0, life);
+        known.add(0, run);
         return true;
     }
 
-    Map<String, List<Cursor.Life>> lives() {
-        return lives;
+    Map<String, List<Cursor.Run>> runs() {
+        return runs;
     }
 }

@@ -7,33 +7,30 @@ import java.util.List;
 import org.zeromq.ZMQ;
 
 /**
- * The SUB socket of a client, on any JeroMQ from 0.3.6 on.
+ * A SUB socket that works with JeroMQ 0.3.6 and later. It is not thread-safe.
  *
- * <p>Between 0.3.6 and 0.6 the methods that configure a socket began to return a boolean, so a call
- * that was compiled for one of them does not link with the other. They are therefore looked up by
- * name. What is called for each message is the same in both, and called directly.
- *
- * <p>For one thread.
+ * <p>The return type of the configuration methods changed to boolean between 0.3.6 and 0.6, so a
+ * call compiled for one version does not link with the other. They are therefore called by
+ * reflection. The methods used for every message did not change, and are called directly.
  */
 final class JeroMq implements AutoCloseable {
-    /** A subscriber that has nothing to do looks around this often. */
-    static final int TURN_MS = 100;
+    /** The receive timeout, after which an idle subscriber checks for other work. */
+    static final int POLL_MS = 100;
 
-    /** A new agent publishes 0.3 s after it opens its port: by then we are connected. */
+    /** An agent starts publishing 0.3 s after it opens its port, so reconnect sooner than that. */
     private static final long RECONNECT_MS = 50;
 
-    /** The burst of a whole site fits in while a listener is slow: about 30 MiB. */
+    /** Large enough for a burst from the whole cluster while a listener is slow: about 30 MiB. */
     static final int QUEUE_LENGTH = 100_000;
 
-    /** A host that vanished closes no connection; one that was only suspended is not left. */
+    /** Heartbeats detect a dead host. The timeout is long enough to tolerate a brief suspension. */
     private static final int HEARTBEAT_MS = 5_000;
 
     private static final int HEARTBEAT_TIMEOUT_MS = 30_000;
 
     /**
-     * JeroMQ 0.6.0 now and then connects and then never hears the greeting of the other side (some
-     * starts in a hundred, measured against libzmq 4.3). It gives up after this time and connects
-     * anew.
+     * JeroMQ 0.6.0 sometimes connects but never receives the peer's greeting (a few percent of
+     * starts, measured against libzmq 4.3). It reconnects after this timeout.
      */
     private static final int HANDSHAKE_MS = 1_000;
 
@@ -55,7 +52,7 @@ final class JeroMq implements AutoCloseable {
         call("setLinger", long.class, 0L);
         call("setRcvHWM", long.class, (long) queueLength);
         call("setReconnectIVL", long.class, RECONNECT_MS);
-        call("setReceiveTimeOut", int.class, TURN_MS);
+        call("setReceiveTimeOut", int.class, POLL_MS);
         call("setTCPKeepAlive", int.class, 1);
         if (endpoint.isIpv6()) {
             call("setIPv4Only", boolean.class, false);
@@ -86,11 +83,7 @@ final class JeroMq implements AutoCloseable {
         call("unsubscribe", byte[].class, topic);
     }
 
-    /**
-     * Waits for a message.
-     *
-     * @return all its frames; null when none came within {@link #TURN_MS}
-     */
+    /** Returns the frames of the next message, or null if none arrives within {@link #POLL_MS}. */
     List<byte[]> receive() {
         byte[] frame = socket.recv(0);
         if (frame == null) {

@@ -1,56 +1,57 @@
 package org.supvisors.event;
 
-/** How far somebody is in a journal, if it is in one. */
+/** A client's position in the agent's journal, if it has one. */
 final class JournalPosition {
-    /** Journal, and number of the record after which to go on; null outside of any journal. */
+    /** The journal ID and the record after which to resume, or null if they are unknown. */
     private SyncMessage.Position position;
 
     /**
-     * Number up to which everything was told, what is not safe on disk yet included: not below
-     * that of the position; 0 outside of any journal.
+     * The last delivered record, which may not be on the agent's disk yet. It is never below the
+     * position, and is 0 without a position.
      */
-    private long told;
+    private long delivered;
 
-    /** Where a cursor is; without one (null) outside of any journal. */
+    /** Starts at the cursor, or without a position if the cursor is null. */
     JournalPosition(Cursor cursor) {
         position = cursor == null ? null : cursor.position();
-        told = cursor == null ? 0 : cursor.told();
+        delivered = cursor == null ? 0 : cursor.delivered();
     }
 
     SyncMessage.Position position() {
         return position;
     }
 
-    long told() {
-        return told;
+    long delivered() {
+        return delivered;
     }
 
     /**
-     * Moves the position; null is outside of any journal. What was told stays ahead of it while it
-     * goes on in the same journal; behind a move back, or into another one, nothing is ahead.
+     * Sets or clears the position. The last delivered record is kept only if the position moves
+     * forward in the same journal. In a different or truncated journal, its number means another
+     * record.
      */
     void move(SyncMessage.Position next) {
         if (next == null) {
-            told = 0;
+            delivered = 0;
         } else if (position == null
                 || !position.journal().equals(next.journal())
                 || position.seq() > next.seq()) {
-            told = next.seq();
+            delivered = next.seq();
         } else {
-            told = Math.max(told, next.seq());
+            delivered = Math.max(delivered, next.seq());
         }
         position = next;
     }
 
-    /** Everything up to this record was told; null where its number is not known. */
-    void tell(Long record) {
+    /** Marks this record and all earlier ones as delivered. A null record number is ignored. */
+    void advance(Long record) {
         if (position != null && record != null) {
-            told = Math.max(told, record);
+            delivered = Math.max(delivered, record);
         }
     }
 
-    /** Where to go on later; null outside of any journal. */
+    /** Returns the cursor for this position, or null without a position. */
     Cursor cursor(HighWatermarks watermarks) {
-        return position == null ? null : new Cursor(position, told, watermarks.lives());
+        return position == null ? null : new Cursor(position, delivered, watermarks.runs());
     }
 }

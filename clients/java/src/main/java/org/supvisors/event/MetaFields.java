@@ -6,37 +6,37 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The values of one JSON object of dialect 2 outside the bodies: keys that are not known are
- * ignored, so that more can be added.
+ * Reads the values of a dialect 2 JSON object other than a message body. Unknown keys are ignored
+ * so that later versions can add keys.
  */
 final class MetaFields {
     private static final long VERSION = 2;
 
-    /** What makes the exception of a frame, from what is wrong. */
+    /** Creates the exception for an invalid frame from a description of the problem. */
     @FunctionalInterface
-    interface Refusal {
+    interface ErrorFactory {
         WireException of(String detail);
     }
 
     private final Map<String, Object> values;
-    private final Refusal refusal;
+    private final ErrorFactory errors;
 
-    private MetaFields(Map<String, Object> values, Refusal refusal) {
+    private MetaFields(Map<String, Object> values, ErrorFactory errors) {
         this.values = values;
-        this.refusal = refusal;
+        this.errors = errors;
     }
 
-    /** The object that a value of JSON has to be. */
-    static MetaFields of(Object value, Refusal refusal) throws WireException {
+    /** Wraps a JSON value, or throws if it is not an object. */
+    static MetaFields of(Object value, ErrorFactory errors) throws WireException {
         if (value instanceof Map<?, ?> map) {
-            return new MetaFields(StrictJson.asObject(map), refusal);
+            return new MetaFields(StrictJson.asObject(map), errors);
         }
-        throw refusal.of("not an object: " + value);
+        throw errors.of("not an object: " + value);
     }
 
     void checkVersion() throws WireException {
         if (number("v") != VERSION) {
-            throw refusal.of("unsupported version " + values.get("v") + ", expected " + VERSION);
+            throw errors.of("unsupported version " + values.get("v") + ", expected " + VERSION);
         }
     }
 
@@ -47,7 +47,7 @@ final class MetaFields {
     Object value(String key) throws WireException {
         Object value = values.get(key);
         if (value == null && !values.containsKey(key)) {
-            throw refusal.of(key + " is missing");
+            throw errors.of(key + " is missing");
         }
         return value;
     }
@@ -64,7 +64,7 @@ final class MetaFields {
         if (value instanceof Long number && number >= 0 && number <= Fields.NUMBER_MAX) {
             return number;
         }
-        throw refusal.of(key + " is not an integer from 0 to 2^53-1: " + value);
+        throw errors.of(key + " is not an integer from 0 to 2^53-1: " + value);
     }
 
     private Integer codeOrNull(String key) throws WireException {
@@ -74,29 +74,29 @@ final class MetaFields {
         if (values.get(key) instanceof Long code && code.intValue() == code) {
             return code.intValue();
         }
-        throw refusal.of(key + " is not a valid code: " + values.get(key));
+        throw errors.of(key + " is not a valid code: " + values.get(key));
     }
 
     String text(String key) throws WireException {
         if (value(key) instanceof String text) {
             return text;
         }
-        throw refusal.of(key + " is not a string: " + values.get(key));
+        throw errors.of(key + " is not a string: " + values.get(key));
     }
 
     String identity(String key) throws WireException {
         String text = text(key);
         if (!Topics.isIdentity(text)) {
-            throw refusal.of(key + " is not a valid ID: " + text);
+            throw errors.of(key + " is not a valid ID: " + text);
         }
         return text;
     }
 
     MetaFields object(String key) throws WireException {
-        return of(value(key), detail -> refusal.of(key + ": " + detail));
+        return of(value(key), detail -> errors.of(key + ": " + detail));
     }
 
-    /** A list that may be missing. */
+    /** Returns the list under a key, or an empty list if the key is missing. */
     List<?> items(String key) throws WireException {
         if (!values.containsKey(key)) {
             return List.of();
@@ -104,7 +104,7 @@ final class MetaFields {
         if (values.get(key) instanceof List<?> items) {
             return items;
         }
-        throw refusal.of(key + " is not a list: " + values.get(key));
+        throw errors.of(key + " is not a list: " + values.get(key));
     }
 
     SyncMessage.Position positionOrNull(String key) throws WireException {
@@ -122,10 +122,10 @@ final class MetaFields {
                 && items.get(1) instanceof String boot) {
             return new EventSource(address, boot, asNumber(key, items.get(2)));
         }
-        throw refusal.of(key + " is not an address, a boot and a number: " + values.get(key));
+        throw errors.of(key + " is not an address, a boot and a number: " + values.get(key));
     }
 
-    /** For each address a boot and a number; none where the key is missing. */
+    /** Returns the last event ID of each host, or an empty list if the key is missing. */
     List<EventSource> sources(String key) throws WireException {
         List<EventSource> found = new ArrayList<>();
         if (!values.containsKey(key)) {
@@ -136,7 +136,7 @@ final class MetaFields {
             if (!(sources.values.get(address) instanceof List<?> items
                     && items.size() == 2
                     && items.get(0) instanceof String boot)) {
-                throw refusal.of(key + " has no boot and number for " + address);
+                throw errors.of(key + " has no boot and number for " + address);
             }
             found.add(new EventSource(address, boot, asNumber(key, items.get(1))));
         }
@@ -150,7 +150,7 @@ final class MetaFields {
             found.put(name, seqs.number(name));
         }
         for (String name : Topics.SEQUENCED) {
-            seqs.value(name); // has to be there
+            seqs.value(name); // throws if the key is missing
         }
         return Map.copyOf(found);
     }

@@ -6,7 +6,7 @@ import java.util.Comparator;
 
 /** The order of names in the protocol. */
 final class Names {
-    /** By code points, which is the order of the bytes in UTF-8; Java's own is that of UTF-16. */
+    /** Orders by code point, like UTF-8 bytes. Java's natural order compares UTF-16 units. */
     static final Comparator<String> ORDER =
             (left, right) ->
                     Arrays.compareUnsigned(

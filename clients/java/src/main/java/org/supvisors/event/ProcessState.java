@@ -30,7 +30,7 @@ public enum ProcessState {
         return code;
     }
 
-    /** A process has an identity of the system in these states only. */
+    /** Returns whether a process in this state has a PID. */
     boolean hasPid() {
         return this == RUNNING || this == STOPPING;
     }

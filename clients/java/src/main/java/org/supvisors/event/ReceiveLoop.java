@@ -7,14 +7,14 @@ import org.zeromq.ZMQ;
 import org.zeromq.ZMQException;
 
 /**
- * The life of a subscriber: one run, in one thread, which alone opens, uses and closes the socket,
- * since ZeroMQ sockets are not thread-safe.
+ * The receive loop of a subscriber. It runs once, and only its thread opens, uses and closes the
+ * socket, because ZeroMQ sockets are not thread-safe.
  */
 final class ReceiveLoop {
-    /** What is done in the thread of the loop. */
+    /** The callbacks that run in the thread of the loop. */
     interface Work {
-        /** Called before each wait for a message, and so at least every {@link JeroMq#TURN_MS}. */
-        void turn(JeroMq socket);
+        /** Called before each wait for a message, so at least every {@link JeroMq#POLL_MS}. */
+        void poll(JeroMq socket);
 
         /** Called for each message. */
         void receive(List<byte[]> frames);
@@ -22,7 +22,7 @@ final class ReceiveLoop {
 
     private final ZMQ.Context context;
     private final EventEndpoint endpoint;
-    private final AtomicBoolean isTaken = new AtomicBoolean();
+    private final AtomicBoolean isClaimed = new AtomicBoolean();
     private final CountDownLatch ended = new CountDownLatch(1);
     private volatile int queueLength = JeroMq.QUEUE_LENGTH;
     private volatile boolean isStopped;
@@ -40,9 +40,9 @@ final class ReceiveLoop {
         queueLength = messages;
     }
 
-    /** Works until {@link #stop}, an interrupt of the thread, or the end of the context. */
+    /** Runs until {@link #stop} is called, the thread is interrupted or the context terminates. */
     void run(Work work) {
-        if (!isTaken.compareAndSet(false, true)) {
+        if (!isClaimed.compareAndSet(false, true)) {
             if (isStopped) {
                 return;
             }
@@ -52,7 +52,7 @@ final class ReceiveLoop {
         boolean wasInterrupted = false;
         try (JeroMq socket = new JeroMq(context, endpoint, queueLength)) {
             receive(socket, work);
-            // an interrupted thread could not close the channels of the socket in order
+            // Clear the flag, because an interrupted thread cannot close the socket cleanly.
             wasInterrupted = Thread.interrupted();
         } finally {
             ended.countDown();
@@ -65,7 +65,7 @@ final class ReceiveLoop {
     private void receive(JeroMq socket, Work work) {
         while (!isStopped && !Thread.currentThread().isInterrupted()) {
             try {
-                work.turn(socket);
+                work.poll(socket);
                 List<byte[]> frames = socket.receive();
                 if (frames != null) {
                     work.receive(frames);
@@ -84,15 +84,15 @@ final class ReceiveLoop {
                 || Thread.currentThread().isInterrupted();
     }
 
-    /** Ends the loop after the message at hand. From any thread, any number of times. */
+    /** Stops the loop after the current message. Any thread can call this, repeatedly. */
     void stop() {
         isStopped = true;
     }
 
-    /** Ends the loop, and returns when its socket is closed. In its own thread like stop. */
+    /** Stops the loop and waits until its socket is closed. The loop's own thread does not wait. */
     void close() {
         stop();
-        if (isTaken.compareAndSet(false, true)) {
+        if (isClaimed.compareAndSet(false, true)) {
             ended.countDown(); // it never ran, and never will
         }
         if (thread == Thread.currentThread()) {
@@ -104,7 +104,7 @@ final class ReceiveLoop {
                 ended.await();
                 break;
             } catch (InterruptedException error) {
-                wasInterrupted = true; // the wait is short: a turn, or the end of a listener's method
+                wasInterrupted = true; // keep waiting: at most one poll or one listener call
             }
         }
         if (wasInterrupted) {

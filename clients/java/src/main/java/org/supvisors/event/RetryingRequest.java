@@ -3,20 +3,20 @@ package org.supvisors.event;
 import java.util.function.IntFunction;
 
 /**
- * One request that is wanted, under way, or answered; without an answer it is asked again. At most
- * one topic of it is subscribed at any time.
+ * A request that is retried with exponential back-off until a response arrives. It has at most one
+ * subscribed topic at a time.
  */
 final class RetryingRequest {
-    /** How long an answer is waited for at first, and at the most: twice as long each time. */
+    /** The first and the longest response timeout. It doubles after each attempt. */
     private static final double RETRY_FIRST_S = 1.0;
 
     private static final double RETRY_LAST_S = 16.0;
 
-    /** The slots of a client, in turn. */
+    /** Allocates a client's request slots in rotation. */
     static final class Slots {
         private int last = -1;
 
-        int take() {
+        int next() {
             last = (last + 1) % Topics.SLOTS;
             return last;
         }
@@ -24,7 +24,7 @@ final class RetryingRequest {
 
     private final Slots slots;
     private double waitS = RETRY_FIRST_S;
-    private double askedS = Double.NEGATIVE_INFINITY;
+    private double sentS = Double.NEGATIVE_INFINITY;
     private double dueS = Double.POSITIVE_INFINITY;
     private String topic = "";
 
@@ -32,12 +32,12 @@ final class RetryingRequest {
         this.slots = slots;
     }
 
-    /** What is subscribed; empty before the first request. */
+    /** Returns the subscribed topic, or an empty string if there is none. */
     String topic() {
         return topic;
     }
 
-    /** When to ask, or to ask again; infinite when nothing is wanted. */
+    /** Returns the time of the next attempt in seconds, or infinity if no request is pending. */
     double dueS() {
         return dueS;
     }
@@ -46,15 +46,15 @@ final class RetryingRequest {
         return dueS != Double.POSITIVE_INFINITY;
     }
 
-    /** Asks as soon as may be, if nothing is under way. */
-    void want(double nowS) {
+    /** Schedules the request as early as the rate limit allows, unless it is already pending. */
+    void schedule(double nowS) {
         if (!isOpen()) {
             waitS = RETRY_FIRST_S;
-            dueS = Math.max(nowS, askedS + RETRY_FIRST_S);
+            dueS = Math.max(nowS, sentS + RETRY_FIRST_S);
         }
     }
 
-    /** Waits for an answer that comes by itself; asks when it does not. */
+    /** Waits for a response that should arrive anyway, and sends the request if it does not. */
     void expect(double nowS) {
         if (!isOpen()) {
             waitS = RETRY_FIRST_S;
@@ -62,28 +62,28 @@ final class RetryingRequest {
         }
     }
 
-    /** Changes to the topic of the next slot. */
-    void ask(double nowS, IntFunction<String> topicOf) {
-        topic = topicOf.apply(slots.take());
-        askedS = nowS;
+    /** Starts an attempt: switches to the topic of the next slot and schedules the retry. */
+    void send(double nowS, IntFunction<String> topicOf) {
+        topic = topicOf.apply(slots.next());
+        sentS = nowS;
         dueS = nowS + waitS;
         waitS = Math.min(2 * waitS, RETRY_LAST_S);
     }
 
-    /** The answer is here; returns the topic that is to be unsubscribed. */
+    /** Clears the topic after a response, and returns it so that the caller can unsubscribe. */
     String release() {
         String before = topic;
         topic = "";
         return before;
     }
 
-    /** Wants nothing more. */
+    /** Marks the request as complete, which stops the retries. */
     void answered() {
         dueS = Double.POSITIVE_INFINITY;
     }
 
-    /** The answer came, and there is more to ask at once. */
-    void goOn(double nowS) {
+    /** Schedules a follow-up request immediately. */
+    void requestNext(double nowS) {
         waitS = RETRY_FIRST_S;
         dueS = nowS;
     }

@@ -5,14 +5,17 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 
-/** Statuses and removals of one client: their numbers, gaps, and the mirror. */
+/**
+ * Applies statuses and removals to the client's copy of the cluster state, and detects gaps in
+ * their sequence numbers.
+ */
 final class StatusLog {
     private final List<String> names;
     private final SupvisorsCluster cluster;
     private final RetryingRequest request;
 
-    /** Number of the last message of each name; null before the snapshot of a stream. */
-    private Map<String, Long> held;
+    /** The last sequence number of each header, or null before the stream's first snapshot. */
+    private Map<String, Long> lastSeqs;
 
     private boolean hasJoined;
 
@@ -33,13 +36,13 @@ final class StatusLog {
         return hasJoined;
     }
 
-    /** Takes nothing before the snapshot of the new stream. */
+    /** Switches to a new stream, whose messages are ignored until its snapshot arrives. */
     void enter() {
-        held = null;
+        lastSeqs = null;
     }
 
-    /** Takes the next status. */
-    void take(double nowS, SyncMessage.Live message, List<SyncOutput> outputs) {
+    /** Applies a live status, unless it is a duplicate or precedes the snapshot. */
+    void handle(double nowS, SyncMessage.Live message, List<SyncOutput> outputs) {
         String name = message.body().getHeader().getText();
         if (advances(nowS, name, message.meta().seq(), outputs)) {
             SyncMessage.Meta meta = message.meta();
@@ -48,42 +51,45 @@ final class StatusLog {
         }
     }
 
-    /** Takes the next removal. */
-    void take(double nowS, SyncMessage.Removal message, List<SyncOutput> outputs) {
+    /** Applies a removal, unless it is a duplicate or precedes the snapshot. */
+    void handle(double nowS, SyncMessage.Removal message, List<SyncOutput> outputs) {
         if (advances(nowS, Topics.REMOVED_NAME, message.meta().seq(), outputs)
                 && cluster.remove(message.gone())) {
             outputs.add(message.gone());
         }
     }
 
-    /** Whether a message is a later one; if it is not the next, that is told and repaired. */
+    /**
+     * Records a sequence number and returns whether it is new. If numbers were skipped, reports a
+     * gap and requests a snapshot.
+     */
     private boolean advances(double nowS, String name, long seq, List<SyncOutput> outputs) {
-        if (held == null || !held.containsKey(name) || seq <= held.get(name)) {
+        if (lastSeqs == null || !lastSeqs.containsKey(name) || seq <= lastSeqs.get(name)) {
             return false;
         }
         if (advance(name, seq - 1, outputs)) {
-            request.want(nowS);
+            request.schedule(nowS);
         }
-        held.put(name, seq);
+        lastSeqs.put(name, seq);
         return true;
     }
 
-    /** Notices that the last messages were lost. */
+    /** Reports gaps and requests a snapshot if the publisher's sequence numbers are ahead. */
     void compare(double nowS, SyncMessage.Positions positions, List<SyncOutput> outputs) {
         if (catchUp(positions, outputs)) {
-            request.want(nowS);
+            request.schedule(nowS);
         }
     }
 
-    /** Makes the mirror what a snapshot says, unless it is older than the mirror. */
+    /** Replaces the cluster state with a snapshot, unless the snapshot is older. */
     void adopt(SyncMessage.Snapshot snapshot, List<SyncOutput> outputs) {
         Map<String, Long> seqs = snapshot.positions().seqs();
-        if (held != null && names.stream().anyMatch(name -> seqs.get(name) < held.get(name))) {
+        if (lastSeqs != null && names.stream().anyMatch(key -> seqs.get(key) < lastSeqs.get(key))) {
             return;
         }
         catchUp(snapshot.positions(), outputs);
-        held = new HashMap<>(seqs);
-        held.keySet().retainAll(names);
+        lastSeqs = new HashMap<>(seqs);
+        lastSeqs.keySet().retainAll(names);
         request.answered();
         List<SyncOutput> changes = new ArrayList<>();
         for (SyncOutput.Status status : snapshot.statuses()) {
@@ -102,7 +108,7 @@ final class StatusLog {
 
     private boolean catchUp(SyncMessage.Positions positions, List<SyncOutput> outputs) {
         boolean isBehind = false;
-        if (held != null) {
+        if (lastSeqs != null) {
             for (String name : names) {
                 isBehind |= advance(name, positions.seqs().get(name), outputs);
             }
@@ -111,11 +117,11 @@ final class StatusLog {
     }
 
     private boolean advance(String name, long seq, List<SyncOutput> outputs) {
-        long last = held.get(name);
+        long last = lastSeqs.get(name);
         if (seq <= last) {
             return false;
         }
-        held.put(name, seq);
+        lastSeqs.put(name, seq);
         outputs.add(new Gap(name, last + 1, seq));
         return true;
     }

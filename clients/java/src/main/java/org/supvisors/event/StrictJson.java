@@ -15,14 +15,13 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Bytes to one JSON value, or a {@link WireException}.
+ * Parses exactly one JSON value, or throws a {@link WireException}.
  *
- * <p>Jackson refuses most of what JSON forbids. What it would take, and is refused here: bytes that
- * are not UTF-8 (it guesses other encodings), lone surrogates, a key that stands twice, anything
- * after the value.
+ * <p>This class also rejects invalid input that Jackson accepts: encodings other than UTF-8,
+ * unpaired surrogates, duplicate keys, and trailing content.
  */
 final class StrictJson {
-    /** More digits than any range of the interface has, so its value is not computed. */
+    /** An integer too long for any valid range. It is kept as text and never converted. */
     record HugeInteger(String digits) {
         @Override
         public String toString() {
@@ -30,7 +29,7 @@ final class StrictJson {
         }
     }
 
-    /** A number with a fraction or an exponent. No key of the interface takes one. */
+    /** A number with a fraction or an exponent, which is not valid for any key. */
     record Decimal(String text) {
         @Override
         public String toString() {
@@ -38,13 +37,13 @@ final class StrictJson {
         }
     }
 
-    /** An object or a list whose end has not come yet, and the one that it stands in. */
+    /** An object or list that is still being parsed, and the container that encloses it. */
     private record Open(Object value, Open outer) {
         boolean has(String key) {
             return value instanceof LinkedHashMap<?, ?> members && members.containsKey(key);
         }
 
-        /** A list ignores the key. */
+        /** Adds an item. The key is ignored for a list. */
         @SuppressWarnings("unchecked")
         void add(String key, Object item) {
             if (value instanceof LinkedHashMap<?, ?> members) {
@@ -57,10 +56,10 @@ final class StrictJson {
 
     static final JsonFactory FACTORY =
             new JsonFactoryBuilder()
-                    // names of strangers are not kept for ever
+                    // Do not cache keys from untrusted input.
                     .disable(JsonFactory.Feature.INTERN_FIELD_NAMES)
                     .disable(JsonFactory.Feature.CANONICALIZE_FIELD_NAMES)
-                    // numbers stay text until they are known to be short
+                    // Long numbers are safe: only short ones are converted.
                     .streamReadConstraints(
                             StreamReadConstraints.builder()
                                     .maxNumberLength(Integer.MAX_VALUE)
@@ -77,10 +76,10 @@ final class StrictJson {
     }
 
     /**
-     * Reads one object.
+     * Parses one JSON object.
      *
-     * @param header named in the exception
-     * @return keys in the order of the text; values as of {@link #value(String, byte[])}
+     * @param header the header to name in an exception
+     * @return the keys in input order, with values as in {@link #value(String, byte[])}
      */
     static Map<String, Object> object(String header, byte[] bytes) throws WireException {
         if (value(header, bytes) instanceof Map<?, ?> found) {
@@ -100,7 +99,7 @@ final class StrictJson {
         return new StrictJson(header).read(bytes);
     }
 
-    /** A map that was read here; its keys are strings. */
+    /** Casts a map that this class has parsed, whose keys are always strings. */
     @SuppressWarnings("unchecked")
     static Map<String, Object> asObject(Map<?, ?> read) {
         return (Map<String, Object>) read;
@@ -111,16 +110,16 @@ final class StrictJson {
         try (JsonParser parser = FACTORY.createParser(text)) {
             Object value = value(parser);
             if (parser.nextToken() != null) {
-                throw refusal(WireException.Reason.BAD_JSON, "more than one value");
+                throw wireError(WireException.Reason.BAD_JSON, "more than one value");
             }
             return value;
         } catch (IOException error) {
-            throw refusal(WireException.Reason.BAD_JSON, error.getMessage());
+            throw wireError(WireException.Reason.BAD_JSON, error.getMessage());
         }
     }
 
     private String utf8(byte[] bytes) throws WireException {
-        // This is faster than a decoder, and leaves a replacement character for what is no UTF-8.
+        // This is faster than a decoder, and replaces invalid UTF-8 with U+FFFD.
         String text = new String(bytes, StandardCharsets.UTF_8);
         if (text.indexOf(REPLACEMENT) < 0) {
             return text;
@@ -128,11 +127,11 @@ final class StrictJson {
         try {
             return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
         } catch (CharacterCodingException error) {
-            throw refusal(WireException.Reason.NOT_UTF8, error.getMessage());
+            throw wireError(WireException.Reason.NOT_UTF8, error.getMessage());
         }
     }
 
-    /** One loop, and no recursion: the JIT compiler would unfold that for a whole second. */
+    /** Parses iteratively, because the JIT compiler would spend a second inlining recursion. */
     private Object value(JsonParser parser) throws IOException, WireException {
         Open open = null;
         Object root = null;
@@ -140,7 +139,7 @@ final class StrictJson {
         do {
             JsonToken token = parser.nextToken();
             if (token == null) {
-                throw refusal(WireException.Reason.BAD_JSON, "nothing");
+                throw wireError(WireException.Reason.BAD_JSON, "nothing");
             } else if (token == JsonToken.FIELD_NAME) {
                 key = newKey(parser.currentName(), open);
             } else if (token.isStructEnd()) {
@@ -158,7 +157,7 @@ final class StrictJson {
         return root;
     }
 
-    /** The value that begins with a token; an object or a list is still empty. */
+    /** Returns the value that starts at this token. An object or list is returned empty. */
     private Object begin(JsonParser parser, JsonToken token) throws IOException, WireException {
         return switch (token) {
             case START_OBJECT -> new LinkedHashMap<String, Object>();
@@ -175,7 +174,7 @@ final class StrictJson {
 
     private String newKey(String key, Open object) throws WireException {
         if (object.has(wellFormed(key))) {
-            throw refusal(WireException.Reason.DUPLICATE_KEY, key);
+            throw wireError(WireException.Reason.DUPLICATE_KEY, key);
         }
         return key;
     }
@@ -198,14 +197,14 @@ final class StrictJson {
                             && i + 1 < text.length()
                             && Character.isLowSurrogate(text.charAt(i + 1));
             if (!isPair) {
-                throw refusal(WireException.Reason.BAD_JSON, "unpaired surrogate");
+                throw wireError(WireException.Reason.BAD_JSON, "unpaired surrogate");
             }
             i++;
         }
         return text;
     }
 
-    private WireException refusal(WireException.Reason reason, String detail) {
+    private WireException wireError(WireException.Reason reason, String detail) {
         return new WireException(reason, header, detail);
     }
 }

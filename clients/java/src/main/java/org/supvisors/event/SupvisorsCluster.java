@@ -15,7 +15,7 @@ import java.util.Set;
  * types that the subscriber has selected.
  */
 public final class SupvisorsCluster {
-    /** A process with what else is known of it; facts may be null. */
+    /** The status of a process and its details, which may be null. */
     private record Process(SupvisorsProcessInfo info, ProcessFacts facts) {}
 
     private SupvisorsStatus supvisors;
@@ -85,7 +85,7 @@ public final class SupvisorsCluster {
         return processes.values().stream().map(Process::info).toList();
     }
 
-    /** Takes a status; returns whether it says anything new. */
+    /** Stores a status, and returns whether it changed anything. */
     synchronized boolean apply(SupvisorsMessage body, ProcessFacts facts) {
         if (body instanceof SupvisorsStatus status) {
             boolean isNew = !status.equals(supvisors);
@@ -102,10 +102,10 @@ public final class SupvisorsCluster {
             Process process = new Process(info, facts);
             return !process.equals(processes.put(namespec(info), process));
         }
-        return false; // an event is no status
+        return false; // a process event is not a status
     }
 
-    /** Takes out what exists no longer; returns whether it was there. */
+    /** Removes an application or a process, and returns whether it existed. */
     synchronized boolean remove(SyncOutput.Removed gone) {
         return gone.process().isEmpty()
                 ? applications.remove(gone.application()) != null
@@ -113,9 +113,9 @@ public final class SupvisorsCluster {
     }
 
     /**
-     * Takes out what is not among the statuses of a snapshot.
+     * Removes all entries that are not in a snapshot.
      *
-     * @return the processes, then the applications that were taken out, in the order of their names
+     * @return the removed processes, then the removed applications, each sorted by name
      */
     synchronized List<SyncOutput.Removed> retain(Collection<SyncOutput.Status> statuses) {
         Set<String> addressNames = new HashSet<>();

@@ -170,7 +170,7 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
         loop.run(
                 new ReceiveLoop.Work() {
                     @Override
-                    public void turn(JeroMq socket) {
+                    public void poll(JeroMq socket) {
                         for (var request = requests.poll();
                                 request != null;
                                 request = requests.poll()) {
@@ -190,10 +190,10 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
         try {
             message = EventDecoder.decode(frames);
         } catch (WireException error) {
-            Guard.call(() -> errorHandler.onRefused(error));
+            Callbacks.call(() -> errorHandler.onRefused(error));
             return;
         }
-        Guard.call(() -> message.deliverTo(listener), errorHandler);
+        Callbacks.call(() -> message.deliverTo(listener), errorHandler);
     }
 
     /**

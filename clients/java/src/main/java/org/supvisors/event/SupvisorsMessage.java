@@ -28,7 +28,7 @@ public abstract sealed class SupvisorsMessage
      */
     public abstract Map<String, Object> asMap();
 
-    /** Calls the method of the listener that is meant for this kind of message. */
+    /** Calls the listener's method for this type of message. */
     abstract void deliverTo(SupvisorsEventListener listener);
 
     @Override

@@ -195,7 +195,7 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
         return System.nanoTime() * S_PER_NS;
     }
 
-    /** Joins the machine with its socket and its user. In the thread of the loop. */
+    /** Connects the state machine to the socket and the listener. Runs in the loop's thread. */
     private final class Work implements ReceiveLoop.Work {
         private final Synchroniser machine;
         private JeroMq socket;
@@ -205,9 +205,9 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
         }
 
         @Override
-        public void turn(JeroMq turning) {
+        public void poll(JeroMq opened) {
             if (socket == null) {
-                socket = turning;
+                socket = opened;
                 perform(machine.start(nowS()));
             } else if (machine.deadlineS() <= nowS()) {
                 perform(machine.wake(nowS()));
@@ -220,47 +220,50 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
             try {
                 outputs = machine.receive(nowS(), frames);
             } catch (WireException error) {
-                Guard.call(() -> errorHandler.onRefused(error));
+                Callbacks.call(() -> errorHandler.onRefused(error));
                 return;
             }
             perform(outputs);
         }
 
         private void perform(List<SyncOutput> outputs) {
-            List<SyncOutput> told = new ArrayList<>();
+            List<SyncOutput> pending = new ArrayList<>();
             for (SyncOutput output : outputs) {
                 if (output instanceof SyncOutput.Subscribe request) {
                     socket.subscribe(Topics.bytes(request.topic()));
                 } else if (output instanceof SyncOutput.Unsubscribe request) {
                     socket.unsubscribe(Topics.bytes(request.topic()));
                 } else {
-                    told.add(output);
+                    pending.add(output);
                 }
             }
-            if (told.isEmpty()) {
+            if (pending.isEmpty()) {
                 moveCursor(Optional.empty(), true);
             }
-            for (int i = 0; i < told.size(); i++) {
-                SyncOutput output = told.get(i);
-                moveCursor(Optional.of(output), i == told.size() - 1);
-                Guard.call(() -> call(output), errorHandler);
+            for (int i = 0; i < pending.size(); i++) {
+                SyncOutput output = pending.get(i);
+                moveCursor(Optional.of(output), i == pending.size() - 1);
+                Callbacks.call(() -> call(output), errorHandler);
             }
         }
 
-        /** The machine is behind all of its outputs already: the user is only with the last. */
+        /**
+         * Advances the cursor past one output. The state machine is already past the whole batch,
+         * so its position is adopted only with the last output.
+         */
         private void moveCursor(Optional<SyncOutput> output, boolean isLast) {
             synchronized (cursorLock) {
                 if (output.isPresent() && output.get() instanceof SyncOutput.Event event) {
-                    watermarks.take(event.source());
-                    journalPosition.tell(event.record());
+                    watermarks.add(event.source());
+                    journalPosition.advance(event.record());
                 } else if (output.isPresent() && output.get() instanceof Missed missed) {
-                    watermarks.take(
+                    watermarks.add(
                             new EventSource(missed.address(), missed.boot(), missed.last()));
                 }
                 if (isLast) {
                     journalPosition.move(machine.position());
-                    journalPosition.tell(machine.told());
-                    machine.takeNoted().forEach(watermarks::take);
+                    journalPosition.advance(machine.delivered());
+                    machine.drainSkipped().forEach(watermarks::add);
                 }
             }
         }

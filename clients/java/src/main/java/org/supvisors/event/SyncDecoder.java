@@ -5,7 +5,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 
-/** Frames of dialect 2 to values. Pure and total, as {@link EventDecoder} is for dialect 1. */
+/** Decodes the frames of a dialect 2 message, as {@link EventDecoder} does for dialect 1. */
 final class SyncDecoder {
     private static final int PAGE_RECORDS_MAX = 1_000;
 
@@ -31,9 +31,9 @@ final class SyncDecoder {
             checkCount(3);
             return new SyncMessage.Removal(meta(), removed());
         }
-        if (topic.equals(Topics.BEAT)) {
+        if (topic.equals(Topics.HEARTBEAT)) {
             checkCount(2);
-            return new SyncMessage.Beat(positions());
+            return new SyncMessage.Heartbeat(positions());
         }
         if (Topics.isSnapshot(topic)) {
             checkCount(3);
@@ -64,12 +64,12 @@ final class SyncDecoder {
         return new WireException(WireException.Reason.BAD_CONTENT, name, detail);
     }
 
-    /** The JSON value of a frame; what is wrong with it is told in the words of the frame. */
-    private Object read(int index, MetaFields.Refusal refusal) throws WireException {
+    /** Parses a frame as JSON, and reports a failure with the reason that applies to the frame. */
+    private Object read(int index, MetaFields.ErrorFactory errors) throws WireException {
         try {
             return StrictJson.value(name, frames.get(index));
         } catch (WireException error) {
-            throw refusal.of(error.getMessage());
+            throw errors.of(error.getMessage());
         }
     }
 
@@ -165,7 +165,7 @@ final class SyncDecoder {
             return new SyncOutput.Status(body(header, item), null, timeMs);
         }
         MetaFields fields = MetaFields.of(item, this::badContent);
-        fields.value("facts"); // has to be there
+        fields.value("facts"); // throws if the key is missing
         return new SyncOutput.Status(
                 body(header, fields.value("body")), fields.factsOrNull("facts"), timeMs);
     }
@@ -185,7 +185,7 @@ final class SyncDecoder {
     }
 
     private SyncMessage.Entry entry(MetaFields fields) throws WireException {
-        fields.value("facts"); // has to be there
+        fields.value("facts"); // throws if the key is missing
         long seq = fields.number("seq");
         return new SyncMessage.Entry(
                 seq,

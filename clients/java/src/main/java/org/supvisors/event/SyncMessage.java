@@ -3,12 +3,12 @@ package org.supvisors.event;
 import java.util.List;
 import java.util.Map;
 
-/** A message of dialect 2 (wire/README.md). What is not there is null. */
+/** A message of dialect 2 (see wire/README.md). Absent fields are null. */
 sealed interface SyncMessage {
-    /** Identity of the publisher; another one at each start of the agent. */
+    /** Returns the ID of the publisher, which changes each time the agent starts. */
     String stream();
 
-    /** Second frame of live messages and of removals; the last is a number of the journal. */
+    /** The second frame of a live message or removal. {@code record} is a journal record number. */
     record Meta(
             String stream,
             long seq,
@@ -17,12 +17,12 @@ sealed interface SyncMessage {
             ProcessFacts facts,
             Long record) {}
 
-    /** How far a journal goes. */
+    /** A journal ID and a record number in that journal. */
     record Position(String journal, long seq) {}
 
     /**
-     * Where a publisher stands at one instant. The sources are the last events that were published, or
-     * can be had nowhere, in the order of the names of their addresses.
+     * The publisher's sequence numbers at one instant. {@code sources} has, for each host in name
+     * order, the last event that was published or is lost for good.
      */
     record Positions(
             String stream,
@@ -40,7 +40,7 @@ sealed interface SyncMessage {
             Long gone,
             List<EventSource> sources) {}
 
-    /** A process event out of the journal. */
+    /** A process event read from the journal. */
     record Entry(long seq, SyncOutput.Event event) {}
 
     /** A message with a header of dialect 1. */
@@ -51,7 +51,7 @@ sealed interface SyncMessage {
         }
     }
 
-    /** Something exists no longer. */
+    /** The removal of an application or a process. */
     record Removal(Meta meta, SyncOutput.Removed gone) implements SyncMessage {
         @Override
         public String stream() {
@@ -59,15 +59,15 @@ sealed interface SyncMessage {
         }
     }
 
-    /** The publisher is there, and has published so much. */
-    record Beat(Positions positions) implements SyncMessage {
+    /** A periodic message with the publisher's current sequence numbers. */
+    record Heartbeat(Positions positions) implements SyncMessage {
         @Override
         public String stream() {
             return positions.stream();
         }
     }
 
-    /** All statuses that were asked for. */
+    /** The current statuses for all requested headers. */
     record Snapshot(String topic, Positions positions, List<SyncOutput.Status> statuses)
             implements SyncMessage {
         @Override

@@ -1,6 +1,6 @@
 package org.supvisors.event;
 
-/** What the {@link Synchroniser} asks of its socket and tells its user. */
+/** An output of the {@link Synchroniser}: a subscription change or a notification. */
 sealed interface SyncOutput
         permits SyncOutput.Subscribe,
                 SyncOutput.Unsubscribe,
@@ -14,18 +14,18 @@ sealed interface SyncOutput
     /** Subscribe the socket to this topic. */
     record Subscribe(String topic) implements SyncOutput {}
 
-    /** Take that subscription back. */
+    /** Unsubscribe the socket from this topic. */
     record Unsubscribe(String topic) implements SyncOutput {}
 
-    /** The mirror is complete for the first time. */
+    /** The client has received the complete cluster state for the first time. */
     record Joined() implements SyncOutput {}
 
-    /** A status changed; the mirror has it. Facts are null where nothing is known. */
+    /** A status has changed and is already in the cluster state. {@code facts} may be null. */
     record Status(SupvisorsMessage body, ProcessFacts facts, long timeMs) implements SyncOutput {}
 
     /**
-     * A process changed its state on one address. The last is the number of its record in the
-     * journal of the publisher, null where it is not known.
+     * A process changed state on one host. {@code record} is its record number in the agent's
+     * journal, or null if that is unknown.
      */
     record Event(
             SupvisorsProcessEvent body,
@@ -35,6 +35,6 @@ sealed interface SyncOutput
             Long record)
             implements SyncOutput {}
 
-    /** Something exists no longer; without process it is the whole application. */
+    /** An application or a process was removed. {@code process} is empty for an application. */
     record Removed(String application, String process) implements SyncOutput {}
 }

@@ -6,16 +6,15 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * What a client makes of the messages of dialect 2: messages in, outputs out. Pure: no socket, no
- * clock, no thread. The same machine in every language; wire/README.md, section "The synchroniser",
- * says what it does and why.
+ * The client's state machine for dialect 2. It uses no sockets, clocks or threads. The section "The
+ * synchroniser" of wire/README.md specifies it for all languages.
  *
- * <p>First comes {@link SyncOutput.Joined}, then every change in order, each once. The mirror is
- * what the outputs add up to. What was published and did not come is told as a {@link Gap}.
+ * <p>It outputs {@link SyncOutput.Joined}, and then each change once and in order. Applying the
+ * outputs yields the cluster state. Messages that cannot be recovered become a {@link Gap}.
  */
 final class Synchroniser {
-    /** Streams that are over and whose late messages are known as such. */
-    private static final int PAST_STREAMS = 8;
+    /** The number of finished streams to remember, so that their late messages are ignored. */
+    private static final int OLD_STREAMS_MAX = 8;
 
     private final String client;
     private final List<EventHeader> headers;
@@ -25,17 +24,17 @@ final class Synchroniser {
     private final StatusLog statuses;
     private final EventLog events;
     private final boolean hasEvents;
-    private final Deque<String> past = new ArrayDeque<>();
+    private final Deque<String> oldStreams = new ArrayDeque<>();
     private String stream = "";
 
     /**
-     * A client that has heard nothing yet.
+     * Creates the state machine for a new connection.
      *
-     * @param client a name that no other client has: 1 to 32 characters of A-Z a-z 0-9 _ -
-     * @param headers which ones are wanted, in the order of the table
-     * @param cluster the mirror to write
-     * @param cursor of an earlier life of this client, or null
-     * @param sinceMs the same from a time on, or null
+     * @param client a unique name of 1 to 32 characters from A-Z a-z 0-9 _ -
+     * @param headers the message types to receive, in protocol order
+     * @param cluster the copy of the cluster state to update
+     * @param cursor the position from which to replay events, or null
+     * @param sinceMs the Unix time from which to replay events, or null
      */
     Synchroniser(
             String client,
@@ -54,7 +53,7 @@ final class Synchroniser {
         hasEvents = headers.contains(EventHeader.EVENT);
     }
 
-    /** When {@link #wake} is to be called; infinite when nothing is waited for. */
+    /** Returns the time at which to call {@link #wake}, or infinity if no request is pending. */
     double deadlineS() {
         return Math.min(snapshot.dueS(), replay.dueS());
     }
@@ -67,74 +66,74 @@ final class Synchroniser {
         return events.position();
     }
 
-    long told() {
-        return events.told();
+    long delivered() {
+        return events.delivered();
     }
 
     /**
-     * Sources that are known since the last call, though no event of them was told. The cursor of who
-     * hands out the outputs one by one is to have them, too.
+     * Returns the event IDs that became known since the last call without being output as events. A
+     * caller that maintains its own cursor must add them to it.
      */
-    List<EventSource> takeNoted() {
-        return events.takeNoted();
+    List<EventSource> drainSkipped() {
+        return events.drainSkipped();
     }
 
     SupvisorsCluster cluster() {
         return cluster;
     }
 
-    /** Subscribes to all that is wanted. Called once, before anything else. */
+    /** Returns the initial subscriptions. Call it once, before any other method. */
     List<SyncOutput> start(double nowS) {
         List<SyncOutput> outputs = new ArrayList<>();
         for (EventHeader header : headers) {
             outputs.add(new SyncOutput.Subscribe(Topics.live(header)));
         }
         outputs.add(new SyncOutput.Subscribe(Topics.REMOVED));
-        outputs.add(new SyncOutput.Subscribe(Topics.BEAT));
-        snapshot.want(nowS);
+        outputs.add(new SyncOutput.Subscribe(Topics.HEARTBEAT));
+        snapshot.schedule(nowS);
         outputs.addAll(wake(nowS));
         return outputs;
     }
 
     /**
-     * Takes a message.
+     * Processes a message.
      *
-     * @throws WireException it is none of this dialect; nothing has changed
+     * @throws WireException if it is not valid in dialect 2; the state is then unchanged
      */
     List<SyncOutput> receive(double nowS, List<byte[]> frames) throws WireException {
         SyncMessage message = SyncDecoder.decode(frames);
         List<SyncOutput> outputs = new ArrayList<>();
-        if (!past.contains(message.stream()) && isExpected(message)) {
+        if (!oldStreams.contains(message.stream()) && isExpected(message)) {
             if (!message.stream().equals(stream)) {
                 enter(nowS, message.stream(), outputs);
             }
-            take(nowS, message, outputs);
+            handle(nowS, message, outputs);
         }
         outputs.addAll(wake(nowS));
         return outputs;
     }
 
-    /** Whether a message is anything but an answer that nobody waits for. */
+    /** Returns false for a response that does not match the current request. */
     private boolean isExpected(SyncMessage message) {
         if (message instanceof SyncMessage.Snapshot answer) {
             return answer.topic().equals(snapshot.topic());
         }
-        // a page that was kept would be sent again at every connection
+        // A page is unsubscribed once received, or the agent would resend it on every reconnection.
         return !(message instanceof SyncMessage.Page page)
                 || page.topic().equals(replay.topic()) && replay.isOpen();
     }
 
-    /** Asks what is due. Harmless at any time. */
+    /** Sends or retries the requests that are due. It is safe to call at any time. */
     List<SyncOutput> wake(double nowS) {
         List<SyncOutput> outputs = new ArrayList<>();
         if (snapshot.dueS() <= nowS) {
             String before = snapshot.topic();
-            snapshot.ask(nowS, slot -> Topics.snapshot(client, slot, headers));
+            snapshot.send(nowS, slot -> Topics.snapshot(client, slot, headers));
             swap(before, snapshot.topic(), outputs);
         }
         if (replay.dueS() <= nowS) {
             String before = replay.topic();
-            replay.ask(nowS, slot -> events.wanted(client, slot));
+            replay.send(nowS, slot -> events.wanted(client, slot));
             swap(before, replay.topic(), outputs);
         }
         return outputs;
@@ -147,12 +146,12 @@ final class Synchroniser {
         outputs.add(new SyncOutput.Subscribe(after));
     }
 
-    /** Another publisher answers: nothing is known of its numbers. */
+    /** Switches to the stream of a new publisher, whose sequence numbers are not yet known. */
     private void enter(double nowS, String newStream, List<SyncOutput> outputs) {
         if (!stream.isEmpty()) {
-            past.addLast(stream);
-            if (past.size() > PAST_STREAMS) {
-                past.removeFirst();
+            oldStreams.addLast(stream);
+            if (oldStreams.size() > OLD_STREAMS_MAX) {
+                oldStreams.removeFirst();
             }
         }
         stream = newStream;
@@ -163,24 +162,24 @@ final class Synchroniser {
         }
     }
 
-    private void take(double nowS, SyncMessage message, List<SyncOutput> outputs) {
+    private void handle(double nowS, SyncMessage message, List<SyncOutput> outputs) {
         if (message instanceof SyncMessage.Live live) {
             if (!(live.body() instanceof SupvisorsProcessEvent)) {
-                statuses.take(nowS, live, outputs);
+                statuses.handle(nowS, live, outputs);
             } else if (hasEvents) {
-                events.take(nowS, live, outputs);
+                events.handle(nowS, live, outputs);
             }
         } else if (message instanceof SyncMessage.Removal removal) {
-            statuses.take(nowS, removal, outputs);
-        } else if (message instanceof SyncMessage.Beat beat) {
-            statuses.compare(nowS, beat.positions(), outputs);
-            compareEvents(nowS, beat.positions(), outputs);
+            statuses.handle(nowS, removal, outputs);
+        } else if (message instanceof SyncMessage.Heartbeat heartbeat) {
+            statuses.compare(nowS, heartbeat.positions(), outputs);
+            compareEvents(nowS, heartbeat.positions(), outputs);
         } else if (message instanceof SyncMessage.Snapshot answer) {
             statuses.adopt(answer, outputs);
             compareEvents(nowS, answer.positions(), outputs);
         } else if (message instanceof SyncMessage.Page page) {
             outputs.add(new SyncOutput.Unsubscribe(replay.release()));
-            events.turn(nowS, page, outputs);
+            events.handle(nowS, page, outputs);
         }
     }
 

@@ -11,23 +11,23 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
-/** The topics of dialect 2. As strings of ISO 8859-1 they hold any bytes. */
+/** The topics of dialect 2, as ISO 8859-1 strings so that they can hold any bytes. */
 final class Topics {
     /** First byte of every topic. */
     static final String MARK = "\u0001";
 
     static final String REMOVED_NAME = "removed";
     static final String REMOVED = MARK + REMOVED_NAME;
-    static final String BEAT = MARK + "beat";
+    static final String HEARTBEAT = MARK + "beat";
 
-    /** Everything that has numbers of its own within a stream. */
+    /** The message types that have their own sequence numbers within a stream. */
     static final List<String> SEQUENCED =
             Stream.concat(
                             Stream.of(EventHeader.values()).map(EventHeader::getText),
                             Stream.of(REMOVED_NAME))
                     .toList();
 
-    /** Slots that a client has for its requests, and uses in turn. */
+    /** The number of request slots, which a client uses in rotation. */
     static final int SLOTS = 8;
 
     private static final Map<String, EventHeader> LIVE =
@@ -68,7 +68,7 @@ final class Topics {
         return LIVE.get(topic);
     }
 
-    /** Whether a text matches {@link #CLIENT}. Each message has one, and a matcher is slow. */
+    /** Returns whether a text matches {@link #CLIENT}. A regex is too slow for every message. */
     static boolean isIdentity(String text) {
         for (int i = 0; i < text.length(); i++) {
             char unit = text.charAt(i);
@@ -85,12 +85,12 @@ final class Topics {
         return MARK + "snap|" + client + "|" + slot + "|" + String.join(",", names);
     }
 
-    /** Asks for what follows a record of a journal. */
+    /** Returns the topic that requests the records after a journal position. */
     static String replayAfter(String client, int slot, SyncMessage.Position position) {
         return replay(client, slot, position.journal(), Long.toString(position.seq()));
     }
 
-    /** Asks for what was published from a time on. */
+    /** Returns the topic that requests the records since a Unix time. */
     static String replaySince(String client, int slot, long sinceMs) {
         return replay(client, slot, ANY_JOURNAL, "t" + sinceMs);
     }

@@ -5,10 +5,10 @@ import java.util.List;
 import java.util.stream.Stream;
 
 /**
- * Takes made-up messages before a subscriber connects, and forgets them.
+ * Processes dummy messages before a subscriber connects.
  *
- * <p>The first message of a JVM loads Jackson and links lambdas, which takes tens of milliseconds.
- * Real messages would wait behind it for that long.
+ * <p>The first message in a JVM loads Jackson and links lambdas, which takes tens of milliseconds
+ * and would otherwise delay real messages.
  */
 final class WarmUp {
     private static final String EVENT =
@@ -29,7 +29,7 @@ final class WarmUp {
 
     private WarmUp() {}
 
-    /** Goes the way of a message of dialect 1. */
+    /** Runs the code path of a dialect 1 message. */
     static void plain() {
         try {
             EventDecoder.decode(frames(EventHeader.EVENT.getText(), EVENT));
@@ -38,7 +38,7 @@ final class WarmUp {
         }
     }
 
-    /** Joins with a machine of its own, and goes the way of a message of dialect 2. */
+    /** Runs the code path of a dialect 2 message, with a temporary state machine. */
     static void synchronised() {
         List<EventHeader> headers = List.of(EventHeader.values());
         Synchroniser machine = new Synchroniser("c", headers, new SupvisorsCluster(), null, null);

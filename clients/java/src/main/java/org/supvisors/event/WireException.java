@@ -52,13 +52,13 @@ public final class WireException extends Exception {
     private final String header;
 
     WireException(Reason reason, String header, String detail) {
-        super(cut(header) + ": " + reason.getText() + ": " + cut(detail));
+        super(truncate(header) + ": " + reason.getText() + ": " + truncate(detail));
         this.reason = reason;
         this.header = header;
     }
 
-    /** A stranger's text is no longer than a line of a log takes. */
-    private static String cut(String text) {
+    /** Truncates untrusted text so that it fits in a log line. */
+    private static String truncate(String text) {
         return text.length() <= DETAIL_MAX ? text : text.substring(0, DETAIL_MAX) + "...";
     }
 

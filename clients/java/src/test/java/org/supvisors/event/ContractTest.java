@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** What the client knows is what the schemas and vectors say: no header, key or code more or less. */
+/** Checks that the client has exactly the headers, keys and codes of the schemas and vectors. */
 class ContractTest {
     /** Schemas that describe no body, and vectors that belong to no header. */
     private static final Set<String> OTHER_SCHEMAS = 

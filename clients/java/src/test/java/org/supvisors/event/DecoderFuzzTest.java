@@ -13,9 +13,8 @@ import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Timeout;
 
 /**
- * Any frames give a message or a {@link WireException}, and nothing else. {@code make fuzz-java}
- * looks for other outcomes for ten minutes each; a build only tries what is cheap. What is fed are
- * the frames of a vector, with pieces of them replaced.
+ * Checks that any frames yield a message or a {@link WireException}. The inputs are mutated test
+ * vectors. {@code make fuzz-java} runs each test for ten minutes; a normal build runs it briefly.
  */
 @Timeout(value = 15, unit = TimeUnit.MINUTES)
 class DecoderFuzzTest {
@@ -53,7 +52,7 @@ class DecoderFuzzTest {
     void dialect1(FuzzedDataProvider data) {
         try {
             SupvisorsMessage message = EventDecoder.decode(bent(data, DIALECT_1));
-            String again = Told.json(message.asMap());
+            String again = OutputJson.json(message.asMap());
             assertEquals(message, EventDecoder.decode(message.getHeader().getText(), again));
         } catch (WireException error) {
             assertFalse(error.getMessage().isEmpty());

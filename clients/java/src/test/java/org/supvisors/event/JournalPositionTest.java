@@ -6,7 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 
-/** How what was told moves with the position. */
+/** Tests how the last delivered record changes with the position. */
 class JournalPositionTest {
     private static final HighWatermarks WATERMARKS = new HighWatermarks(Map.of());
 
@@ -18,43 +18,43 @@ class JournalPositionTest {
     }
 
     @Test
-    void whatWasToldOnlyGrows() {
-        position.tell(16L);
-        position.tell(15L);
-        position.tell(null);
-        assertEquals(16, position.told());
+    void deliveredRecordNeverDecreases() {
+        position.advance(16L);
+        position.advance(15L);
+        position.advance(null);
+        assertEquals(16, position.delivered());
         assertEquals(at("j", 10), position.position());
     }
 
     @Test
-    void onInTheSameJournalItStaysAhead() {
+    void movingForwardKeepsTheDeliveredRecord() {
         position.move(at("j", 12));
-        assertEquals(14, position.told());
+        assertEquals(14, position.delivered());
         position.move(at("j", 15));
-        assertEquals(15, position.told());
+        assertEquals(15, position.delivered());
     }
 
     @Test
-    void backOrInAnotherJournalNothingIsAhead() {
+    void movingBackOrToAnotherJournalResetsTheDeliveredRecord() {
         position.move(at("j", 9));
-        assertEquals(9, position.told());
-        position.tell(12L);
+        assertEquals(9, position.delivered());
+        position.advance(12L);
         position.move(at("k", 11));
-        assertEquals(11, position.told());
+        assertEquals(11, position.delivered());
     }
 
     @Test
-    void outsideOfAJournalNothingIsCounted() {
+    void recordsAreIgnoredWithoutAPosition() {
         position.move(null);
-        position.tell(20L);
-        assertEquals(0, position.told());
+        position.advance(20L);
+        assertEquals(0, position.delivered());
         assertNull(position.cursor(WATERMARKS));
         position.move(at("j", 3));
-        assertEquals(3, position.told());
+        assertEquals(3, position.delivered());
     }
 
     @Test
-    void theCursorSaysWhatIsAheadAndNothingElse() {
+    void cursorHasTheDeliveredRecordOnlyIfItIsAhead() {
         String text = "{\"journal\":\"j\",\"seq\":10,\"high\":{},\"told\":14}";
         assertEquals(text, position.cursor(WATERMARKS).encode());
         assertEquals(position.cursor(WATERMARKS), Cursor.decode(text));

@@ -23,14 +23,14 @@ class MessageTest {
     }
 
     @Test
-    void textNamesEveryKey() throws WireException {
+    void toStringNamesEveryKey() throws WireException {
         assertEquals(
                 "SupvisorsStatus{statecode=2, statename=OPERATION}",
                 EventDecoder.decode("supvisors", OPERATION).toString());
     }
 
     @Test
-    void gettersGiveWhatTheBodyHolds() throws WireException {
+    void gettersReturnTheValuesOfTheBody() throws WireException {
         SupvisorsProcessInfo info = (SupvisorsProcessInfo) EventDecoder.decode("process", Bodies.PROCESS);
         assertEquals(ProcessState.RUNNING, info.getProcessState());
         assertEquals(1_700_000_000L, info.getLastEventTime());
@@ -40,7 +40,7 @@ class MessageTest {
     }
 
     @Test
-    void depthAndLengthDoNotEndTheDecoder() {
+    void deepOrLongInputDoesNotCrashTheDecoder() {
         String deep = "[".repeat(1_000_000);
         WireException nested =
                 assertThrows(WireException.class, () -> EventDecoder.decode("supvisors", deep));

@@ -8,7 +8,7 @@ import org.zeromq.SocketType;
 import org.zeromq.ZContext;
 import org.zeromq.ZMQ;
 
-/** The publishing side, which hears of subscriptions. For one thread. */
+/** A test publisher that reports subscriptions. It is not thread-safe. */
 final class Publisher implements AutoCloseable {
     private static final int PATIENCE_MS = 20_000;
 

@@ -7,9 +7,9 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 
-/** Keeps what a listener and an error handler are told, as lines, in order. */
+/** Records the calls of a listener and an error handler as lines, in order. */
 final class Recorder implements SupvisorsEventListener, SupvisorsErrorHandler {
-    private final BlockingQueue<String> told = new LinkedBlockingQueue<>();
+    private final BlockingQueue<String> delivered = new LinkedBlockingQueue<>();
 
     /** The next line, waited for. */
     String next() {
@@ -21,52 +21,52 @@ final class Recorder implements SupvisorsEventListener, SupvisorsErrorHandler {
     /** The next line, null when none comes in that time. */
     String nextWithin(int limitS) {
         try {
-            return told.poll(limitS, TimeUnit.SECONDS);
+            return delivered.poll(limitS, TimeUnit.SECONDS);
         } catch (InterruptedException error) {
             throw new AssertionError(error);
         }
     }
 
     void expectNothingMore() {
-        assertNull(told.peek());
+        assertNull(delivered.peek());
     }
 
-    void tell(String line) {
-        told.add(line);
+    void record(String line) {
+        delivered.add(line);
     }
 
     @Override
     public void onSupvisorsStatus(SupvisorsStatus status) {
-        tell("supvisors " + status.getSupvisorsState());
+        record("supvisors " + status.getSupvisorsState());
     }
 
     @Override
     public void onAddressStatus(SupvisorsAddressInfo status) {
-        tell("address " + status.getAddressName());
+        record("address " + status.getAddressName());
     }
 
     @Override
     public void onApplicationStatus(SupvisorsApplicationInfo status) {
-        tell("application " + status.getApplicationName());
+        record("application " + status.getApplicationName());
     }
 
     @Override
     public void onProcessStatus(SupvisorsProcessInfo status) {
-        tell("process " + status.getProcessName());
+        record("process " + status.getProcessName());
     }
 
     @Override
     public void onProcessEvent(SupvisorsProcessEvent event) {
-        tell("event " + event.getName());
+        record("event " + event.getName());
     }
 
     @Override
     public void onRefused(WireException error) {
-        tell("refused " + error.getReason().getText());
+        record("refused " + error.getReason().getText());
     }
 
     @Override
     public void onListenerError(RuntimeException error) {
-        tell("listener failed: " + error.getMessage());
+        record("listener failed: " + error.getMessage());
     }
 }

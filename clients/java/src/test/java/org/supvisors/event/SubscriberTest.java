@@ -65,7 +65,7 @@ class SubscriberTest {
     }
 
     @Test
-    void whatIsMalformedIsToldAndTheNextIsHeard() {
+    void malformedMessageIsReportedAndSkipped() {
         start();
         publisher.send("supvisors", "{}");
         publisher.send("supvisors", Bodies.SUPVISORS, "third");
@@ -78,7 +78,7 @@ class SubscriberTest {
     }
 
     @Test
-    void anExceptionOfTheListenerIsToldAndTheNextIsHeard() {
+    void listenerExceptionIsReportedAndReceivingContinues() {
         subscriber.setListener(
                 new SupvisorsEventListener() {
                     @Override
@@ -99,12 +99,12 @@ class SubscriberTest {
     }
 
     @Test
-    void anExceptionOfTheErrorHandlerEndsNothing() {
+    void errorHandlerExceptionDoesNotStopTheSubscriber() {
         subscriber.setErrorHandler(
                 new SupvisorsErrorHandler() {
                     @Override
                     public void onRefused(WireException error) {
-                        recorder.tell("throws");
+                        recorder.record("throws");
                         throw new IllegalStateException("no");
                     }
                 });
@@ -145,7 +145,7 @@ class SubscriberTest {
     }
 
     @Test
-    void takingBackAllLeavesTheOthers() {
+    void unsubscribeFromAllKeepsOtherSubscriptions() {
         start();
         subscriber.subscribeToProcessEvent();
         publisher.expectSubscription("event");
@@ -158,7 +158,7 @@ class SubscriberTest {
     }
 
     @Test
-    void aNewPublisherIsFound() {
+    void reconnectsToANewPublisher() {
         start();
         int port = publisher.port();
         publisher.close();
@@ -169,7 +169,7 @@ class SubscriberTest {
     }
 
     @Test
-    void theListenerMayStopIt() throws InterruptedException {
+    void listenerCanStopTheSubscriber() throws InterruptedException {
         subscriber.setListener(
                 new SupvisorsEventListener() {
                     @Override
@@ -192,7 +192,7 @@ class SubscriberTest {
     }
 
     @Test
-    void anInterruptEndsIt() throws InterruptedException {
+    void interruptStopsTheSubscriber() throws InterruptedException {
         start();
         thread.interrupt();
         expectEnd();
@@ -200,14 +200,14 @@ class SubscriberTest {
     }
 
     @Test
-    void theEndOfTheContextEndsIt() throws InterruptedException {
+    void terminatingTheContextStopsTheSubscriber() throws InterruptedException {
         start();
         context.term();
         expectEnd();
     }
 
     @Test
-    void itRunsOnce() throws InterruptedException {
+    void subscriberCanRunOnlyOnce() throws InterruptedException {
         start();
         assertThrows(IllegalStateException.class, subscriber::run);
         subscriber.stop();
@@ -216,14 +216,14 @@ class SubscriberTest {
     }
 
     @Test
-    void whatWasClosedBeforeItsStartDoesNotRun() {
+    void subscriberClosedBeforeItsStartDoesNotRun() {
         subscriber.close();
         subscriber.run();
         recorder.expectNothingMore();
     }
 
     @Test
-    void encryptedEventsAreHeard() {
+    void receivesEncryptedEvents() {
         ZMQ.Curve.KeyPair server = ZMQ.Curve.generateKeyPair();
         ZMQ.Curve.KeyPair client = ZMQ.Curve.generateKeyPair();
         CurveKeys keys = new CurveKeys(server.publicKey, client.publicKey, client.secretKey);
@@ -255,18 +255,18 @@ class SubscriberTest {
 
     @ParameterizedTest
     @ValueSource(ints = {-1, 0, 65_536})
-    void aPortIsInItsRange(int port) {
+    void rejectsAPortOutOfRange(int port) {
         assertThrows(IllegalArgumentException.class, () -> EventEndpoint.local(port));
     }
 
     @ParameterizedTest
     @ValueSource(strings = {"", "a b", "tcp://alpha", "a/b"})
-    void aHostIsAHost(String host) {
+    void rejectsAnInvalidHost(String host) {
         assertThrows(IllegalArgumentException.class, () -> EventEndpoint.of(host, 1));
     }
 
     @Test
-    void endpointsReadAsZeroMqWritesThem() {
+    void endpointsUseZeroMqNotation() {
         assertEquals("tcp://127.0.0.1:60002", EventEndpoint.local(60_002).toString());
         assertEquals("tcp://[::1]:60002", EventEndpoint.of("::1", 60_002).toString());
     }

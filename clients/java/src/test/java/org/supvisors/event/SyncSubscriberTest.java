@@ -13,18 +13,18 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.zeromq.ZMQ;
 
-/** The synchronised subscriber over a real socket; what the machine decides is in the transcripts. */
+/** Tests the synchronised subscriber over a real socket. The transcripts cover its logic. */
 class SyncSubscriberTest {
     private final ZMQ.Context context = ZMQ.context(1);
     private final Recorder recorder = new Recorder();
     private Publisher publisher;
     private SupvisorsSyncSubscriber subscriber;
 
-    /** Tells a recorder what a synchronised listener hears. */
+    /** Passes the calls of a synchronised listener to a recorder. */
     private final class Listener implements SupvisorsSyncListener {
         @Override
         public void onJoined(SupvisorsCluster cluster) {
-            recorder.tell(
+            recorder.record(
                     "joined " + cluster.getProcess("web:nginx").map(p -> p.getStatename())
                             + ", cursor " + subscriber.getCursor().map(Cursor::encode));
         }
@@ -37,19 +37,19 @@ class SyncSubscriberTest {
         @Override
         public void onProcessEvent(
                 SupvisorsProcessEvent event, EventSource source, Optional<ProcessFacts> facts) {
-            recorder.tell(
+            recorder.record(
                     "event " + source.number() + ", cursor "
                             + subscriber.getCursor().map(Cursor::encode));
         }
 
         @Override
         public void onRemoved(String application, String process) {
-            recorder.tell("removed " + application + ":" + process);
+            recorder.record("removed " + application + ":" + process);
         }
 
         @Override
         public void onGap(Gap gap) {
-            recorder.tell("gap " + gap.header() + " " + gap.first() + " " + gap.last());
+            recorder.record("gap " + gap.header() + " " + gap.first() + " " + gap.last());
             throw new IllegalStateException("no");
         }
     }
@@ -84,31 +84,31 @@ class SyncSubscriberTest {
         join("{\"journal\":\"j\",\"seq\":7,\"high\":{}}");
     }
 
-    /** A cursor is there as soon as the join is told. */
+    /** Joins, and checks that the cursor is available as soon as onJoined is called. */
     private void join(String cursor) {
         new Thread(subscriber).start();
-        String told =
+        String delivered =
                 answer(
                         "snap",
                         positions(4, 7),
                         "{\"process\":[{\"body\":" + Bodies.PROCESS + ",\"facts\":null}]}");
-        assertEquals("joined Optional[RUNNING], cursor Optional[" + cursor + "]", told);
+        assertEquals("joined Optional[RUNNING], cursor Optional[" + cursor + "]", delivered);
     }
 
     /**
-     * Answers requests of a kind until something is told, since JeroMQ may connect anew meanwhile;
-     * returns what is told first.
+     * Answers requests of one kind until the listener is called, because JeroMQ may reconnect
+     * meanwhile. Returns the first recorded call.
      */
     private String answer(String kind, String meta, String content) {
-        String told = null;
-        while (told == null) {
+        String delivered = null;
+        while (delivered == null) {
             String request = publisher.nextRequest();
             if (request.startsWith("\u0001\u0001" + kind + "|")) {
                 publisher.send(request.substring(1), meta, content);
-                told = recorder.nextWithin(2);
+                delivered = recorder.nextWithin(2);
             }
         }
-        return told;
+        return delivered;
     }
 
     private static String id(long number) {
@@ -130,7 +130,7 @@ class SyncSubscriberTest {
     }
 
     @Test
-    void changesAreToldAndMirrored() {
+    void changesAreReportedAndAppliedToTheCluster() {
         join();
         publisher.send("\u0001event", meta(8, id(3)), Bodies.EVENT);
         publisher.send("\u0001process", meta(5, ""), Bodies.PROCESS);
@@ -143,7 +143,7 @@ class SyncSubscriberTest {
     }
 
     @Test
-    void gapsAndErrorsAreToldAndTheNextIsHeard() {
+    void gapsAndErrorsAreReportedAndReceivingContinues() {
         join();
         publisher.send("\u0001process", meta(7, ""), Bodies.PROCESS);
         publisher.send("\u0001beat", "{}");
@@ -154,7 +154,7 @@ class SyncSubscriberTest {
     }
 
     @Test
-    void betweenTwoBeatsTheCursorSaysWhatWasTold() {
+    void cursorIncludesEventsDeliveredBetweenHeartbeats() {
         join();
         publisher.send("\u0001event", meta(8, id(3) + ",\"record\":8"), Bodies.EVENT);
         assertEquals(eventTold(3, cursor(7, 3, ",\"told\":8")), recorder.next());
@@ -171,29 +171,29 @@ class SyncSubscriberTest {
     }
 
     @Test
-    void aTimeTakesThePlaceOfACursor() {
+    void setSinceReplacesTheCursor() {
         subscriber.setCursor(Cursor.decode(cursor(5, 1, "")));
         subscriber.setSince(Instant.EPOCH);
         assertEquals(Optional.empty(), subscriber.getCursor());
     }
 
     @Test
-    void withinAPageTheCursorSaysWhatWasToldOfIt() {
+    void cursorAdvancesWithinAReplayPage() {
         String text = cursor(5, 1, ",\"told\":6");
         subscriber.setCursor(Cursor.decode(text));
         join(text);
         String meta =
                 "{\"v\":2,\"stream\":\"s\",\"t\":1,\"journal\":{\"id\":\"j\",\"seq\":9},"
                         + "\"next\":null,\"live_from\":8,\"gone\":null}";
-        String told = answer("replay", meta, "[" + entry(7, 2) + "," + entry(9, 4) + "]");
-        assertEquals(eventTold(2, cursor(5, 2, ",\"told\":7")), told);
+        String delivered = answer("replay", meta, "[" + entry(7, 2) + "," + entry(9, 4) + "]");
+        assertEquals(eventTold(2, cursor(5, 2, ",\"told\":7")), delivered);
         assertEquals("gap event 8 8", recorder.next());
         assertEquals("listener failed: no", recorder.next());
         assertEquals(eventTold(4, cursor(9, 4, "")), recorder.next());
     }
 
     @Test
-    void aCursorAsksForWhatCameAfterIt() {
+    void cursorRequestsAReplayOfLaterEvents() {
         String text = cursor(5, 1, "");
         subscriber.setCursor(Cursor.decode(text));
         assertEquals(text, subscriber.getCursor().orElseThrow().encode());
@@ -206,7 +206,7 @@ class SyncSubscriberTest {
     }
 
     @Test
-    void whatMakesNoSenseIsRefused() {
+    void rejectsInvalidSettings() {
         assertThrows(IllegalArgumentException.class, () -> subscriber.setHeaders(List.of()));
         assertThrows(IllegalArgumentException.class, () -> Cursor.decode("{}"));
         String negative = cursor(5, 1, ",\"told\":-1");

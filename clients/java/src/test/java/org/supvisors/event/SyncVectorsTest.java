@@ -12,7 +12,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** Every vector of dialect 2 gives what it says. */
+/** Checks every dialect 2 vector against its expected result. */
 class SyncVectorsTest {
     private static final Path FOLDER = WireFiles.VECTORS.resolve("dialect2");
 
@@ -55,10 +55,10 @@ class SyncVectorsTest {
         } else if (message instanceof SyncMessage.Removal removal) {
             found.put("kind", "removed");
             found.put("meta", meta(removal.meta()));
-            found.putAll(Told.output(removal.gone()));
-        } else if (message instanceof SyncMessage.Beat beat) {
+            found.putAll(OutputJson.output(removal.gone()));
+        } else if (message instanceof SyncMessage.Heartbeat heartbeat) {
             found.put("kind", "beat");
-            found.put("stand", positions(beat.positions()));
+            found.put("stand", positions(heartbeat.positions()));
         } else if (message instanceof SyncMessage.Snapshot snapshot) {
             found.put("kind", "snapshot");
             found.put("topic", snapshot.topic());
@@ -77,8 +77,8 @@ class SyncVectorsTest {
         Map<String, Object> found = head(meta.stream());
         found.put("seq", meta.seq());
         found.put("t", meta.timeMs());
-        found.put("id", meta.source() == null ? null : Told.source(meta.source()));
-        found.put("facts", Told.facts(meta.facts()));
+        found.put("id", meta.source() == null ? null : OutputJson.source(meta.source()));
+        found.put("facts", OutputJson.facts(meta.facts()));
         found.put("record", meta.record());
         return found;
     }
@@ -150,7 +150,7 @@ class SyncVectorsTest {
         }
         Map<String, Object> found = new LinkedHashMap<>();
         found.put("body", status.body().asMap());
-        found.put("facts", Told.facts(status.facts()));
+        found.put("facts", OutputJson.facts(status.facts()));
         return found;
     }
 
@@ -158,8 +158,8 @@ class SyncVectorsTest {
         Map<String, Object> found = new LinkedHashMap<>();
         found.put("seq", entry.event().record());
         found.put("t", entry.event().timeMs());
-        found.put("id", Told.source(entry.event().source()));
-        found.put("facts", Told.facts(entry.event().facts()));
+        found.put("id", OutputJson.source(entry.event().source()));
+        found.put("facts", OutputJson.facts(entry.event().facts()));
         found.put("body", entry.event().body().asMap());
         return found;
     }

@@ -15,7 +15,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** The synchroniser does in every transcript what it says. */
+/** Checks the synchroniser against every transcript. */
 class TranscriptsTest {
     private static final Path FOLDER = WireFiles.VECTORS.resolve("sync");
     private static final Set<String> STEP_KEYS =
@@ -75,7 +75,7 @@ class TranscriptsTest {
         outputs.addAll(machine.wake(at));
         assertEquals(
                 WireFiles.asRead(step.get("out")),
-                WireFiles.asRead(outputs.stream().map(Told::output).toList()),
+                WireFiles.asRead(outputs.stream().map(OutputJson::output).toList()),
                 comment);
         if (step.containsKey("deadline")) {
             double deadline = machine.deadlineS();
@@ -141,7 +141,7 @@ class TranscriptsTest {
         Map<String, Object> process = new LinkedHashMap<>();
         process.put("body", info.asMap());
         process.put(
-                "facts", cluster.getFacts(namespec(info)).map(Told::facts).orElse(null));
+                "facts", cluster.getFacts(namespec(info)).map(OutputJson::facts).orElse(null));
         return process;
     }
 
@@ -156,7 +156,7 @@ class TranscriptsTest {
     }
 
     private static String text(Object value) {
-        return Told.json(value);
+        return OutputJson.json(value);
     }
 
     private static Object value(String text) throws WireException {

@@ -9,7 +9,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** Every vector of dialect 1 gives what it says. */
+/** Checks every dialect 1 vector against its expected result. */
 class VectorsTest {
     @TestFactory
     Stream<DynamicTest> everyVector() {

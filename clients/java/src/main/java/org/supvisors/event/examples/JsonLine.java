@@ -11,7 +11,7 @@ final class JsonLine {
 
     private JsonLine() {}
 
-    /** One line, without its end. */
+    /** Formats a message as one line, without a newline. */
     static String of(SupvisorsMessage message) {
         Map<String, Object> object = new LinkedHashMap<>();
         object.put("header", message.getHeader().getText());
@@ -19,7 +19,7 @@ final class JsonLine {
         return of(object);
     }
 
-    /** The text of any value made of maps, lists, strings, numbers, booleans and null. */
+    /** Formats any value made of maps, lists, strings, numbers, booleans and null. */
     static String of(Object value) {
         JsonLine json = new JsonLine();
         json.write(value);

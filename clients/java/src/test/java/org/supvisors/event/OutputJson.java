@@ -10,43 +10,43 @@ import java.util.List;
 import java.util.Map;
 
 /** Outputs of the synchroniser as transcripts write them. */
-final class Told {
-    private Told() {}
+final class OutputJson {
+    private OutputJson() {}
 
     static Map<String, Object> output(SyncOutput output) {
-        Map<String, Object> told = new LinkedHashMap<>();
+        Map<String, Object> delivered = new LinkedHashMap<>();
         if (output instanceof SyncOutput.Subscribe request) {
-            told.put("subscribe", request.topic());
+            delivered.put("subscribe", request.topic());
         } else if (output instanceof SyncOutput.Unsubscribe request) {
-            told.put("unsubscribe", request.topic());
+            delivered.put("unsubscribe", request.topic());
         } else if (output instanceof SyncOutput.Joined) {
-            told.put("joined", true);
+            delivered.put("joined", true);
         } else if (output instanceof SyncOutput.Status status) {
-            told.put("status", status.body().getHeader().getText());
-            told.put("body", status.body().asMap());
-            told.put("facts", facts(status.facts()));
-            told.put("t", status.timeMs());
+            delivered.put("status", status.body().getHeader().getText());
+            delivered.put("body", status.body().asMap());
+            delivered.put("facts", facts(status.facts()));
+            delivered.put("t", status.timeMs());
         } else if (output instanceof SyncOutput.Event event) {
-            told.put("event", event.body().asMap());
-            told.put("id", source(event.source()));
-            told.put("facts", facts(event.facts()));
-            told.put("t", event.timeMs());
+            delivered.put("event", event.body().asMap());
+            delivered.put("id", source(event.source()));
+            delivered.put("facts", facts(event.facts()));
+            delivered.put("t", event.timeMs());
         } else if (output instanceof SyncOutput.Removed gone) {
             Map<String, Object> names = new LinkedHashMap<>();
             names.put("application", gone.application());
             names.put("process", gone.process());
-            told.put("removed", names);
+            delivered.put("removed", names);
         } else if (output instanceof Gap gap) {
-            told.put("gap", List.of(gap.header(), gap.first(), gap.last()));
+            delivered.put("gap", List.of(gap.header(), gap.first(), gap.last()));
         } else if (output instanceof Missed missed) {
             Map<String, Object> numbers = new LinkedHashMap<>();
             numbers.put("address", missed.address());
             numbers.put("boot", missed.boot());
             numbers.put("first", missed.first());
             numbers.put("last", missed.last());
-            told.put("missed", numbers);
+            delivered.put("missed", numbers);
         }
-        return told;
+        return delivered;
     }
 
     static List<Object> source(EventSource source) {
@@ -57,14 +57,14 @@ final class Told {
         if (facts == null) {
             return null;
         }
-        Map<String, Object> told = new LinkedHashMap<>();
-        told.put("exit_code", facts.exitCode());
-        told.put("signal", facts.signal());
-        told.put("run_time_ms", facts.runTimeMs());
-        told.put("spawn_error", facts.spawnError());
-        told.put("restarts", facts.restarts());
-        told.put("reason", facts.reason());
-        return told;
+        Map<String, Object> delivered = new LinkedHashMap<>();
+        delivered.put("exit_code", facts.exitCode());
+        delivered.put("signal", facts.signal());
+        delivered.put("run_time_ms", facts.runTimeMs());
+        delivered.put("spawn_error", facts.spawnError());
+        delivered.put("restarts", facts.restarts());
+        delivered.put("reason", facts.reason());
+        return delivered;
     }
 
     /** The text of a value that {@link StrictJson} read. */

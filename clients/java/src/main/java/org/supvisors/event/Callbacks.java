@@ -2,11 +2,11 @@ package org.supvisors.event;
 
 import java.lang.System.Logger.Level;
 
-/** Calls what a user wrote. No exception of it ends the thread that receives. */
-final class Guard {
-    private Guard() {}
+/** Calls user code and catches its exceptions, so that they do not stop the receiving thread. */
+final class Callbacks {
+    private Callbacks() {}
 
-    /** Calls a listener. */
+    /** Calls a listener, and passes any exception to the error handler. */
     static void call(Runnable listener, SupvisorsErrorHandler handler) {
         try {
             listener.run();
@@ -15,7 +15,7 @@ final class Guard {
         }
     }
 
-    /** Calls an error handler, beyond which there is only the log. */
+    /** Calls an error handler, and logs any exception. */
     static void call(Runnable handler) {
         try {
             handler.run();
