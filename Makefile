@@ -131,7 +131,9 @@ live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with lon
 	@sh $(SETUP) java
 	@sh $(SETUP) cpp
 	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/page tests/sim/test_topology_moves.py \
-		-k "long or cluster or netns or hub or fleet or orchestration" $(ARGS)
+		tests/bench tests/contract/test_flood_limit.py tests/contract/test_nats_tls.py \
+		tests/core/test_dry_run.py tests/core/test_flat_cost.py \
+		-k "long or cluster or netns or nats or fleet or orchestration" $(ARGS)
 
 scenarios: $(DEV) setup-net  ## run all fault scenarios of the orchestration, including the slow ones
 	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest --numprocesses $(CORES) tests/live/orchestration $(ARGS)
@@ -147,9 +149,9 @@ soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fenc
 	  tests/clients/test_five_hosts.py tests/sim/test_collapse.py tests/web/test_readers.py \
 	  tests/sim/test_self_fence.py tests/live/orchestration/test_self_fence.py \
 	  tests/golden/test_exploration.py tests/sim/test_replacement.py tests/sim/test_seeds.py \
-	  tests/sim/test_reload.py $(ARGS)
+	  tests/sim/test_reload.py tests/sim/test_clones.py $(ARGS)
 
-fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--doors rules"
+fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--targets rules"
 	$(BIN)/python -m tests.fuzz --seconds $(or $(SECONDS),60) $(ARGS)
 
 fuzz-java:  ## fuzz the Java client's decoders (ten minutes per dialect)
@@ -207,6 +209,7 @@ lock-java:  ## write the checksums of Maven's downloads to clients/java/checksum
 
 fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
 	$(BIN)/python tools/command_methods.py
+	$(BIN)/python -m tools.rpc_interface
 	$(BIN)/python tools/command_reference.py
 	$(BIN)/python tools/option_reference.py
 	$(BIN)/ruff format .

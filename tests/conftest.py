@@ -43,7 +43,10 @@ hypothesis.settings.load_profile("same")
 
 @pytest.fixture(autouse=True)
 def _signals_restored() -> Iterator[None]:
-    """A command that ran in this process ignores signals from its end on; children inherit that."""
+    """Restore the signal handlers after a test.
+
+    A command that ran in this process leaves signals ignored, and children would inherit that.
+    """
     before = {n: signal.getsignal(n) for n in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
     yield
     for number, handler in before.items():
@@ -69,10 +72,10 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark what lies in a slow folder as slow, and begin with the files that have slow tests.
+    """Mark the tests in slow folders as slow, and run the files with slow tests first.
 
-    Files are given to processes one by one: a long one that came last would run alone. Those of
-    `tests/clients/` come late among them, when their programs are built.
+    Files are handed to workers one by one, so a long file at the end would run alone. Those in
+    `tests/clients/` come late among the slow files, when their programs have been built.
     """
     for item in items:
         if item.path.is_relative_to(TESTS) and item.path.parts[len(TESTS.parts)] in SLOW_FOLDERS:

@@ -1,4 +1,4 @@
-"""Another user of the host, who changes files in between two calls of a process that is root."""
+"""Simulates another local user, who changes files between two system calls of a root process."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from typing import Final
 
 NOBODY = pwd.getpwnam("nobody")
 
-#: What he does, and how many calls he lets pass before that.
+#: The intruder's script, and the number of calls to skip first.
 _plans: list[tuple[str, int]] = []
 #: Whether Python tells us of its calls: it cannot be asked to stop that.
 _hooked: list[bool] = []
 
 
 def run_as_nobody(script: str) -> None:
-    """Run lines of a shell as that user, in whose right some of them may fail."""
+    """Run a shell script as the user `nobody`. Its commands may fail for lack of permission."""
     subprocess.run(
         ["sh", "-c", script],
         user=NOBODY.pw_uid,
@@ -35,10 +35,10 @@ def run_as_nobody(script: str) -> None:
 
 @contextmanager
 def between_calls(script: str, passed: int = 0) -> Iterator[None]:
-    """Run `script` as that user before every call of ours that names a file.
+    """Run `script` as the user `nobody` before each of our calls that takes a file name.
 
     Args:
-        passed: so many calls he lets pass first.
+        passed: the number of calls to skip first.
     """
     if not _hooked:
         _hooked.append(True)
@@ -52,7 +52,7 @@ def between_calls(script: str, passed: int = 0) -> Iterator[None]:
 
 def _before_call(event: str, _arguments: object) -> None:
     if _plans and (event == "open" or event.startswith(("os.", "socket.bind", "shutil."))):
-        script, passed = _plans.pop()  # what he does is no call of ours
+        script, passed = _plans.pop()  # the intruder's own calls must not trigger the hook
         if passed <= 0:
             run_as_nobody(script)
         _plans.append((script, passed - 1))
@@ -60,7 +60,7 @@ def _before_call(event: str, _arguments: object) -> None:
 
 @contextmanager
 def common_directory() -> Iterator[Path]:
-    """Give a directory as /tmp is: all may write there, and remove what is theirs."""
+    """Yield a world-writable directory with the sticky bit, like /tmp."""
     with tempfile.TemporaryDirectory() as name:
         os.chmod(name, 0o1777)
         yield Path(name)
@@ -74,17 +74,17 @@ os.setgroups([])
 os.setgid(uid)
 os.setuid(uid)
 """
-#: Connects to a port as often as it is told, and says nothing.
+#: Opens the given number of connections to a port, and sends nothing.
 SILENTLY: Final = "held = [socket.create_connection(('127.0.0.1', port)) for _ in range(count)]\n"
 _UNTIL_TOLD: Final = "print(count, flush=True)\nsys.stdin.read()\nos._exit(0)\n"
 
 
 @contextmanager
 def connected_as_nobody(port: int, count: int = 1, program: str = SILENTLY) -> Iterator[None]:
-    """Let that user hold connections to a port of this host.
+    """Hold connections to a local port as the user `nobody`.
 
     Args:
-        program: lines of Python that make `count` connections to `port`.
+        program: Python code that makes `count` connections to `port`.
     """
     words = [sys.executable, "-c", f"{_BECOME}{program}{_UNTIL_TOLD}"]
     numbers = [str(number) for number in (port, count, NOBODY.pw_uid)]

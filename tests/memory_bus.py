@@ -1,7 +1,8 @@
-"""The transport for tests and simulation: a network with a given delivery rule.
+"""An in-memory transport for tests and the simulator, with configurable loss and delay.
 
-Invariants: the same calls, the same rule and the same schedule give the same facts; every message
-is bytes on its way; no fact is told and no request answered from within a verb.
+It is deterministic: the same calls, delivery rule and schedule produce the same facts. Every
+message is encoded to bytes, as on a real network. A sending method never delivers a fact or a
+response before it returns.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from supvisors.bus import Answered, Interest, LocalAgent
+from supvisors.bus import Interest, LocalAgent, ResponseCallback
 from supvisors.bus.codec import (
     STREAM_BYTES_MAX,
     CallEnvelope,
@@ -24,32 +25,32 @@ from supvisors.bus.codec import (
     TablePart,
 )
 from supvisors.bus.session import BusSession
-from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
+from supvisors.core.inputs import BusInput, LinkCut, StreamRecord
 from supvisors.core.messages import (
     Call,
     CallResult,
     Heartbeat,
+    HistoryQuery,
     HostSets,
     NameMessage,
-    NameVerdict,
-    PastWanted,
+    NameResponse,
     TableMessage,
 )
 
 Schedule = Callable[[float, Callable[[], None]], None]
 DeliveryRule = Callable[[str, str], Sequence[float]]
 
-#: Messages that wait for an agent that is frozen, from one peer; then the newest are lost.
+#: How many messages from one peer are queued for a frozen agent. Later ones are lost.
 WAITING_MAX: Final = 1000
 
 _CODEC: Final = Codec()
 
 
 class Message:
-    """A message: encoded once, and decoded once however many get it.
+    """An encoded message, which is decoded only once for all receivers that share a codec.
 
     Attributes:
-        is_short: it is a beat for members.
+        is_short: it is a director's short heartbeat for members.
     """
 
     def __init__(self, data: bytes, *, is_short: bool = False) -> None:
@@ -61,7 +62,7 @@ class Message:
         )
 
     def read(self, codec: Codec) -> Envelope | PeerMessageError:
-        """Return what it says to a reader with this codec."""
+        """Return the decoded envelope, or the error that this codec raises."""
         if codec is not self._codec:
             self._codec = codec
             try:
@@ -71,44 +72,45 @@ class Message:
         return self._result
 
 
-class NetworkEnd(Protocol):
+class NetworkReceiver(Protocol):
     """A receiver of messages on a network."""
 
-    def arrive(self, sender: str, deliver: Callable[[NetworkEnd], None]) -> None:
-        """Take what `deliver` hands to one of the others, now or later."""
+    def arrive(self, sender: str, deliver: Callable[[NetworkReceiver], None]) -> None:
+        """Call `deliver` now or later, which passes the message to one of the `on_` methods."""
 
-    def heard(self, sender: str, message: Message) -> None:
-        """Take a tick or a record."""
+    def on_broadcast(self, sender: str, message: Message) -> None:
+        """Handle a heartbeat or a record."""
 
-    def asked(self, sender: str, message: Message) -> None:
-        """Take a request."""
+    def on_request(self, sender: str, message: Message) -> None:
+        """Handle a request."""
 
-    def answered(self, sender: str, message: Message) -> None:
-        """Take an answer."""
+    def on_response(self, sender: str, message: Message) -> None:
+        """Handle a response."""
 
 
 class Network:
-    """Carries messages between the agents that are attached.
+    """Carries messages between the attached agents.
 
     Args:
-        schedule: runs an action after a delay in s; actions of one instant in their order.
-        rule: for a message from one address to another, the delay in s of each copy of it that
-            arrives: none is a loss, two are a duplicate.
+        schedule: runs an action after a delay in seconds. Actions that are due at the same time
+            must run in the order in which they were scheduled.
+        rule: given a sender and a receiver, returns the delay in seconds of each copy of a message.
+            No copy means a loss, and two mean a duplicate.
 
     Attributes:
-        wall_ms: the wall clock of an address, in POSIX ms.
+        wall_ms: returns the POSIX time on the clock of an address.
     """
 
     def __init__(self, schedule: Schedule, rule: DeliveryRule) -> None:
         self.wall_ms: Callable[[str], int] = lambda _address: 0
         self._schedule = schedule
         self._rule = rule
-        self._attached: dict[str, NetworkEnd] = {}
+        self._attached: dict[str, NetworkReceiver] = {}
 
     def attach(
         self, address: str, peers: Sequence[str], agent: LocalAgent, codec: Codec = _CODEC
     ) -> MemoryTransport:
-        """Return the end of a new agent; that of its predecessor was closed."""
+        """Return the transport of a new agent. That of its predecessor must have been closed."""
         session = BusSession(
             address,
             agent.incarnation,
@@ -122,48 +124,48 @@ class Network:
         self.plug(address, bus)
         return bus
 
-    def plug(self, address: str, end: NetworkEnd) -> None:
-        """Bring to `end` what is sent to `address` from now on."""
+    def plug(self, address: str, end: NetworkReceiver) -> None:
+        """Deliver all later messages for `address` to `end`."""
         assert address not in self._attached, f"{address} is still attached"
         self._attached[address] = end
 
     def detach(self, address: str) -> None:
-        """Let what is on its way to `address` vanish."""
+        """Discard all later messages for `address`."""
         self._attached.pop(address, None)
 
     def later(self, action: Callable[[], None]) -> None:
-        """Run an action as soon as what runs now is over."""
+        """Run an action as soon as the current one has finished."""
         self._schedule(0.0, action)
 
-    def carry(self, sender: str, receiver: str, deliver: Callable[[NetworkEnd], None]) -> None:
-        """Bring a message to the agent that is `receiver` now, as the delivery rule says."""
+    def carry(self, sender: str, receiver: str, deliver: Callable[[NetworkReceiver], None]) -> None:
+        """Schedule delivery to the agent now attached as `receiver`, by the delivery rule."""
         end = self._attached.get(receiver)
         if end is None:
             return
         for delay_s in self._rule(sender, receiver):
             self._schedule(delay_s, partial(end.arrive, sender, deliver))
 
-    def tell(
+    def broadcast(
         self, sender: str, receivers: Sequence[str], data: bytes, *, is_short: bool = False
     ) -> None:
-        """Bring a tick or a record to every receiver; each takes what is of its interest."""
+        """Send a heartbeat or record to all receivers, which filter it by their `Interest`."""
         message = Message(data, is_short=is_short)
         for receiver in receivers:
-            self.carry(sender, receiver, lambda end: end.heard(sender, message))
+            self.carry(sender, receiver, lambda end: end.on_broadcast(sender, message))
 
     def ask(self, sender: str, receiver: str, data: bytes) -> None:
-        """Bring a request."""
+        """Send a request."""
         message = Message(data)
-        self.carry(sender, receiver, lambda end: end.asked(sender, message))
+        self.carry(sender, receiver, lambda end: end.on_request(sender, message))
 
     def answer(self, sender: str, receiver: str, data: bytes) -> None:
-        """Bring an answer."""
+        """Send a response."""
         message = Message(data)
-        self.carry(sender, receiver, lambda end: end.answered(sender, message))
+        self.carry(sender, receiver, lambda end: end.on_response(sender, message))
 
 
 class MemoryTransport:
-    """One agent's end of a `Network`. Made by `Network.attach`."""
+    """One agent's `Bus` on a `Network`. Create it with `Network.attach`."""
 
     bytes_max = STREAM_BYTES_MAX
 
@@ -176,12 +178,12 @@ class MemoryTransport:
         self._agent = agent
         self._is_closed = False
         self._is_frozen = False
-        self._waiting: list[tuple[str, Callable[[NetworkEnd], None]]] = []
+        self._waiting: list[tuple[str, Callable[[NetworkReceiver], None]]] = []
         self._waiting_count = dict.fromkeys(self._peers, 0)
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
-        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
+        """The number of dropped messages, by peer ('' for an unknown sender) and reason."""
         return self._session.counts
 
     @property
@@ -189,18 +191,18 @@ class MemoryTransport:
         """An error message for each peer whose latest message had an incompatible bus version."""
         return self._session.version_errors
 
-    # --- verbs -----------------------------------------------------------------------------
+    # Sending
 
     def tick(self, heartbeat: Heartbeat) -> None:
         wall_ms = self._network.wall_ms(self._session.address)
-        self._tell(self._session.tick(heartbeat, wall_ms))
+        self._broadcast(self._session.tick(heartbeat, wall_ms))
         if self._agent.interest is Interest.DIRECTOR:
-            self._tell(self._session.short_tick(heartbeat, wall_ms), is_short=True)
+            self._broadcast(self._session.short_heartbeat(heartbeat, wall_ms), is_short=True)
 
     def record(self, record: StreamRecord) -> None:
         data = self._session.record(record)
         if data is not None:
-            self._tell(data)
+            self._broadcast(data)
 
     def fetch(
         self,
@@ -215,7 +217,7 @@ class MemoryTransport:
         if not self._is_closed and not self._session.is_cut(peer):
             self._network.ask(self._session.address, peer, data)
 
-    def ask_past(self, address: str, wanted: PastWanted) -> None:
+    def ask_past(self, address: str, wanted: HistoryQuery) -> None:
         if not self._is_closed and not self._session.is_cut(address):
             self._network.ask(self._session.address, address, self._session.ask_past(wanted))
 
@@ -233,7 +235,7 @@ class MemoryTransport:
     def send_table(self, address: str | None, message: TableMessage) -> None:
         for data in self._session.table_parts(message, self.bytes_max):
             if address is None:
-                self._tell(data)
+                self._broadcast(data)
             elif not self._is_closed and not self._session.is_cut(address):
                 self._network.ask(self._session.address, address, data)
 
@@ -242,16 +244,16 @@ class MemoryTransport:
             return
         data = self._session.name_message(message)
         self._network.ask(self._session.address, address, data)
-        if isinstance(message, NameVerdict):
+        if isinstance(message, NameResponse):
             self._reply(address, data)
 
-    def request(self, address: str, request: bytes, answered: Answered) -> None:
+    def request(self, address: str, request: bytes, answered: ResponseCallback) -> None:
         if not self._is_closed and not self._session.is_cut(address):
             data = self._session.request(address, request, answered)
             self._network.ask(self._session.address, address, data)
 
     def add(self, peer: str) -> None:
-        """Exchange messages with an address that is new."""
+        """Add a new peer."""
         if peer not in self._session and peer != self._session.address:
             self._session.add(peer)
             self._peers = (*self._peers, peer)
@@ -262,7 +264,7 @@ class MemoryTransport:
 
     def cut(self, address: str) -> None:
         self._session.cut(address)
-        self._network.later(partial(self._tell_facts, address, [LinkCut(address)]))
+        self._network.later(partial(self._deliver_facts, address, [LinkCut(address)]))
 
     def join(self, address: str) -> None:
         self._session.join(address)
@@ -273,20 +275,20 @@ class MemoryTransport:
             self._network.detach(self._session.address)
 
     async def closed(self) -> None:
-        """Return at once: what was sent is on its way."""
+        """Return at once, because all sent messages are already scheduled."""
 
-    def _tell(self, data: bytes, *, is_short: bool = False) -> None:
+    def _broadcast(self, data: bytes, *, is_short: bool = False) -> None:
         if not self._is_closed:
-            self._network.tell(self._session.address, self._peers, data, is_short=is_short)
+            self._network.broadcast(self._session.address, self._peers, data, is_short=is_short)
 
-    # --- what becomes of the process that holds this end --------------------------------------
+    # Simulating a suspended process
 
     def freeze(self) -> None:
-        """Take nothing until `thaw`, as a process that is stopped does; it must use no verb."""
+        """Queue incoming messages until `thaw`, as after SIGSTOP. The agent must not send."""
         self._is_frozen = True
 
     def thaw(self) -> None:
-        """Take what waits, in the order in which it came, then what comes."""
+        """Deliver the queued messages in their order of arrival, and resume receiving."""
         self._network.later(self._thaw)
 
     def _thaw(self) -> None:
@@ -297,10 +299,10 @@ class MemoryTransport:
         for sender, deliver in waiting:
             self.arrive(sender, deliver)
 
-    # --- from the network ------------------------------------------------------------------
+    # Receiving
 
-    def arrive(self, sender: str, deliver: Callable[[NetworkEnd], None]) -> None:
-        """Take a message, or keep it while frozen; nothing after `close`."""
+    def arrive(self, sender: str, deliver: Callable[[NetworkReceiver], None]) -> None:
+        """Deliver a message, queue it while frozen, or drop it after `close`."""
         if self._is_closed:
             return
         if not self._is_frozen:
@@ -309,24 +311,24 @@ class MemoryTransport:
             self._waiting_count[sender] += 1
             self._waiting.append((sender, deliver))
 
-    def heard(self, sender: str, message: Message) -> None:
-        """Take a tick or a record."""
+    def on_broadcast(self, sender: str, message: Message) -> None:
+        """Handle a heartbeat or a record."""
         if message.is_short != (self._agent.interest is Interest.MEMBER):
             return
         envelope = self._open(sender, message)
         if envelope is not None:
             local_ms = self._network.wall_ms(self._session.address)
-            self._tell_facts(sender, self._session.take_broadcast(sender, envelope, local_ms))
+            self._deliver_facts(sender, self._session.handle_broadcast(sender, envelope, local_ms))
 
-    def asked(self, sender: str, message: Message) -> None:
-        """Take a request, and answer it."""
+    def on_request(self, sender: str, message: Message) -> None:
+        """Handle a request, and send the response."""
         envelope = self._open(sender, message)
         if isinstance(envelope, Directed):
-            self._tell_facts(sender, [self._session.take_directed(sender, envelope)])
+            self._deliver_facts(sender, [self._session.handle_directed(sender, envelope)])
             return
         if isinstance(envelope, TablePart):
             local_ms = self._network.wall_ms(self._session.address)
-            self._tell_facts(sender, self._session.take_table_part(sender, envelope, local_ms))
+            self._deliver_facts(sender, self._session.handle_table_part(sender, envelope, local_ms))
             return
         if isinstance(envelope, PastRequest):
             self._agent.recall(
@@ -340,7 +342,7 @@ class MemoryTransport:
                 lambda answer: self._reply(sender, self._session.reply(request, answer)),
             )
             return
-        answer = None if envelope is None else self._session.take_request(sender, envelope)
+        answer = None if envelope is None else self._session.handle_request(sender, envelope)
         if answer is not None:
             self._reply(sender, answer)
 
@@ -348,11 +350,11 @@ class MemoryTransport:
         if not self._is_closed:
             self._network.answer(self._session.address, receiver, data)
 
-    def answered(self, sender: str, message: Message) -> None:
-        """Take an answer."""
+    def on_response(self, sender: str, message: Message) -> None:
+        """Handle a response."""
         envelope = self._open(sender, message)
         if envelope is not None:
-            self._tell_facts(sender, self._session.take_reply(sender, envelope))
+            self._deliver_facts(sender, self._session.handle_reply(sender, envelope))
 
     def _open(self, sender: str, message: Message) -> Envelope | None:
         if not self._session.admit(sender):
@@ -363,10 +365,10 @@ class MemoryTransport:
             return None
         return self._session.screen(sender, result, self._network.wall_ms(self._session.address))
 
-    def _tell_facts(self, sender: str, facts: Sequence[BusFact]) -> None:
-        """Tell facts, as long as those told before have not ended the link."""
+    def _deliver_facts(self, sender: str, facts: Sequence[BusInput]) -> None:
+        """Pass facts to the agent, and stop if one of them causes the peer to be disconnected."""
         for fact in facts:
             gone = self._session.is_cut(fact.address) or self._session.is_cut(sender)
             if self._is_closed or (gone and not isinstance(fact, LinkCut)):
                 return
-            self._agent.take(fact)
+            self._agent.handle_fact(fact)

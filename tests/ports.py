@@ -1,8 +1,8 @@
-"""Ports for tests: free, and never given to two of them.
+"""Allocates free ports, so that no two tests get the same one.
 
-Many tests run at once: in several processes, of several runs perhaps. So each process takes blocks
-of ports for itself. A block is held by the name of an abstract socket: the system knows those names
-per network, as it does ports, and forgets them when the process has ended, however it ends.
+Tests run in several processes, and possibly in several runs at once, so each process reserves
+blocks of ports. It locks a block by binding an abstract socket. Like ports, these sockets belong to
+a network namespace, and the kernel releases them however the process exits.
 """
 
 from __future__ import annotations
@@ -41,10 +41,10 @@ _left = range(0)
 
 
 def free_port(in_a_row: int = 1) -> int:
-    """Return a port of loopback that nobody uses, and that no test was or will be given.
+    """Return an unused loopback port that no other test gets.
 
     Args:
-        in_a_row: so many ports from this one on are meant.
+        in_a_row: the number of consecutive ports to reserve, starting with the returned one.
     """
     global _left
     while True:
@@ -59,5 +59,5 @@ def free_port(in_a_row: int = 1) -> int:
 
 
 def internal_port() -> int:
-    """Return a port for `internal_port`, from which on an agent uses several."""
+    """Return a value for `internal_port`, and reserve the following ports that an agent uses."""
     return free_port(in_a_row=8)

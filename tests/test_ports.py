@@ -1,4 +1,4 @@
-"""No port is given twice, by however many processes."""
+"""No port is allocated twice, even by different processes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ input()
 """
 
 
-def test_processes_share_none() -> None:
+def test_different_processes_get_different_ports() -> None:
     words = [sys.executable, "-c", PROGRAM]
     both = [
         subprocess.Popen(
@@ -33,6 +33,6 @@ def test_processes_share_none() -> None:
     assert len(given) == len(set(given)) == 3 * COUNT
 
 
-def test_ports_in_a_row_are_all_given() -> None:
+def test_ranges_of_consecutive_ports_do_not_overlap() -> None:
     firsts = [free_port(in_a_row=8) for _ in range(BLOCK)]
     assert len({first + offset for first in firsts for offset in range(8)}) == 8 * BLOCK

@@ -1,4 +1,4 @@
-"""A tap of the tests, which speaks the frames of the plugin, and the agent's end of the link."""
+"""A fake tap server that uses the plugin's frame format, and a fake agent linked to it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 
 BOOT = "0123456789abcdef"
-#: Far above what any condition here needs, since the machine is shared.
+#: Generous, because the test machine may be busy.
 TIMEOUT_S = 120.0
 
 
@@ -25,7 +25,7 @@ TIMEOUT_S = 120.0
 
 
 class Connection:
-    """One connection that the link opened: what it said first, and both directions."""
+    """One connection opened by the link, with the first frame that the link sent."""
 
     def __init__(
         self, opening: dict[str, Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
@@ -34,7 +34,7 @@ class Connection:
         self._reader = reader
         self._writer = writer
 
-    def say(self, *frames: dict[str, Any]) -> None:
+    def send_frames(self, *frames: dict[str, Any]) -> None:
         self.send(b"".join(json.dumps(frame).encode() + b"\n" for frame in frames))
 
     def send(self, data: bytes) -> None:
@@ -45,17 +45,17 @@ class Connection:
         return line
 
     async def ended(self) -> bool:
-        """Tell, when it has ended, whether the link said nothing more."""
+        """Wait until the connection closes, and return whether no further data arrived."""
         with contextlib.suppress(ConnectionResetError):
             return await self._reader.read() == b""
         return True
 
-    def cut(self) -> None:
+    def disconnect(self) -> None:
         self._writer.transport.abort()
 
 
 class Tap:
-    """Serves the tap's socket; each connection waits in a queue for the test to take it."""
+    """A server on the tap socket that queues each accepted connection for the test."""
 
     def __init__(self, path: str) -> None:
         self.path = path
@@ -72,14 +72,14 @@ class Tap:
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._writers.append(writer)
-        with contextlib.suppress(ValueError, ConnectionError):  # cut before it said anything
+        with contextlib.suppress(ValueError, ConnectionError):  # closed before its first frame
             opening = json.loads(await reader.readline())
             self.opened[opening["open"]].put_nowait(Connection(opening, reader, writer))
 
     async def stream(self, *frames: dict[str, Any], v: int = TAP_VERSION) -> Connection:
-        """Take the next stream, greet it and send `frames`."""
+        """Wait for the next stream connection, then send the hello frame and `frames`."""
         connection = await self.opened["stream"].get()
-        connection.say(hello(v), *frames)
+        connection.send_frames(hello(v), *frames)
         return connection
 
     async def commands(self) -> Connection:
@@ -99,7 +99,7 @@ class Tap:
         self.close()
         for writer in self._writers:
             writer.transport.abort()
-        await asyncio.sleep(0.001)  # the loop tells the ends of its connections
+        await asyncio.sleep(0.001)  # let the event loop close the connections
 
 
 def hello(v: int = TAP_VERSION) -> dict[str, Any]:
@@ -136,21 +136,21 @@ def event(seq: int, state: int = 20, was: int = 10) -> dict[str, Any]:
 
 
 def snapshot(seq: int, after: int = 0, lost: list[int] | None = None) -> dict[str, Any]:
-    told = {"group": "g", "name": "n", "state": 20, "expected": True, "pid": 7, "event_ns": 9}
+    fields = {"group": "g", "name": "n", "state": 20, "expected": True, "pid": 7, "event_ns": 9}
     facts = {"exit": None, "cause": "a test", "restarts": 0, "again": False, "timing": [1, 3, 10]}
-    processes = [{**told, **facts}]
-    told = {"type": "snapshot", "seq": seq, "events": seq, "after": after, "lost": lost}
-    return {**told, "processes": processes}
+    processes = [{**fields, **facts}]
+    fields = {"type": "snapshot", "seq": seq, "events": seq, "after": after, "lost": lost}
+    return {**fields, "processes": processes}
 
 
 # --- the link ------------------------------------------------------------------------------
 
 
 class Agent:
-    """The agent's side of a link: what it was handed."""
+    """Owns a `TapLink` and records the inputs and calls that it delivers."""
 
     def __init__(self, path: str) -> None:
-        self.heard: list[ProcessListLoaded | TapRecord] = []
+        self.received: list[ProcessListLoaded | TapRecord] = []
         self.calls: list[CallFrame] = []
         self.gone = False
         self.cursor = MappedPosition(path + ".cursor")
@@ -160,16 +160,16 @@ class Agent:
         self.gone = True
 
     def start(self) -> None:
-        self.link.start("alpha", self.heard.append)
+        self.link.start("alpha", self.received.append)
 
     async def until(self, condition: Callable[[], bool]) -> None:
         while not condition():
             await asyncio.sleep(0.001)
 
-    async def hears(self, count: int) -> list[object]:
-        """Return what was heard in short, when it is `count` inputs."""
-        await self.until(lambda: len(self.heard) >= count)
-        return [short(input_) for input_ in self.heard]
+    async def wait_for_inputs(self, count: int) -> list[object]:
+        """Wait for `count` inputs, and return them in the form of `short`."""
+        await self.until(lambda: len(self.received) >= count)
+        return [short(input_) for input_ in self.received]
 
 
 def short(input_: ProcessListLoaded | TapRecord) -> object:
@@ -182,7 +182,7 @@ def short(input_: ProcessListLoaded | TapRecord) -> object:
 async def linked(
     path: str, *frames: dict[str, Any]
 ) -> AsyncIterator[tuple[Tap, Agent, Connection, Connection]]:
-    """A tap and an agent, connected and started, after the tap has sent `frames`."""
+    """Yield a connected and started tap and agent, after the tap has sent `frames`."""
     async with tap_and_agent(path) as (tap, agent):
         stream, commands = (await asyncio.gather(tap.both(*frames), agent.link.open()))[0]
         agent.start()
@@ -207,11 +207,11 @@ async def tap_and_agent(path: str) -> AsyncIterator[tuple[Tap, Agent]]:
 P = ParamSpec("P")
 
 
-def story(test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
-    """Let a test be told in an event loop of its own, within a time."""
+def async_test(test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
+    """Decorate an async test so that it runs in its own event loop with a timeout."""
 
     @functools.wraps(test)
-    def told(*args: P.args, **kwargs: P.kwargs) -> None:
+    def fields(*args: P.args, **kwargs: P.kwargs) -> None:
         asyncio.run(asyncio.wait_for(test(*args, **kwargs), TIMEOUT_S))
 
-    return told
+    return fields

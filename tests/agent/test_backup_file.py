@@ -25,7 +25,7 @@ SAVED: Final = Backup(
 TEXT: Final = encode(SAVED)
 
 
-def test_a_backup_is_read_as_it_was_written() -> None:
+def test_backup_survives_encoding_and_decoding() -> None:
     assert decode(TEXT) == SAVED
 
 

@@ -1,4 +1,4 @@
-"""The desk, over a real socket, with a door that misbehaves."""
+"""Tests the control socket against a misbehaving client, over a real socket."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.control_socket import ControlSocket, ControlSocketServices
+from supvisors.agent.control_socket import ControlSocket
 from supvisors.agent.throttle import BURST_S, TIME_SHARE
 from supvisors.api.control_socket import (
     AgentMetrics,
@@ -26,7 +26,7 @@ from tests.intruder import NOBODY, common_directory
 
 
 def answers(data: bytes, count: int, cost_s: float = 0.0, uid: int | None = None) -> list[Any]:
-    """Return so many answers, or fewer when the desk cuts the connection."""
+    """Send `data` and return `count` responses, or fewer if the server disconnects."""
 
     def run(call: Invocation) -> None:
         end_s = time.thread_time() + cost_s
@@ -37,12 +37,16 @@ def answers(data: bytes, count: int, cost_s: float = 0.0, uid: int | None = None
     async def talk(path: str) -> list[Any]:
         errors: list[object] = []
         asyncio.get_running_loop().set_exception_handler(lambda _, error: errors.append(error))
-        board = SummaryUpdate(ClusterSummary(), 1)
+        update = SummaryUpdate(ClusterSummary(), 1)
         metrics = AgentMetrics([], None)
-        desk = ControlSocket(
-            ControlSocketServices(lambda: "alpha", run, lambda: board, lambda: metrics, print)
+        server = ControlSocket(
+            address="alpha",
+            run=run,
+            summary=lambda: update,
+            metrics=lambda: metrics,
+            write_log=print,
         )
-        await desk.open(path)
+        await server.open(path)
         assert os.stat(path).st_mode & 0o777 == 0o600
         reader, writer = await asyncio.open_unix_connection(sock=connected(path, uid))
         writer.write(data)
@@ -51,7 +55,7 @@ def answers(data: bytes, count: int, cost_s: float = 0.0, uid: int | None = None
             while len(found) < count and (line := await reader.readline()):
                 found += [json.loads(line)] if b'"answer"' in line else []
         writer.transport.abort()
-        desk.close()
+        server.close()
         await asyncio.sleep(0)
         assert errors == [], "each would end an agent"
         return found
@@ -76,14 +80,14 @@ def call(method: str, until_s: float | None = None) -> bytes:
     return encode_line(ControlRequest(1, method, [], until_s=until_s))
 
 
-def test_questions_get_their_share_of_the_time_and_delay_no_order() -> None:
+def test_queries_are_throttled_and_do_not_delay_control_commands() -> None:
     began_s = time.monotonic()
     found = answers(call("get_status") * 9 + call("shutdown"), 10, cost_s=0.01)
     assert time.monotonic() - began_s >= (0.08 - BURST_S) / TIME_SHARE
     assert "shutdown" in [each["result"] for each in found[:2]]
 
 
-def test_too_many_late_and_unrouted_calls_are_refused() -> None:
+def test_excess_expired_and_unknown_calls_are_rejected() -> None:
     assert answers(call("get_status") * 600, 1)[0]["fault"] == "UNAVAILABLE"
     assert answers(call("shutdown", until_s=0.0), 1)[0]["fault"] == "UNAVAILABLE"
     assert answers(call("open_session"), 1)[0]["fault"] == "UNKNOWN_METHOD"
@@ -92,10 +96,10 @@ def test_too_many_late_and_unrouted_calls_are_refused() -> None:
 @pytest.mark.parametrize(
     "line", [b"\xff", b"{}", b'{"x":' + b"[" * 99_999, b"x" * 5_000_000], ids=len
 )
-def test_a_bad_line_costs_the_connection_alone(line: bytes) -> None:
+def test_malformed_line_closes_only_its_connection(line: bytes) -> None:
     assert answers(line + b"\n" + call("get_status"), 1) == []
 
 
 @pytest.mark.needs("root")
-def test_another_user_is_not_heard_even_through_an_open_socket() -> None:
+def test_another_user_is_disconnected_even_if_the_socket_is_world_writable() -> None:
     assert answers(call("shutdown"), 1, uid=NOBODY.pw_uid) == []

@@ -1,4 +1,4 @@
-"""A computation in a fork harms no agent."""
+"""Tests that computations in a forked worker cannot harm the agent."""
 
 from __future__ import annotations
 
@@ -19,18 +19,20 @@ def refuse() -> None:
     raise CommandRejectedError("BAD_NAME", "no such name")
 
 
-def test_a_fork_has_none_of_our_files() -> None:
+def test_forked_worker_inherits_no_open_files() -> None:
     count = asyncio.run(ForkedWorker().compute(lambda: len(os.listdir("/proc/self/fd"))))
     assert count == len(["stdin", "stdout", "stderr", "its answer", "this listing"])
 
 
 @pytest.mark.parametrize(("work", "words"), [(refuse, "no such name"), (lambda: 1 / 0, "failed")])
-def test_a_failure_is_a_refusal(work: Callable[[], object], words: str) -> None:
+def test_exception_in_the_worker_rejects_the_command(
+    work: Callable[[], object], words: str
+) -> None:
     with pytest.raises(CommandRejectedError, match=words):
         asyncio.run(ForkedWorker().compute(work))
 
 
-def test_endless_work_and_too_much_work_are_refused() -> None:
+def test_work_is_rejected_on_timeout_or_when_the_queue_is_full() -> None:
     async def flood() -> list[str]:
         worker = ForkedWorker(timeout_s=0.1)
         works = (worker.compute(signal.pause) for _ in range(WAITING_MAX + 1))

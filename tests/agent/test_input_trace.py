@@ -1,5 +1,7 @@
-"""The trace: each input is one line of JSON that tells all of it, and the last record of the tap
-is found in whatever state a killed agent, or a full disk, left the file."""
+"""Tests the input trace, which stores each core input as one line of JSON.
+
+The last tap record must be found even if a killed agent or a full disk truncated the file.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +65,7 @@ def lines(path: str) -> list[dict[str, object]]:
             {
                 "fences": [],
                 "desired": [],
-                "told": {},
+                "journal_incarnations": {},
                 "absences": [],
                 "roster": [],
                 "table": None,
@@ -87,7 +89,7 @@ def lines(path: str) -> list[dict[str, object]]:
                 "address": "alpha",
                 "remote_ms": 5,
                 "local_ms": 6,
-                "troubles": [],
+                "warnings": [],
                 "machine": None,
             },
         ),
@@ -128,20 +130,20 @@ def test_an_input_is_one_line_with_all_its_fields(
     assert lines(path) == [{"now": 1.5, "input": type(input_).__name__, **fields}]
 
 
-def test_a_line_is_in_the_file_at_once(path: str) -> None:
+def test_trace_line_is_written_without_buffering(path: str) -> None:
     trace = InputTrace(path)
     for count in range(1, 4):
         trace.write(0.0, Wake())
         assert len(lines(path)) == count
 
 
-def test_a_successor_goes_on_behind(path: str) -> None:
+def test_restarted_agent_appends_to_the_trace(path: str) -> None:
     write(path, Started(), change(1))
     write(path, Started(), change(2))
     assert [line["input"] for line in lines(path)] == ["Started", "ProcessChanged"] * 2
 
 
-def test_the_file_is_its_owners_alone(path: str) -> None:
+def test_trace_file_is_accessible_only_to_its_owner(path: str) -> None:
     InputTrace(path)
     assert os.stat(path).st_mode & 0o777 == 0o600
 
@@ -166,14 +168,14 @@ def test_a_file_that_cannot_be_opened_is_an_error(tmp_path: Path) -> None:
         ([change(1), many(3, 5)], (BOOT, 5)),
     ],
 )
-def test_the_last_record_is_the_last_line_with_a_number(
+def test_last_record_returns_the_last_line_with_a_sequence_number(
     path: str, inputs: list[Input], expected: tuple[str, int] | None
 ) -> None:
     assert write(path, *inputs).last_record() == expected
     assert InputTrace(path).last_record() == expected, "its successor finds the same"
 
 
-def test_it_is_found_behind_many_beats(path: str) -> None:
+def test_last_record_is_found_before_many_ticks(path: str) -> None:
     assert write(path, change(7), *[LocalTick("alpha", 1, 1)] * 5000).last_record() == (
         BOOT,
         7,
@@ -181,14 +183,14 @@ def test_it_is_found_behind_many_beats(path: str) -> None:
 
 
 @pytest.mark.parametrize("behind", [[], [Wake()], [LocalTick("alpha", 1, 1)] * 2000])
-def test_it_is_found_in_a_line_of_any_length(path: str, behind: list[Input]) -> None:
+def test_last_record_is_found_in_a_very_long_line(path: str, behind: list[Input]) -> None:
     trace = write(path, change(1), many(10_000, 2), *behind)
     assert os.stat(path).st_size > 500_000
     assert trace.last_record() == (BOOT, 2)
 
 
 @pytest.mark.parametrize("left", [1, 2, 20, -20, -1])
-def test_a_line_that_was_cut_does_not_count(path: str, left: int) -> None:
+def test_truncated_line_is_ignored(path: str, left: int) -> None:
     write(path, change(1))
     whole = os.stat(path).st_size
     write(path, change(2))
@@ -196,14 +198,14 @@ def test_a_line_that_was_cut_does_not_count(path: str, left: int) -> None:
     assert InputTrace(path).last_record() == (BOOT, 1)
 
 
-def test_a_line_that_was_cut_does_not_spoil_the_next(path: str) -> None:
+def test_truncated_line_does_not_corrupt_the_next_line(path: str) -> None:
     write(path, change(1))
     os.truncate(path, os.stat(path).st_size - 20)
     assert write(path, change(2)).last_record() == (BOOT, 2)
     assert json.loads(Path(path).read_text().splitlines()[1])["seq"] == 2
 
 
-def test_a_link_is_not_written_through(path: str, tmp_path: Path) -> None:
+def test_trace_refuses_to_follow_a_symbolic_link(path: str, tmp_path: Path) -> None:
     os.symlink(tmp_path / "other", path)
     with pytest.raises(OSError, match="symbolic links"):
         InputTrace(path)

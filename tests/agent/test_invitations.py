@@ -1,4 +1,4 @@
-"""Entries and invitations: a director with its real port, a master that is played, `site join`."""
+"""Tests roster entries, invitations and `cluster join`, with a real port and a fake master."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ from supvisors.bus.invitation import (
     encode_join,
     read_invitation,
 )
-from supvisors.bus.zmq.reception import knock
+from supvisors.bus.zmq.invitation_port import send_join_request
 from supvisors.cli.commands.joining import join_cluster, leave_cluster
 from supvisors.cli.conf.key_target import key_target_of
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from supvisors.config import HostFacts, parse_settings
 from supvisors.config.addresslist import AddressEntry, parse_address_list
 from supvisors.core.cluster.enrolment import ONLY_NEW
@@ -39,14 +39,14 @@ from supvisors.core.messages import RosterEntry
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from tests.cli.harness import SERVER, write
-from tests.journal.harness import Heard
+from tests.journal.harness import RecordingLog
 from tests.ports import HOST, internal_port
 
 KEY = new_pair()[0]
 
 
 class Director:
-    """Alpha, whose master adds every name that is new."""
+    """The join service of alpha, with a fake master that adds every new name."""
 
     def __init__(self, directory: Path, has_keys: bool = True, **options: str) -> None:
         self.directory = directory
@@ -67,7 +67,7 @@ class Director:
             for slot, entry in enumerate(self.settings.addresses)
         ]
         self.later_s = 0
-        self.log = Heard()
+        self.log = RecordingLog()
         self.admission = JoinService(
             lambda: self.settings,
             lambda: self.roster,
@@ -78,7 +78,7 @@ class Director:
         )
 
     def _order(self, call: Invocation, order: Deferred) -> None:
-        asked = order.order(call.request)
+        asked = order.make_input(call.request)
         assert isinstance(asked, MasterRequest)
         assert asked.wanted.entry is not None
         assert asked.wanted.argument == ONLY_NEW
@@ -94,7 +94,7 @@ class Director:
         return str(write(self.directory / name, text))
 
     async def join(self, line: str, conf: str, name: str = "") -> str:
-        """Return why a host has not joined, '' when it has."""
+        """Try to join; return the error message, or '' on success."""
         before = Path(conf).read_bytes()
         try:
             asked = AddressEntry(name, "", internal_port())
@@ -105,10 +105,10 @@ class Director:
         return ""
 
 
-def play(director: Director, story: Callable[[], Awaitable[None]]) -> None:
+def run_scenario(director: Director, scenario: Callable[[], Awaitable[None]]) -> None:
     async def main() -> None:
         try:
-            await story()
+            await scenario()
         finally:
             director.admission.close()
 
@@ -133,20 +133,22 @@ def play(director: Director, story: Callable[[], Awaitable[None]]) -> None:
         (("alpha", "h", 0, KEY), "alpha is this host"),
     ],
 )
-def test_an_entry_is_refused(tmp_path: Path, entry: tuple[str, str, int, str], words: str) -> None:
+def test_invalid_roster_entry_is_rejected(
+    tmp_path: Path, entry: tuple[str, str, int, str], words: str
+) -> None:
     with pytest.raises(CommandRejectedError, match=words):
         Director(tmp_path).admission.entry(*entry)
 
 
-def test_any_entry_is_refused_in_one_line_or_fits_an_address_list(tmp_path: Path) -> None:
-    desk = Director(tmp_path).admission
+def test_any_entry_is_rejected_with_one_line_or_is_valid_in_address_list(tmp_path: Path) -> None:
+    service = Director(tmp_path).admission
     words = st.text("a1²٣.:[]<>%,- \n\0", max_size=8) | st.text() | st.ip_addresses().map(str)
     keys = st.just(KEY) | st.text(max_size=41) | st.text("09az#%é", min_size=40, max_size=40)
 
     @given(st.just("new") | words, st.just("h") | words, st.just(0) | st.integers(), keys)
     def check(name: str, host: str, port: int, key: str) -> None:
         try:
-            entry = desk.entry(name, host, port, key)
+            entry = service.entry(name, host, port, key)
         except CommandRejectedError as refused:
             text = refused.text
         else:
@@ -164,7 +166,7 @@ def test_any_entry_is_refused_in_one_line_or_fits_an_address_list(tmp_path: Path
     check()
 
 
-def test_an_entry_gets_our_port_and_the_key_that_is_held(tmp_path: Path) -> None:
+def test_entry_defaults_to_the_local_port_and_the_stored_key(tmp_path: Path) -> None:
     it = Director(tmp_path)
     held = it.store.peers()["beta"]
     assert it.admission.entry("beta", "0::1", 0, "") == RosterEntry("beta", 0, "::1", it.port, held)
@@ -173,7 +175,7 @@ def test_an_entry_gets_our_port_and_the_key_that_is_held(tmp_path: Path) -> None
             it.admission.entry("gamma", "gamma", 0, key)
 
 
-def test_without_keys_nothing_leaves_loopback(tmp_path: Path) -> None:
+def test_cluster_without_keys_accepts_only_loopback_hosts(tmp_path: Path) -> None:
     admission = Director(tmp_path, has_keys=False).admission
     assert admission.entry("gamma", "localhost", 7, "").key == ""
     with pytest.raises(CommandRejectedError, match="the agents of this cluster do not use keys"):
@@ -193,43 +195,45 @@ def test_without_keys_nothing_leaves_loopback(tmp_path: Path) -> None:
         ({"address_list": "alpha"}, "agents need keys"),
     ],
 )
-def test_an_agent_does_not_invite(tmp_path: Path, options: dict[str, str], words: str) -> None:
+def test_invite_is_rejected_in_nats_mode_on_members_and_without_keys(
+    tmp_path: Path, options: dict[str, str], words: str
+) -> None:
     with pytest.raises(CommandRejectedError, match=words):
         Director(tmp_path, False, **options).admission.invite(60)
 
 
-def test_every_change_of_a_line_is_noticed() -> None:
+def test_modified_or_truncated_invitation_is_rejected() -> None:
     invitation = Invitation("alpha", "::1", 65004, KEY, os.urandom(16), 2**31, True)
     line = invitation.line
     assert re.fullmatch(r"[\w-]+", line)
     assert read_invitation(f" {line}\n") == invitation
-    for at in range(len(line) - 1):  # the last character has bits that say nothing
+    for at in range(len(line) - 1):  # the last character has unused bits
         for other in (line[:at], line[:at] + "AB"[line[at] == "A"] + line[at + 1 :]):
             with pytest.raises(ValueError, match=r"damaged|not an invitation"):
                 read_invitation(other)
 
 
-def test_a_host_gets_all_that_it_needs_and_leaves_without_a_trace(tmp_path: Path) -> None:
+def test_join_copies_keys_rules_and_options_and_leave_removes_them(tmp_path: Path) -> None:
     (tmp_path / "rules.xml").write_text("<root/>")
     shared = {"quorum": "2", "auto_fence": "true", "starting_strategy": "LESS_LOADED"}
     it = Director(tmp_path, True, rules_file=str(tmp_path / "rules.xml"), **shared)
-    it.store.expect("beta", KEY)
+    it.store.add_pending("beta", KEY)
     conf = it.host("gamma")
     before = Path(conf).read_bytes()
 
-    async def story() -> None:
+    async def scenario() -> None:
         assert await it.join(it.admission.invite(60), conf) == ""
         assert "already belongs to a cluster" in await it.join(it.admission.invite(60), conf)
 
-    play(it, story)
-    site = key_target_of(conf)
-    state_dir = Path(site.settings.state_dir or "")
-    assert site.store.public() == it.roster[-1].key
-    assert site.store.peers() == {**it.store.peers(), "alpha": it.store.public()}
-    assert site.store.coming() == {"beta": KEY}
-    assert Path(site.settings.rules_file or "").read_text() == "<root/>"
+    run_scenario(it, scenario)
+    target = key_target_of(conf)
+    state_dir = Path(target.settings.state_dir or "")
+    assert target.store.public() == it.roster[-1].key
+    assert target.store.peers() == {**it.store.peers(), "alpha": it.store.public()}
+    assert target.store.pending_keys() == {"beta": KEY}
+    assert Path(target.settings.rules_file or "").read_text() == "<root/>"
     for option in shared:
-        assert getattr(site.settings, option) == getattr(it.settings, option)
+        assert getattr(target.settings, option) == getattr(it.settings, option)
     (state_dir / "roster.json").unlink()
     assert key_target_of(conf).names == ["alpha", "beta", "gamma"], "it never leads alone"
     leave_cluster(conf, force=False)
@@ -237,12 +241,12 @@ def test_a_host_gets_all_that_it_needs_and_leaves_without_a_trace(tmp_path: Path
     assert [path.name for path in state_dir.rglob("*") if path.is_file()] == ["self"]
 
 
-def test_an_invitation_counts_once_and_for_its_time(tmp_path: Path) -> None:
+def test_invitation_can_be_used_once_and_expires(tmp_path: Path) -> None:
     it = Director(tmp_path)
     gamma = it.host("gamma")
     delta = it.host("delta")
 
-    async def story() -> None:
+    async def scenario() -> None:
         line = it.admission.invite(60)
         short = it.admission.invite(1)
         assert "the name is taken" in await it.join(line, gamma, "beta")
@@ -261,12 +265,12 @@ def test_an_invitation_counts_once_and_for_its_time(tmp_path: Path) -> None:
         old = msgspec.structs.replace(read_invitation(short), expires_s=1)
         assert "has expired" in await it.join(old.line, delta)
         it.later_s = 3601
-        it.admission.look()
+        it.admission.poll()
         assert "cannot connect to the invitation port" in await it.join(line, delta)
         it.admission.invite(60)
         assert "belongs to another cluster" in await it.join(line, delta)
 
-    play(it, story)
+    run_scenario(it, scenario)
     assert [entry.name for entry in it.roster] == ["alpha", "beta", "gamma"]
 
 
@@ -280,21 +284,21 @@ def test_an_invited_host_gets_a_reserved_name_only_after_approval(
         director.store.add("gamma", KEY)
     conf = director.host("gamma")
 
-    async def story() -> None:
+    async def scenario() -> None:
         line = director.admission.invite(60)
         assert "the name gamma is reserved" in await director.join(line, conf)
         assert len(director.roster) == 2
         director.store.add("gamma", key_target_of(conf).store.public())
         assert await director.join(line, conf) == ""
 
-    play(director, story)
+    run_scenario(director, scenario)
 
 
 def test_the_longest_name_fits_every_key_file(tmp_path: Path) -> None:
     director = Director(tmp_path)
     name = director.admission.entry("a" * NAME_LENGTH_MAX, "h", 0, KEY).name
     director.store.add(name, KEY)
-    director.store.expect(name, new_pair()[0])
+    director.store.add_pending(name, new_pair()[0])
     director.store.revoke(name)
     keys = director.store.load()
     assert (name in keys.peers, keys.removed) == (False, frozenset({KEY}))
@@ -307,7 +311,7 @@ def test_only_an_invitation_for_its_name_admits_a_console(tmp_path: Path, has_ke
     director = Director(tmp_path, has_keys, cluster="star", directors="alpha", consoles="desk")
     conf = director.host("gamma")
 
-    async def story() -> None:
+    async def scenario() -> None:
         invite = director.admission.invite
         assert "the name desk is reserved" in await director.join(invite(60), conf, "desk")
         assert "only for the name gamma" in await director.join(invite(60, "gamma"), conf, "desk")
@@ -316,21 +320,23 @@ def test_only_an_invitation_for_its_name_admits_a_console(tmp_path: Path, has_ke
                 invite(60, name)
         assert await director.join(invite(60, "desk"), conf) == ""
 
-    play(director, story)
+    run_scenario(director, scenario)
     assert [entry.name for entry in director.roster] == ["alpha", "beta", "desk"]
 
 
-def test_only_the_secret_adds_a_host_which_may_ask_again(tmp_path: Path) -> None:
+def test_join_requires_the_secret_and_may_be_retried(tmp_path: Path) -> None:
     it = Director(tmp_path)
 
-    async def story() -> None:
+    async def scenario() -> None:
         invitation = read_invitation(it.admission.invite(60))
 
         async def refusal(data: bytes) -> str:
-            return decode_welcome(await asyncio.to_thread(knock, invitation, HOST, data)).refusal
+            return decode_welcome(
+                await asyncio.to_thread(send_join_request, invitation, HOST, data)
+            ).refusal
 
-        with socket.create_connection((HOST, invitation.port)) as stranger:
-            stranger.sendall(os.urandom(1000))
+        with socket.create_connection((HOST, invitation.port)) as intruder:
+            intruder.sendall(os.urandom(1000))
         asked = JoinRequest(invitation.secret, "gamma", HOST, 7001, KEY)
         for data in (b"", b"\xff", b"[" * 4000, b'{"secret": 1}'):
             assert "cannot be decoded" in await refusal(data)
@@ -341,4 +347,4 @@ def test_only_the_secret_adds_a_host_which_may_ask_again(tmp_path: Path) -> None
         assert "was already used" in await refusal(encode_join(replace(asked, key=new_pair()[0])))
         assert len(it.roster) == 3
 
-    play(it, story)
+    run_scenario(it, scenario)

@@ -1,5 +1,7 @@
-"""The agent's end of a witness, against the plugin's own over real TCP: what lives is told as
-living, what is dead as gone within moments, and nothing but a death is ever told as one.
+"""Tests the agent's liveness prober against the plugin's probe port, over real TCP.
+
+A live supervisord must be reported as alive and a dead one as gone. No other fault may be reported
+as a death.
 """
 
 from __future__ import annotations
@@ -22,25 +24,25 @@ from supvisors.core.outputs import ProbeTarget
 from supvisors.plugin.guard import Guard
 from supvisors.shared.liveness_probe import ProbePort
 from supvisors.system.log import Log
-from tests.agent.tapserver import TIMEOUT_S, story
+from tests.agent.tapserver import TIMEOUT_S, async_test
 from tests.plugin.tapserver import BOOT, Loop
 from tests.ports import HOST, internal_port
 
 SECRET = "5e" * 32
-LIVES = ProbeReport("beta", "lives", BOOT, "runs", "")
+ALIVE = ProbeReport("beta", "lives", BOOT, "runs", "")
 GONE = ProbeReport("beta", "gone")
 SILENT = ProbeReport("beta", "silent")
 
 
 class Supervisord:
-    """A witness in a loop of its own thread, which can be frozen, reloaded and killed."""
+    """A probe port in its own thread, which the test can freeze, reload and kill."""
 
     def __init__(self, port: int, host: str = HOST) -> None:
         self.fate = ("runs", "")
         self._loop = Loop()
-        self._witness = ProbePort(Guard(), BOOT, lambda: self.fate)
-        self._witness.begin(self._loop.socket_map)
-        assert self._witness.take(SECRET, host, port + PROBE_PORT_OFFSET) == ""
+        self._probe_port = ProbePort(Guard(), BOOT, lambda: self.fate)
+        self._probe_port.begin(self._loop.socket_map)
+        assert self._probe_port.configure(SECRET, host, port + PROBE_PORT_OFFSET) == ""
         self.resume()
 
     def resume(self) -> None:
@@ -58,44 +60,44 @@ class Supervisord:
 
     def kill(self) -> None:
         self.freeze()
-        self._witness.end(reloads=False)
+        self._probe_port.close(reloads=False)
 
     def stop_to_reload(self) -> None:
         self.freeze()
-        self._witness.end(reloads=True)
+        self._probe_port.close(reloads=True)
 
     def go_on(self) -> None:
-        self._witness.begin(self._loop.socket_map)
+        self._probe_port.begin(self._loop.socket_map)
         self.resume()
 
 
 class Peer:
-    """An attendant whose ticks the test makes, and what it told."""
+    """A prober that the test polls by hand, with the reports that it has produced."""
 
     def __init__(self, port: int, host: str = HOST, names: Resolver | None = None) -> None:
-        self.told: list[ProbeReport] = []
+        self.reports: list[ProbeReport] = []
         entry = AddressEntry("beta", host, port)
-        self.attendant = PeerProber(entry, names or Resolver(), self.told.append)
+        self.prober = PeerProber(entry, names or Resolver(), self.reports.append)
 
-    def attend(self, *, ask: bool = True, secret: str = SECRET) -> None:
-        self.attendant.attend(ProbeTarget("beta", secret, ask))
+    def set_target(self, *, ask: bool = True, secret: str = SECRET) -> None:
+        self.prober.set_target(ProbeTarget("beta", secret, ask))
 
     async def until(self, condition: Callable[[], object]) -> None:
-        """Let ticks pass until a condition holds."""
+        """Poll the prober until a condition holds."""
         async with asyncio.timeout(TIMEOUT_S):
             while not condition():
                 await asyncio.sleep(0.01)
-                self.attendant.look()
+                self.prober.poll()
 
-    async def until_told(self, told: ProbeReport) -> None:
-        """Forget what was told, and wait until it is this."""
-        self.told.clear()
-        await self.until(lambda: told in self.told)
+    async def until_reported(self, reports: ProbeReport) -> None:
+        """Clear the reports, then poll until the given report arrives."""
+        self.reports.clear()
+        await self.until(lambda: reports in self.reports)
 
     async def settle(self) -> None:
-        """Wait, without a tick, until no connection and no question is under way."""
-        attendant = self.attendant
-        while attendant._connecting or (attendant._line and attendant._line.waits):
+        """Wait, without polling, until no connection attempt or probe is pending."""
+        prober = self.prober
+        while prober._connecting or (prober._connection and prober._connection.is_waiting):
             await asyncio.sleep(0.001)
 
 
@@ -107,252 +109,252 @@ async def two(host: str = HOST) -> AsyncIterator[tuple[Supervisord, Peer]]:
     try:
         yield supervisord, peer
     finally:
-        peer.attendant.close()
+        peer.prober.close()
         supervisord.kill()
 
 
-# --- what is told --------------------------------------------------------------------------
+# --- reports -------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("host", [HOST, "::1", "localhost"])
-@story
-async def test_one_that_lives_says_so_and_what_became_of_its_agent(host: str) -> None:
+@async_test
+async def test_probe_reports_a_live_supervisord_and_the_state_of_its_agent(host: str) -> None:
     async with two("*" if host == "localhost" else host) as (supervisord, peer):
-        peer.attendant._host = host
-        peer.attend()
-        await peer.until_told(LIVES)
+        peer.prober._host = host
+        peer.set_target()
+        await peer.until_reported(ALIVE)
         supervisord.fate = ("refused", "event_port = 'sixty'")
         refused = ProbeReport("beta", "lives", BOOT, "refused", "event_port = 'sixty'")
-        await peer.until_told(refused)
-        # a tick of this test is 10 ms, and an answer may take longer
-        assert set(peer.told) <= {LIVES, refused, SILENT}
+        await peer.until_reported(refused)
+        # This test polls every 10 ms, and a response may take longer.
+        assert set(peer.reports) <= {ALIVE, refused, SILENT}
 
 
 @pytest.mark.parametrize(
     ("name", "reported_ip"), [("-beta.invalid", HOST), ("127.0.0.2", HOST), (HOST, "127.0.0.2")]
 )
-@story
+@async_test
 async def test_the_probe_tries_the_reported_ip_address_and_the_name(
     name: str, reported_ip: str
 ) -> None:
     port = internal_port()
     supervisord = Supervisord(port)
     clone = Supervisord(port, "127.0.0.2")
-    clone._witness.secret = "another"
+    clone._probe_port.secret = "another"
     peer = Peer(port, name)
     try:
-        peer.attendant.attend(ProbeTarget("beta", SECRET, True, reported_ip, port))
-        await peer.until_told(LIVES)
+        peer.prober.set_target(ProbeTarget("beta", SECRET, True, reported_ip, port))
+        await peer.until_reported(ALIVE)
     finally:
-        peer.attendant.close()
+        peer.prober.close()
         supervisord.kill()
         clone.kill()
 
 
-@story
-async def test_one_that_is_only_held_says_nothing_until_it_dies() -> None:
+@async_test
+async def test_idle_probe_connection_reports_nothing_until_supervisord_dies() -> None:
     async with two() as (supervisord, peer):
-        peer.attend(ask=False)
-        await peer.until(lambda: peer.attendant._proven_ip)
+        peer.set_target(ask=False)
+        await peer.until(lambda: peer.prober._proven_ip)
         for _ in range(20):
-            peer.attendant.look()
+            peer.prober.poll()
             await asyncio.sleep(0)
-        assert peer.told == []
+        assert peer.reports == []
         supervisord.kill()
         async with asyncio.timeout(TIMEOUT_S):
-            while not peer.told:  # without a tick
+            while not peer.reports:  # without polling
                 await asyncio.sleep(0.001)
-        assert peer.told == [GONE]
+        assert peer.reports == [GONE]
 
 
-@story
-async def test_a_port_that_never_answers_is_tried_rarely_until_the_core_asks() -> None:
+@async_test
+async def test_unresponsive_probe_port_is_retried_rarely_until_the_core_requests_a_probe() -> None:
     peer = Peer(internal_port())
     tries = 0
-    peer.attend(ask=False)
+    peer.set_target(ask=False)
     for _ in range(60):
         await peer.settle()
-        peer.attendant.look()
-        tries += peer.attendant._connecting is not None
+        peer.prober.poll()
+        tries += peer.prober._connecting is not None
     assert 3 <= tries <= 8
     await peer.settle()
-    peer.attend()
+    peer.set_target()
     await peer.settle()
-    assert peer.told == [SILENT]
+    assert peer.reports == [SILENT]
 
 
-@story
-async def test_one_that_is_back_lives_even_where_nobody_asks() -> None:
+@async_test
+async def test_returning_supervisord_is_reported_alive_without_a_probe_request() -> None:
     async with two() as (supervisord, peer):
-        peer.attend(ask=False)
-        await peer.until(lambda: peer.attendant._proven_ip)
+        peer.set_target(ask=False)
+        await peer.until(lambda: peer.prober._proven_ip)
         supervisord.kill()
-        await peer.until_told(GONE)
+        await peer.until_reported(GONE)
         supervisord.go_on()
-        await peer.until_told(LIVES)
+        await peer.until_reported(ALIVE)
 
 
-@story
-async def test_a_frozen_one_is_silent_and_no_answer_is_lost() -> None:
+@async_test
+async def test_frozen_supervisord_is_reported_silent_until_it_resumes() -> None:
     async with two() as (supervisord, peer):
-        peer.attend()
-        await peer.until_told(LIVES)
+        peer.set_target()
+        await peer.until_reported(ALIVE)
         supervisord.freeze()
-        await peer.until_told(SILENT)
-        await peer.until_told(SILENT)
-        assert GONE not in peer.told
+        await peer.until_reported(SILENT)
+        await peer.until_reported(SILENT)
+        assert GONE not in peer.reports
         supervisord.resume()
-        await peer.until_told(LIVES)
+        await peer.until_reported(ALIVE)
 
 
-@story
-async def test_a_question_that_got_lost_is_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
+@async_test
+async def test_probe_reconnects_after_a_response_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "ANSWER_TIMEOUT_S", 0.1)
     async with two() as (supervisord, peer):
-        peer.attend()
-        await peer.until_told(LIVES)
+        peer.set_target()
+        await peer.until_reported(ALIVE)
         supervisord.freeze()
-        line = peer.attendant._line
-        await peer.until(lambda: peer.attendant._line not in (line, None))
-        assert GONE not in peer.told
+        line = peer.prober._connection
+        await peer.until(lambda: peer.prober._connection not in (line, None))
+        assert GONE not in peer.reports
         supervisord.resume()
-        await peer.until_told(LIVES)
+        await peer.until_reported(ALIVE)
 
 
 @pytest.mark.parametrize(
     ("fate", "agent", "why"),
     [(("sleeps", "a\nb"), "runs", "a b"), (("stopped", ""), "stopped", "")],
 )
-@story
-async def test_words_of_a_later_version(
+@async_test
+async def test_probe_sanitises_unknown_agent_states_and_multiline_reasons(
     fate: tuple[str, str], agent: Literal["runs", "stopped"], why: str
 ) -> None:
     async with two() as (supervisord, peer):
         supervisord.fate = fate
-        peer.attend()
-        await peer.until_told(ProbeReport("beta", "lives", BOOT, agent, why))
+        peer.set_target()
+        await peer.until_reported(ProbeReport("beta", "lives", BOOT, agent, why))
 
 
-@story
-async def test_an_answer_in_another_form_ends_nothing() -> None:
+@async_test
+async def test_malformed_probe_response_counts_as_silent() -> None:
     async with two() as (supervisord, peer):
         supervisord.fate = (7, [])  # type: ignore[assignment]
-        peer.attend()
-        await peer.until_told(SILENT)
+        peer.set_target()
+        await peer.until_reported(SILENT)
         supervisord.fate = ("runs", "")
-        await peer.until_told(LIVES)
+        await peer.until_reported(ALIVE)
 
 
 @pytest.mark.parametrize("hands_over", [False, True])
-@story
-async def test_an_agent_answers_for_a_supervisord_that_died(
+@async_test
+async def test_agent_responds_to_probes_after_its_supervisord_died(
     monkeypatch: pytest.MonkeyPatch, hands_over: bool
 ) -> None:
-    monkeypatch.setattr(module, "STAND_IN_S", TIMEOUT_S)
+    monkeypatch.setattr(module, "TAKEOVER_S", TIMEOUT_S)
     async with two() as (supervisord, peer):
-        peer.attend()
-        await peer.until_told(LIVES)
+        peer.set_target()
+        await peer.until_reported(ALIVE)
         supervisord.kill()
-        await peer.until(lambda: peer.attendant._refusals > REFUSALS)  # the agent is slow
-        stand_in = OrphanProbeServer(BOOT, (SECRET, HOST, peer.attendant._port), Log())
-        await peer.until(lambda: ProbeReport("beta", "lives", BOOT, "orphaned") in peer.told)
+        await peer.until(lambda: peer.prober._refusals > REFUSALS)  # the agent is slow
+        stand_in = OrphanProbeServer(BOOT, (SECRET, HOST, peer.prober._port), Log())
+        await peer.until(lambda: ProbeReport("beta", "lives", BOOT, "orphaned") in peer.reports)
         await peer.settle()
-        assert GONE not in peer.told
+        assert GONE not in peer.reports
 
         stand_in.close(hands_over=hands_over)
 
-        await peer.until(lambda: peer.attendant._refusals > REFUSALS)
-        assert (GONE in peer.told) is not hands_over
+        await peer.until(lambda: peer.prober._refusals > REFUSALS)
+        assert (GONE in peer.reports) is not hands_over
 
 
-@story
-async def test_an_agent_that_is_heard_again_has_its_time_too(
+@async_test
+async def test_recovered_agent_gets_the_takeover_grace_period_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(module, "STAND_IN_S", TIMEOUT_S)
+    monkeypatch.setattr(module, "TAKEOVER_S", TIMEOUT_S)
     async with two() as (supervisord, peer):
         supervisord.fate = ("dies", "")
-        peer.attend()
-        await peer.until(lambda: ProbeReport("beta", "lives", BOOT, "dies") in peer.told)
+        peer.set_target()
+        await peer.until(lambda: ProbeReport("beta", "lives", BOOT, "dies") in peer.reports)
         await peer.settle()
-        peer.attendant.attend(ProbeTarget("beta", SECRET, ask=False))
+        peer.prober.set_target(ProbeTarget("beta", SECRET, ask=False))
         supervisord.kill()
-        await peer.until(lambda: peer.attendant._refusals > REFUSALS or GONE in peer.told)
-        assert GONE not in peer.told
+        await peer.until(lambda: peer.prober._refusals > REFUSALS or GONE in peer.reports)
+        assert GONE not in peer.reports
 
 
-@story
-async def test_one_that_reloads_is_not_gone() -> None:
+@async_test
+async def test_reloading_supervisord_is_not_reported_gone() -> None:
     async with two() as (supervisord, peer):
-        peer.attend()
-        await peer.until_told(LIVES)
-        await peer.settle()  # its last word has the proof for the last question that it read
-        peer.told.clear()
+        peer.set_target()
+        await peer.until_reported(ALIVE)
+        await peer.settle()  # the reload notice is signed for the last probe that the port has read
+        peer.reports.clear()
         supervisord.stop_to_reload()
-        await peer.until(lambda: peer.attendant._refusals > REFUSALS)
-        assert GONE not in peer.told
+        await peer.until(lambda: peer.prober._refusals > REFUSALS)
+        assert GONE not in peer.reports
         supervisord.go_on()
-        await peer.until_told(LIVES)
+        await peer.until_reported(ALIVE)
 
 
-@story
-async def test_one_that_reloads_and_never_comes_back_is_gone(
+@async_test
+async def test_supervisord_that_never_finishes_reloading_is_reported_gone(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "RELOAD_S", 0.5)
     async with two() as (supervisord, peer):
-        peer.attend()
-        await peer.until_told(LIVES)
+        peer.set_target()
+        await peer.until_reported(ALIVE)
         supervisord.stop_to_reload()
-        await peer.until_told(GONE)
+        await peer.until_reported(GONE)
 
 
-# --- what is no death ----------------------------------------------------------------------
+# --- faults that are not a death -----------------------------------------------------------
 
 
-@story
-async def test_a_port_that_never_answered_may_refuse_as_a_firewall_does(
+@async_test
+async def test_refused_connection_is_not_a_death_if_the_port_never_responded(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "UNREACHED_S", 0.0)
     peer = Peer(internal_port())
-    peer.attend()
+    peer.set_target()
     for _ in range(REFUSALS + 1):
-        await peer.until_told(SILENT)
-    assert GONE not in peer.told
-    assert peer.attendant.warning() == "", "a host that is not heard is told of by the core"
-    peer.attend(ask=False)
+        await peer.until_reported(SILENT)
+    assert GONE not in peer.reports
+    assert peer.prober.warning() == "", "the core warns about unreachable hosts"
+    peer.set_target(ask=False)
     assert (
         "(liveness probe). Hint: open the port in that host's firewall"
-    ) in peer.attendant.warning()
-    peer.attendant.close()
+    ) in peer.prober.warning()
+    peer.prober.close()
 
 
-@story
+@async_test
 async def test_the_warning_names_a_failed_lookup_instead_of_the_firewall(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "UNREACHED_S", 0.0)
     peer = Peer(internal_port(), "-beta.invalid")  # rejected without a DNS query
-    peer.attend()
-    await peer.until_told(SILENT)
-    peer.attend(ask=False)
-    assert "-beta.invalid does not resolve" in peer.attendant.warning()
-    peer.attendant.close()
+    peer.set_target()
+    await peer.until_reported(SILENT)
+    peer.set_target(ask=False)
+    assert "-beta.invalid does not resolve" in peer.prober.warning()
+    peer.prober.close()
 
 
-@story
-async def test_another_life_with_another_secret_says_nothing_of_this_one() -> None:
+@async_test
+async def test_supervisord_with_another_secret_counts_as_silent() -> None:
     async with two() as (_, peer):
-        peer.attend(secret="0" * 64)
+        peer.set_target(secret="0" * 64)
         for _ in range(3):
-            await peer.until_told(SILENT)
-        assert set(peer.told) == {SILENT}
+            await peer.until_reported(SILENT)
+        assert set(peer.reports) == {SILENT}
 
 
 @pytest.mark.parametrize("words", [b"", b"\n", b"0 {}\n", b"\xff" * 100_000, b"HTTP/1.1 400\r\n"])
-@story
-async def test_a_stranger_on_the_port_is_no_witness(words: bytes) -> None:
+@async_test
+async def test_foreign_server_on_the_probe_port_counts_as_silent(words: bytes) -> None:
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readline()
         writer.write(words)
@@ -361,16 +363,16 @@ async def test_a_stranger_on_the_port_is_no_witness(words: bytes) -> None:
     port = internal_port()
     async with await asyncio.start_server(answer, HOST, port + PROBE_PORT_OFFSET):
         peer = Peer(port)
-        peer.attend()
+        peer.set_target()
         for _ in range(3):
-            await peer.until_told(SILENT)
-        assert set(peer.told) == {SILENT}
-        await peer.settle()  # else the stranger's end of a connection stays open
-        peer.attendant.close()
+            await peer.until_reported(SILENT)
+        assert set(peer.reports) == {SILENT}
+        await peer.settle()  # otherwise the server's end of a connection stays open
+        peer.prober.close()
 
 
-@story
-async def test_a_host_name_may_be_known_late() -> None:
+@async_test
+async def test_probe_succeeds_once_the_host_name_resolves() -> None:
     known: list[str] = []
 
     def lookup(host: str) -> Sequence[str]:
@@ -383,10 +385,10 @@ async def test_a_host_name_may_be_known_late() -> None:
     supervisord = Supervisord(port)
     peer = Peer(port, "beta.example", Resolver(lookup))
     try:
-        peer.attend()
-        await peer.until_told(SILENT)
+        peer.set_target()
+        await peer.until_reported(SILENT)
         known += ["127.0.0.9", HOST]
-        await peer.until_told(LIVES)
+        await peer.until_reported(ALIVE)
     finally:
-        peer.attendant.close()
+        peer.prober.close()
         supervisord.kill()

@@ -24,7 +24,7 @@ NOW = __version__
         (NOW, NOW, "4.4.0", "supervisord"),
     ],
 )
-def test_what_is_to_be_restarted(
+def test_version_check_names_the_component_that_needs_a_restart(
     package: str, plugin: str, supervisor_package: str, restart: str
 ) -> None:
     hello = replace(HELLO, plugin=plugin, supervisor="4.3.0")

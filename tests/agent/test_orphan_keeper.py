@@ -1,4 +1,4 @@
-"""What an agent tells and does of the programs of a supervisord that is dead."""
+"""Tests how an agent monitors and stops the programs of a dead supervisord."""
 
 from __future__ import annotations
 
@@ -21,22 +21,22 @@ from supvisors.runs import Instruction, Instructions, Phase, RunCommand
 from supvisors.shared.pid_table import PidEntry, start_time
 from supvisors.system.log import Log
 
-#: Runs until it is ended.
+#: Runs until it is killed.
 STAYS = "print(1, flush=True); input()"
-#: Says that it is ready, and does not end by SIGTERM.
+#: Prints a line when it is ready, and ignores SIGTERM.
 STUBBORN = "import signal, time; signal.signal(15, signal.SIG_IGN); print(1, flush=True); input()"
-#: Says the pid of a child, which ends with its group only.
+#: Prints the pid of a child that exits only if the process group is signalled.
 LEADER = "import subprocess; print(subprocess.Popen(['sleep', '1000']).pid, flush=True); input()"
-#: No process has it: the kernel gives none that is so high.
+#: Above the kernel's maximum, so no process has this pid.
 GONE_PID = 2**22 + 1
 
 
 class Orphans:
-    """Processes that a dead supervisord left, and what a keeper tells of them."""
+    """Processes left by a dead supervisord, and the keeper's reports about them."""
 
-    def __init__(self, roll: Path) -> None:
-        self.roll = roll
-        self.told: list[ProcessChanged | ReportsChanged | SupervisordDied] = []
+    def __init__(self, pid_table: Path) -> None:
+        self.pid_table = pid_table
+        self.reported: list[ProcessChanged | ReportsChanged | SupervisordDied] = []
         self.ended = asyncio.Event()
         self.leaves_alone: bool | None = None
         self.running: dict[str, subprocess.Popen[str]] = {}
@@ -44,20 +44,20 @@ class Orphans:
         self.entries: list[PidEntry] = []
 
     def spawn(self, name: str, code: str, state: S = S.RUNNING, **options: bool | int) -> str:
-        """Start a program; return what it says first."""
+        """Start a program and return its first line of output."""
         pipe = subprocess.PIPE
         process = subprocess.Popen(
             [sys.executable, "-c", code], stdin=pipe, stdout=pipe, text=True, process_group=0
         )
         self.running[name] = process
         assert process.stdout is not None
-        said = process.stdout.readline()
+        first_line = process.stdout.readline()
         started = start_time(process.pid)
         assert started is not None
         entry = PidEntry("g", name, process.pid, started, **options)  # type: ignore[arg-type]
         self.entries.append(entry)
         self.know(name, state, process.pid, entry.stopwaitsecs)
-        return said
+        return first_line
 
     def know(
         self, name: str, state: S, pid: int = 0, wait_s: int = 10, *, again: bool = False
@@ -72,21 +72,22 @@ class Orphans:
         self.ended.set()
 
     def keep(self, is_ours: bool = True) -> OrphanKeeper:
-        """Let a keeper begin, with the roll as a supervisord that died left it."""
+        """Write a PID table as a dead supervisord would leave it, and start a keeper."""
         code = f"""
-from supvisors.shared.pid_table import Roll, PidEntry
-Roll({str(self.roll)!r}, ({"".join(f"{entry!r}, " for entry in self.entries)})).rewrite()
+from supvisors.shared.pid_table import PidEntry, PidTableFile
+entries = ({"".join(f"{entry!r}, " for entry in self.entries)})
+PidTableFile({str(self.pid_table)!r}, entries).rewrite()
 """
         writer = subprocess.Popen([sys.executable, "-c", code])
         assert writer.wait() == 0
-        told = PeerSnapshot("b", 7, tuple(self.infos), tap_number=5)
+        reported = PeerSnapshot("b", 7, tuple(self.infos), tap_number=5)
         managed = Instructions(programs=(Instruction("g:managed", is_managed=True),))
-        keeper = OrphanKeeper("alpha", told, self.told.append, self.end, Log(), managed)
-        keeper.begin(str(self.roll), writer.pid if is_ours else 1)
+        keeper = OrphanKeeper("alpha", reported, self.reported.append, self.end, Log(), managed)
+        keeper.start(str(self.pid_table), writer.pid if is_ours else 1)
         return keeper
 
     def states(self, name: str) -> list[S]:
-        changes = [told for told in self.told if isinstance(told, ProcessChanged)]
+        changes = [reported for reported in self.reported if isinstance(reported, ProcessChanged)]
         return [change.state for change in changes if change.name == name]
 
     async def until(self, condition: Callable[[], bool]) -> None:
@@ -96,55 +97,61 @@ Roll({str(self.roll)!r}, ({"".join(f"{entry!r}, " for entry in self.entries)})).
                 await asyncio.sleep(0.01)
 
 
-Story = Callable[[Orphans], Awaitable[None]]
+Scenario = Callable[[Orphans], Awaitable[None]]
 
 
 @pytest.fixture
-def play(tmp_path: Path) -> Iterator[Callable[[Story], None]]:
-    """Lets a story be played with orphans of its own."""
+def run_scenario(tmp_path: Path) -> Iterator[Callable[[Scenario], None]]:
+    """Yield a function that runs an async scenario; kill its processes afterwards."""
     made: list[Orphans] = []
 
-    async def run(story: Story) -> None:
+    async def run(scenario: Scenario) -> None:
         made.append(Orphans(tmp_path / "roll"))
-        await story(made[0])
+        await scenario(made[0])
 
-    yield lambda story: asyncio.run(run(story))
+    yield lambda scenario: asyncio.run(run(scenario))
     for process in made[0].running.values():
         process.kill()
         process.communicate()
 
 
-Play = Callable[[Story], None]
+RunScenario = Callable[[Scenario], None]
 
 
-def test_a_stop_applies_only_to_the_run_that_it_names(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_a_stop_applies_only_to_the_run_that_it_names(run_scenario: RunScenario) -> None:
+    async def scenario(it: Orphans) -> None:
         it.spawn("one", STAYS)
         keeper = it.keep()
         await keeper.do("stop", namespec="g:one", run=RunCommand("b", 1))
         assert it.states("one") == []
         await keeper.do("stop", namespec="g:one", run=RunCommand("b", 2))
         await it.until(it.ended.is_set)
-        end = it.told[-1]
+        end = it.reported[-1]
         assert isinstance(end, ProcessChanged)
         assert end.report is not None
         assert end.report.run is not None
         assert (end.report.run.phase, end.report.run.is_alive) == (Phase.STOPPED_BY_COMMAND, False)
 
-    play(story)
+    run_scenario(scenario)
 
 
-def test_each_end_is_told_once_and_the_last_one_ends_it(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_each_orphan_exit_is_reported_once_and_the_last_one_ends_the_keeper(
+    run_scenario: RunScenario,
+) -> None:
+    async def scenario(it: Orphans) -> None:
         it.spawn("one", STAYS)
         it.spawn("two", STAYS, S.STARTING)
         it.keep()
-        # what its supervisord did not come to tell is told first, and that it is dead last
-        assert [type(told) for told in it.told] == [ProcessChanged, ReportsChanged, SupervisordDied]
+        # Changes that supervisord did not report come first, and its death comes last.
+        assert [type(reported) for reported in it.reported] == [
+            ProcessChanged,
+            ReportsChanged,
+            SupervisordDied,
+        ]
         assert it.states("two") == [S.RUNNING]
         it.running["one"].kill()
         await it.until(lambda: it.states("one") == [S.EXITED])
-        end = it.told[-1]
+        end = it.reported[-1]
         assert isinstance(end, ProcessChanged)
         assert (end.seq, end.number, end.boot) == (10, 7, "b")
         assert (end.expected, end.again, end.cause) == (False, False, "a test")
@@ -155,11 +162,13 @@ def test_each_end_is_told_once_and_the_last_one_ends_it(play: Play) -> None:
         await it.until(it.ended.is_set)
         assert it.states("two") == [S.RUNNING, S.EXITED]
 
-    play(story)
+    run_scenario(scenario)
 
 
-def test_what_does_not_run_any_more_is_told_at_once(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_processes_that_are_already_gone_are_reported_immediately(
+    run_scenario: RunScenario,
+) -> None:
+    async def scenario(it: Orphans) -> None:
         it.know("ran", S.RUNNING, GONE_PID)
         it.know("began", S.STARTING, GONE_PID)
         it.know("stopped", S.STOPPING, GONE_PID)
@@ -168,8 +177,8 @@ def test_what_does_not_run_any_more_is_told_at_once(play: Play) -> None:
         it.know("rests", S.STOPPED)
         it.keep()
         assert it.ended.is_set()
-        told = {info.name: it.states(info.name) for info in it.infos}
-        assert told == {
+        reported = {info.name: it.states(info.name) for info in it.infos}
+        assert reported == {
             "ran": [S.EXITED],
             "began": [S.EXITED],
             "stopped": [S.STOPPED],
@@ -178,11 +187,13 @@ def test_what_does_not_run_any_more_is_told_at_once(play: Play) -> None:
             "rests": [],
         }
 
-    play(story)
+    run_scenario(scenario)
 
 
-def test_a_stop_is_supervisords_own(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_orphan_is_stopped_with_its_configured_signal_and_timeout(
+    run_scenario: RunScenario,
+) -> None:
+    async def scenario(it: Orphans) -> None:
         it.spawn("stubborn", STUBBORN, stopwaitsecs=1)
         child = int(it.spawn("leader", LEADER, stopsignal=int(signal.SIGINT), stopasgroup=True))
         child_started = start_time(child)
@@ -196,14 +207,16 @@ def test_a_stop_is_supervisords_own(play: Play) -> None:
             assert it.states(name) == [S.STOPPING, S.STOPPED]
         await it.until(lambda: start_time(child) != child_started)
         assert it.running["stubborn"].wait() == -signal.SIGKILL
-        assert isinstance(it.told[-1], ProcessChanged)
-        assert it.told[-1].cause == "an operator"
+        assert isinstance(it.reported[-1], ProcessChanged)
+        assert it.reported[-1].cause == "an operator"
 
-    play(story)
+    run_scenario(scenario)
 
 
-def test_a_stop_waits_for_the_process_group_of_a_managed_program_only(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_a_stop_waits_for_the_process_group_of_a_managed_program_only(
+    run_scenario: RunScenario,
+) -> None:
+    async def scenario(it: Orphans) -> None:
         names = ("unmanaged", "managed")
         children = [int(it.spawn(name, LEADER, killasgroup=True, stopwaitsecs=1)) for name in names]
         keeper = it.keep()
@@ -215,21 +228,21 @@ def test_a_stop_waits_for_the_process_group_of_a_managed_program_only(play: Play
             os.kill(pid, signal.SIGKILL)
         assert survivors == children[:1]
 
-    play(story)
+    run_scenario(scenario)
 
 
-def test_one_that_was_being_stopped_is_killed_in_time(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_orphan_that_was_stopping_is_killed_after_stopwaitsecs(run_scenario: RunScenario) -> None:
+    async def scenario(it: Orphans) -> None:
         it.spawn("stubborn", STUBBORN, S.STOPPING, stopwaitsecs=1)
         it.keep()
         await it.until(it.ended.is_set)
         assert it.states("stubborn") == [S.STOPPED]
 
-    play(story)
+    run_scenario(scenario)
 
 
-def test_nothing_is_started_and_strangers_are_not_stopped(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_keeper_rejects_starts_and_stops_of_unknown_processes(run_scenario: RunScenario) -> None:
+    async def scenario(it: Orphans) -> None:
         it.spawn("one", STAYS)
         keeper = it.keep()
         refused = await keeper.do("start", namespec="g:one", cause="", extra_args="")
@@ -238,39 +251,41 @@ def test_nothing_is_started_and_strangers_are_not_stopped(play: Play) -> None:
         assert unknown.fault == "NOT_RUNNING"
         keeper.close()
 
-    play(story)
+    run_scenario(scenario)
 
 
-def test_where_another_supervisord_was_faster_nothing_is_told(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_keeper_reports_nothing_if_a_new_supervisord_took_over_first(
+    run_scenario: RunScenario,
+) -> None:
+    async def scenario(it: Orphans) -> None:
         it.spawn("one", STAYS)
         it.know("two", S.RUNNING, GONE_PID)
         it.keep(is_ours=False)
         assert it.ended.is_set()
-        assert (it.leaves_alone, it.told) == (True, [])
+        assert (it.leaves_alone, it.reported) == (True, [])
 
-    play(story)
+    run_scenario(scenario)
 
 
-def test_without_a_roll_what_was_told_must_do(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_keeper_falls_back_to_the_snapshot_without_a_pid_table(run_scenario: RunScenario) -> None:
+    async def scenario(it: Orphans) -> None:
         it.spawn("one", STAYS)
         it.know("two", S.RUNNING, GONE_PID)
-        it.roll.mkdir()
-        told = PeerSnapshot("b", 7, tuple(it.infos))
-        keeper = OrphanKeeper("alpha", told, it.told.append, it.end, Log())
-        keeper.begin(str(it.roll), 1)
+        it.pid_table.mkdir()
+        reported = PeerSnapshot("b", 7, tuple(it.infos))
+        keeper = OrphanKeeper("alpha", reported, it.reported.append, it.end, Log())
+        keeper.start(str(it.pid_table), 1)
         assert it.states("one") == []
         assert it.states("two") == [S.EXITED]
         assert not it.ended.is_set()
         keeper.close()
 
-    play(story)
+    run_scenario(scenario)
 
 
 @pytest.mark.needs("root")
-def test_what_the_agents_user_may_not_stop_is_said(play: Play) -> None:
-    async def story(it: Orphans) -> None:
+def test_stop_without_permission_fails_with_a_hint_to_run_kill(run_scenario: RunScenario) -> None:
+    async def scenario(it: Orphans) -> None:
         it.spawn("one", STAYS)
         keeper = it.keep()
         nobody = pwd.getpwnam("nobody").pw_uid
@@ -284,4 +299,4 @@ def test_what_the_agents_user_may_not_stop_is_said(play: Play) -> None:
         assert it.states("one") == []
         keeper.close()
 
-    play(story)
+    run_scenario(scenario)

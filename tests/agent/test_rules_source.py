@@ -1,4 +1,4 @@
-"""What stored rules may allow on a host, and what their preview warns about."""
+"""Tests what stored rules may allow on a host, and the warnings of their preview."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ import pytest
 from supvisors.agent.handlers.rules_update import apply_rules
 from supvisors.agent.rules_source import RulesSource
 from supvisors.core.records import NO_STORED_RULES
-from supvisors.core.view import Intent, copy_name
+from supvisors.core.view import Intent, replica_name
 from supvisors.model import ExtraArgs
 from supvisors.rules import parse_rules
-from tests.agent.handlers.contexts import VIEW, see
+from tests.agent.handlers.contexts import VIEW, context_for
 from tests.config.test_settings import parse
 
 TWO_MACHINES = {"address_list": "<rack1>192.0.2.1, <rack2>192.0.2.2"}
@@ -53,8 +53,10 @@ def test_without_directors_a_host_cannot_store_rules_that_let_it_add_arguments_e
 
 def test_the_preview_warns_that_a_program_with_stopped_replicas_starts_as_one_instance() -> None:
     each = "<instances>each</instances>"
-    stop = Intent("process", copy_name("web:web_2", "alpha"), "stopped", 1, "alpha")
-    context = see(VIEW, parse_rules(rules_text(each), "local.xml", None)[0], intents=(stop,))
+    stop = Intent("process", replica_name("web:web_2", "alpha"), "stopped", 1, "alpha")
+    context = context_for(
+        VIEW, parse_rules(rules_text(each), "local.xml", None)[0], intents=(stop,)
+    )
     context = replace(context, rules_checker=source_with_file(each))
     text = rules_text("<instances>one</instances>").decode()
     body: Any = apply_rules(context, text, "new.xml", True)

@@ -1,6 +1,8 @@
-"""The frames of the tap, as the plugin's ring writes them and the agent reads them: every frame
-becomes the core input that says the same, and a list rewound by the records that led to it is
-the list before them, at each of them. A dumb list that records are applied to is the twin."""
+"""Tests that the agent decodes the plugin's tap frames into the matching core inputs.
+
+A property test also checks that rewinding a snapshot by its records restores every earlier process
+list.
+"""
 
 from __future__ import annotations
 
@@ -69,18 +71,18 @@ RUNNING_INFO = ProcessInfo(
 
 
 def read(kind: str, seq: int = 5, **content: Any) -> Any:
-    """Return a frame as the agent reads what the plugin wrote."""
+    """Encode a frame with the plugin and return it as the agent decodes it."""
     return decode_stream(plugin.frame({"type": kind, "seq": seq, **content}))
 
 
 # --- one frame -----------------------------------------------------------------------------
 
 
-def test_plugin_and_agent_speak_one_version() -> None:
+def test_plugin_and_agent_use_the_same_tap_version() -> None:
     assert plugin.TAP_VERSION == TAP_VERSION
 
 
-def test_hello_is_read() -> None:
+def test_hello_frame_is_decoded_with_all_fields() -> None:
     content = {
         "v": TAP_VERSION,
         "boot": BOOT,
@@ -99,7 +101,7 @@ def test_hello_is_read() -> None:
     }
     hello = decode_stream(plugin.frame({"type": "hello", **content}))
     assert isinstance(hello, HelloFrame)
-    assert msgspec.structs.asdict(hello) == content
+    assert msgspec.to_builtins(hello) == {"type": "hello", **content}
 
 
 def event(**changed: Any) -> dict[str, Any]:
@@ -122,7 +124,7 @@ def event(**changed: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("state", list(ProcessState))
-def test_a_change_to_every_state_is_an_input(state: ProcessState) -> None:
+def test_event_in_any_state_becomes_a_process_change_input(state: ProcessState) -> None:
     record = read("event", **event(state=int(state)))
     assert record_input("alpha", BOOT, record) == ProcessChanged(
         "alpha", BOOT, 5, 11, "g", "n", state, True, 7, None, "a rule", 2, again=False, number=4
@@ -137,12 +139,12 @@ def test_a_change_to_every_state_is_an_input(state: ProcessState) -> None:
         ({"spawn_error": "no such file"}, ExitFacts(None, None, None, "no such file")),
     ],
 )
-def test_an_end_carries_how_it_ended(written: dict[str, Any], facts: ExitFacts) -> None:
+def test_exit_event_carries_the_exit_details(written: dict[str, Any], facts: ExitFacts) -> None:
     ended = event(state=100, expected=False, pid=0, exit=written, again=True)
-    told = record_input("alpha", BOOT, read("event", **ended))
-    assert isinstance(told, ProcessChanged)
-    assert (told.state, told.expected, told.pid) == (ProcessState.EXITED, False, 0)
-    assert (told.exit, told.again) == (facts, True)
+    fields = record_input("alpha", BOOT, read("event", **ended))
+    assert isinstance(fields, ProcessChanged)
+    assert (fields.state, fields.expected, fields.pid) == (ProcessState.EXITED, False, 0)
+    assert (fields.exit, fields.again) == (facts, True)
 
 
 @pytest.mark.parametrize(
@@ -164,7 +166,9 @@ def test_an_end_carries_how_it_ended(written: dict[str, Any], facts: ExitFacts) 
         ("stopping", {"mode": "shutdown"}, SupervisordLeaving("alpha", BOOT, 5, "shutdown")),
     ],
 )
-def test_a_record_is_an_input(kind: str, content: dict[str, Any], expected: TapRecord) -> None:
+def test_group_and_stopping_records_become_core_inputs(
+    kind: str, content: dict[str, Any], expected: TapRecord
+) -> None:
     assert record_input("alpha", BOOT, read(kind, **content)) == expected
 
 
@@ -185,19 +189,19 @@ def test_a_snapshot_is_the_list_before_the_records_that_follow(
         restarts=1,
         again=True,
     )
-    told = tuple(lost) if lost else None
+    fields = tuple(lost) if lost else None
     assert loaded("alpha", BOOT, snapshot, [read("event", 7, **event())]) == ProcessListLoaded(
         "alpha",
         BOOT,
         base_seq,
         (before,),
-        told,  # type: ignore[arg-type]
+        fields,  # type: ignore[arg-type]
         number=3,
         reports_seq=7,
     )
 
 
-def test_calls_and_results_are_read() -> None:
+def test_call_and_result_frames_are_decoded() -> None:
     call = decode_command(
         plugin.frame({"type": "call", "id": 4, "method": "m", "params": ("a", 1)})
     )
@@ -205,8 +209,8 @@ def test_calls_and_results_are_read() -> None:
     assert (call.id, call.method) == (4, "m")
     assert [msgspec.json.decode(param) for param in call.params] == ["a", 1]
     assert decode_command(b'{"type": "done", "id": 2}') == DoneFrame(2, "", "", "")
-    told = plugin.frame({"type": "done", "id": 4, "result": "a line\n"})
-    assert decode_command(told) == DoneFrame(4, "", "", "a line\n")
+    fields = plugin.frame({"type": "done", "id": 4, "result": "a line\n"})
+    assert decode_command(fields) == DoneFrame(4, "", "", "a line\n")
     refused = plugin.frame({"type": "done", "id": 3, "fault": "BAD_NAME", "text": "x:y"})
     assert decode_command(refused) == DoneFrame(3, "BAD_NAME", "x:y")
 
@@ -221,7 +225,7 @@ def test_calls_and_results_are_read() -> None:
         b'{"type": "snapshot", "seq": "1", "after": 0, "lost": null, "processes": []}',
     ],
 )
-def test_what_no_plugin_writes_is_an_error(line: bytes) -> None:
+def test_malformed_frame_raises_a_decode_error(line: bytes) -> None:
     with pytest.raises(msgspec.DecodeError):
         decode_stream(line)
 
@@ -229,7 +233,7 @@ def test_what_no_plugin_writes_is_an_error(line: bytes) -> None:
 # --- a list and its records ----------------------------------------------------------------
 
 
-#: What an event replaces of a process, in the order of its `was`.
+#: The fields of a process that an event replaces, in the order of its `was` list.
 WAS = ("state", "expected", "pid", "event_ns", "exit", "cause", "restarts", "again")
 
 
@@ -241,7 +245,9 @@ class World:
         self.groups: dict[str, dict[str, dict[str, Any]]] = {}
 
     def processes(self) -> list[dict[str, Any]]:
-        return copy.deepcopy([told for group in self.groups.values() for told in group.values()])
+        return copy.deepcopy(
+            [fields for group in self.groups.values() for fields in group.values()]
+        )
 
     def group(self, name: str) -> list[dict[str, Any]]:
         return copy.deepcopy(list(self.groups[name].values()))
@@ -264,29 +270,29 @@ class World:
     def change(
         self, group: str, name: str, state: int, pid: int, exit_facts: dict[str, Any] | None
     ) -> None:
-        told = self.groups.get(group, {}).get(name)
-        if told is None:
+        fields = self.groups.get(group, {}).get(name)
+        if fields is None:
             return
-        was = [told[key] for key in WAS]
-        told.update(
+        was = [fields[key] for key in WAS]
+        fields.update(
             state=state,
             expected=pid != 1,
             pid=pid,
             event_ns=1000 + self.ring.last,
-            exit=exit_facts or told["exit"],
+            exit=exit_facts or fields["exit"],
             cause=f"cause {self.ring.last}",
             restarts=pid,
-            again=pid == 2,  # one of the pids that a step has
+            again=pid == 2,  # 2 is one of the generated pids
         )
-        content = {key: told[key] for key in ("group", "name", *WAS) if key != "event_ns"}
-        times = {"wall_ns": told["event_ns"], "mono_ns": 1}
+        content = {key: fields[key] for key in ("group", "name", *WAS) if key != "event_ns"}
+        times = {"wall_ns": fields["event_ns"], "mono_ns": 1}
         self.ring.append("event", {**content, **times, "exit": exit_facts, "was": was})
 
     def add(self, group: str, names: list[str]) -> None:
         if group not in self.groups:
             self.make([(group, name) for name in names])
-            told = self.group(group) if group in self.groups else []
-            self.ring.append("added", {"group": group, "processes": told})
+            fields = self.group(group) if group in self.groups else []
+            self.ring.append("added", {"group": group, "processes": fields})
 
     def remove(self, group: str) -> None:
         if group in self.groups:
@@ -331,14 +337,14 @@ def by_name(processes: list[ProcessInfo]) -> list[ProcessInfo]:
 
 
 @given(LISTS, STEPS)
-def test_a_list_rewound_by_its_records_is_the_list_before_them(
+def test_rewinding_a_snapshot_restores_every_earlier_process_list(
     base: list[tuple[str, str]], steps: list[tuple[Any, ...]]
 ) -> None:
     world = World()
     world.make(base)
     lists = [world.processes()]  # by the number of the last record applied
-    for verb, *arguments in steps:
-        getattr(world, verb)(*arguments)
+    for method, *arguments in steps:
+        getattr(world, method)(*arguments)
         if world.ring.last == len(lists):
             lists.append(world.processes())
     lines = list(world.ring.from_number(1, 10**9))

@@ -1,7 +1,9 @@
-"""The link, against a server of the tests that speaks the tap's frames: the core hears a list
-first, then every record once and in order, over every loss of the connection; a verb has one
-result, or the word that it is unknown; and no answer, no version and no parent is an error that
-says so rather than a wait."""
+"""Tests `TapLink` against a fake tap server.
+
+The core must receive a snapshot first and then every record once and in order, across
+reconnections. Each command either gets one result or fails. A missing tap, a version mismatch or a
+dead parent process must be reported instead of causing a hang.
+"""
 
 from __future__ import annotations
 
@@ -28,10 +30,10 @@ from tests.agent.tapserver import (
     BOOT,
     Agent,
     Tap,
+    async_test,
     event,
     linked,
     snapshot,
-    story,
     tap_and_agent,
 )
 
@@ -44,8 +46,8 @@ def path(tmp_path: Path) -> str:
 # --- opening -------------------------------------------------------------------------------
 
 
-@story
-async def test_it_opens_two_connections_and_returns_the_greeting(path: str) -> None:
+@async_test
+async def test_open_makes_two_connections_and_returns_the_hello_frame(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         (stream, commands), greeting = await asyncio.gather(tap.both(), agent.link.open())
         assert stream.opening == {"open": "stream", "v": TAP_VERSION, "after": None}
@@ -54,49 +56,49 @@ async def test_it_opens_two_connections_and_returns_the_greeting(path: str) -> N
         assert greeting.options == {"event_port": "60002"}
 
 
-@story
-async def test_it_asks_for_what_comes_after_the_cursor(path: str) -> None:
+@async_test
+async def test_open_requests_the_records_after_the_cursor(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         agent.cursor.write(BOOT, 41)
         (stream, _), _ = await asyncio.gather(tap.both(), agent.link.open())
         assert stream.opening["after"] == [BOOT, 41]
 
 
-@story
-async def test_no_tap_is_an_error_at_once(path: str) -> None:
+@async_test
+async def test_open_fails_immediately_without_a_tap_socket(path: str) -> None:
     with pytest.raises(TapError, match=r"no response from supervisord at .*tap\.sock"):
         await Agent(path).link.open()
 
 
 async def cut_first(tap: Tap) -> None:
-    (await tap.opened["stream"].get()).cut()
+    (await tap.opened["stream"].get()).disconnect()
 
 
 async def cut_both(tap: Tap) -> None:
-    (await tap.opened["stream"].get()).cut()
-    (await tap.commands()).cut()
+    (await tap.opened["stream"].get()).disconnect()
+    (await tap.commands()).disconnect()
 
 
 async def cut_commands(tap: Tap) -> None:
-    (await tap.commands()).cut()
+    (await tap.commands()).disconnect()
 
 
-@pytest.mark.parametrize("cut", [cut_first, cut_both, cut_commands])
-@story
-async def test_a_tap_that_hangs_up_is_an_error_at_once(
-    path: str, cut: Callable[[Tap], Awaitable[None]]
+@pytest.mark.parametrize("disconnect", [cut_first, cut_both, cut_commands])
+@async_test
+async def test_open_fails_immediately_if_the_tap_disconnects(
+    path: str, disconnect: Callable[[Tap], Awaitable[None]]
 ) -> None:
-    """A refusal of the plugin looks like this; waiting for the time-out would tell nothing."""
+    """This is how the plugin rejects a connection, so waiting for a timeout would not help."""
 
     async with tap_and_agent(path) as (tap, agent):
         opening = asyncio.ensure_future(agent.link.open())
-        await cut(tap)
+        await disconnect(tap)
         with pytest.raises(TapError, match="no response from supervisord"):
             await asyncio.wait_for(opening, 5)
 
 
-@story
-async def test_a_tap_that_hangs_up_at_once_leaves_no_error_behind(path: str) -> None:
+@async_test
+async def test_immediate_disconnect_causes_no_unhandled_exception(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         tap.close()
         server = await asyncio.start_unix_server(lambda _r, w: w.transport.abort(), path)
@@ -106,8 +108,8 @@ async def test_a_tap_that_hangs_up_at_once_leaves_no_error_behind(path: str) -> 
         server.close()
 
 
-@story
-async def test_another_version_is_refused_with_the_cure(path: str) -> None:
+@async_test
+async def test_version_mismatch_is_rejected_with_a_hint(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         served = asyncio.ensure_future(tap.stream(v=TAP_VERSION + 1))
         with pytest.raises(TapError, match="restart supervisord to complete the upgrade"):
@@ -118,13 +120,13 @@ async def test_another_version_is_refused_with_the_cure(path: str) -> None:
 # --- list and records ----------------------------------------------------------------------
 
 
-@story
-async def test_the_core_hears_the_list_and_then_the_records(path: str) -> None:
+@async_test
+async def test_core_receives_the_snapshot_and_then_the_records(path: str) -> None:
     async with linked(path, snapshot(0)) as (_, agent, stream, _):
-        stream.say(event(1), {"type": "removed", "seq": 2, "group": "g", "was": []})
-        stream.say({"type": "stopping", "seq": 3, "mode": "shutdown"})
-        assert await agent.hears(4) == [("list", 0, None), 1, 2, 3]
-        assert agent.heard[1:] == [
+        stream.send_frames(event(1), {"type": "removed", "seq": 2, "group": "g", "was": []})
+        stream.send_frames({"type": "stopping", "seq": 3, "mode": "shutdown"})
+        assert await agent.wait_for_inputs(4) == [("list", 0, None), 1, 2, 3]
+        assert agent.received[1:] == [
             ProcessChanged(
                 *("alpha", BOOT, 1, 10, "g", "n", ProcessState.RUNNING, True, 7, None, "a test"),
                 number=1,
@@ -135,67 +137,67 @@ async def test_the_core_hears_the_list_and_then_the_records(path: str) -> None:
         assert agent.cursor.read() == (BOOT, 3)
 
 
-@story
-async def test_what_comes_before_the_core_is_ready_waits_for_it(path: str) -> None:
+@async_test
+async def test_frames_are_buffered_until_the_link_is_started(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         frames = snapshot(2), event(1), event(2)
         stream, _ = (await asyncio.gather(tap.both(*frames), agent.link.open()))[0]
-        stream.say(event(3))
+        stream.send_frames(event(3))
         await asyncio.sleep(0.05)
-        assert agent.heard == []
+        assert agent.received == []
         assert agent.cursor.read() is None
         agent.start()
-        assert await agent.hears(4) == [("list", 0, None), 1, 2, 3]
+        assert await agent.wait_for_inputs(4) == [("list", 0, None), 1, 2, 3]
 
 
-@story
-async def test_missed_records_come_after_the_list_as_it_was_before_them(path: str) -> None:
+@async_test
+async def test_missed_records_follow_a_rewound_snapshot(path: str) -> None:
     async with linked(path, snapshot(3, after=1), event(2, 10, 0)) as (_, agent, stream, _):
         await asyncio.sleep(0.05)
-        assert agent.heard == [], "the list needs all of them"
-        stream.say(event(3, 20, 10), event(4, 40, 20))
-        assert await agent.hears(4) == [("list", 1, None), 2, 3, 4]
-        [before] = agent.heard[0].processes  # type: ignore[union-attr]
+        assert agent.received == [], "the list needs all of them"
+        stream.send_frames(event(3, 20, 10), event(4, 40, 20))
+        assert await agent.wait_for_inputs(4) == [("list", 1, None), 2, 3, 4]
+        [before] = agent.received[0].processes  # type: ignore[union-attr]
         assert before.state is ProcessState.STOPPED
 
 
-@story
-async def test_lost_records_are_told_with_the_list(path: str) -> None:
+@async_test
+async def test_snapshot_reports_the_range_of_lost_records(path: str) -> None:
     frames = snapshot(9, after=2, lost=[3, 7]), event(8), event(9)
     async with linked(path, *frames) as (_, agent, _, _):
-        assert await agent.hears(3) == [("list", 7, (3, 7)), 8, 9]
+        assert await agent.wait_for_inputs(3) == [("list", 7, (3, 7)), 8, 9]
 
 
-@story
-async def test_a_reader_that_was_outrun_hears_the_list_again(path: str) -> None:
+@async_test
+async def test_reader_that_fell_behind_receives_a_new_snapshot(path: str) -> None:
     async with linked(path, snapshot(0), event(1)) as (_, agent, stream, _):
-        stream.say(snapshot(9, after=1, lost=[2, 8]), event(9), event(10))
+        stream.send_frames(snapshot(9, after=1, lost=[2, 8]), event(9), event(10))
         expected = [("list", 0, None), 1, ("list", 8, (2, 8)), 9, 10]
-        assert await agent.hears(5) == expected
+        assert await agent.wait_for_inputs(5) == expected
 
 
-@story
-async def test_frames_that_come_in_pieces_are_whole(path: str) -> None:
+@async_test
+async def test_fragmented_frames_are_reassembled(path: str) -> None:
     async with linked(path) as (_, agent, stream, _):
         for byte in b"".join(json.dumps(f).encode() + b"\n" for f in (snapshot(1), event(1))):
             stream.send(bytes([byte]))
             await asyncio.sleep(0)
-        assert await agent.hears(2) == [("list", 0, None), 1]
+        assert await agent.wait_for_inputs(2) == [("list", 0, None), 1]
 
 
-@story
-async def test_the_cursor_moves_when_a_record_was_handled(path: str) -> None:
+@async_test
+async def test_cursor_advances_only_after_a_record_was_handled(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         stood_at = []
 
         def take(input_: ProcessListLoaded | TapRecord) -> None:
             stood_at.append(agent.cursor.read())
-            agent.heard.append(input_)
+            agent.received.append(input_)
 
         frames = snapshot(2), event(1), event(2)
         await asyncio.gather(tap.both(*frames), agent.link.open())
         agent.link.start("alpha", take)
-        await agent.hears(3)
+        await agent.wait_for_inputs(3)
         assert stood_at == [None, (BOOT, 0), (BOOT, 1)]
         assert agent.cursor.read() == (BOOT, 2)
 
@@ -204,118 +206,118 @@ async def test_the_cursor_moves_when_a_record_was_handled(path: str) -> None:
 
 
 @pytest.mark.parametrize("which", [0, 1])
-@story
+@async_test
 async def test_a_lost_connection_is_opened_again_with_the_cursor(path: str, which: int) -> None:
     async with linked(path, snapshot(1), event(1)) as (tap, agent, *connections):
-        await agent.hears(2)
-        connections[which].cut()
+        await agent.wait_for_inputs(2)
+        connections[which].disconnect()
         stream, _ = await tap.both(snapshot(3, after=1), event(2), event(3))
         assert stream.opening["after"] == [BOOT, 1]
         expected = [("list", 0, None), 1, ("list", 1, None), 2, 3]
-        assert await agent.hears(5) == expected
+        assert await agent.wait_for_inputs(5) == expected
         assert await connections[1 - which].ended(), "both are renewed together"
 
 
-@story
-async def test_a_loss_in_mid_line_loses_and_doubles_nothing(path: str) -> None:
+@async_test
+async def test_disconnect_in_mid_line_neither_loses_nor_duplicates_records(path: str) -> None:
     async with linked(path, snapshot(0), event(1)) as (tap, agent, stream, _):
-        await agent.hears(2)
+        await agent.wait_for_inputs(2)
         line = json.dumps(event(2)).encode()
         stream.send(line[: len(line) // 2])
         await asyncio.sleep(0.01)
-        stream.cut()
+        stream.disconnect()
         again, _ = await tap.both(snapshot(2, after=1))
         again.send(line + b"\n")
-        assert await agent.hears(4) == [("list", 0, None), 1, ("list", 1, None), 2]
+        assert await agent.wait_for_inputs(4) == [("list", 0, None), 1, ("list", 1, None), 2]
 
 
-@story
-async def test_a_loss_amid_missed_records_begins_the_list_anew(path: str) -> None:
+@async_test
+async def test_disconnect_during_catch_up_restarts_from_the_snapshot(path: str) -> None:
     async with linked(path, snapshot(3), event(1), event(2)) as (tap, agent, stream, _):
         await asyncio.sleep(0.01)
-        stream.cut()
+        stream.disconnect()
         again, _ = await tap.both(snapshot(3), event(1), event(2), event(3))
         assert again.opening["after"] is None, "none of them was handled"
-        assert await agent.hears(4) == [("list", 0, None), 1, 2, 3]
+        assert await agent.wait_for_inputs(4) == [("list", 0, None), 1, 2, 3]
 
 
-@story
-async def test_a_loss_before_the_core_is_ready_doubles_nothing(path: str) -> None:
+@async_test
+async def test_disconnect_before_the_link_is_started_duplicates_nothing(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         frames = snapshot(1), event(1)
         stream, _ = (await asyncio.gather(tap.both(*frames), agent.link.open()))[0]
         await asyncio.sleep(0.01)
-        stream.cut()
+        stream.disconnect()
         await tap.both(*frames)
         await asyncio.sleep(0.01)
         agent.start()
-        assert await agent.hears(2) == [("list", 0, None), 1]
+        assert await agent.wait_for_inputs(2) == [("list", 0, None), 1]
 
 
-@story
-async def test_it_tries_until_the_tap_is_back(path: str) -> None:
+@async_test
+async def test_link_reconnects_until_the_tap_is_back(path: str) -> None:
     async with linked(path, snapshot(0)) as (tap, agent, stream, _):
-        await agent.hears(1)
+        await agent.wait_for_inputs(1)
         tap.close()
-        stream.cut()
+        stream.disconnect()
         await asyncio.sleep(0.3)
         await tap.open()
         await tap.both(snapshot(0))
-        assert await agent.hears(2) == [("list", 0, None)] * 2
+        assert await agent.wait_for_inputs(2) == [("list", 0, None)] * 2
         assert not agent.gone
 
 
-@story
-async def test_a_connection_lost_while_it_is_opened_again_is_opened_once_more(path: str) -> None:
+@async_test
+async def test_link_retries_if_the_connection_is_lost_while_reconnecting(path: str) -> None:
     async with linked(path, snapshot(0)) as (tap, agent, stream, _):
-        await agent.hears(1)
-        stream.cut()
+        await agent.wait_for_inputs(1)
+        stream.disconnect()
         for _ in range(3):
-            again, _ = await tap.both()  # greeted, and lost in the same moment
-            again.cut()
+            again, _ = await tap.both()  # closed right after the hello frame
+            again.disconnect()
         stream, commands = await tap.both(snapshot(0))
-        assert await agent.hears(2) == [("list", 0, None)] * 2
-        stream.say(event(1))
-        await agent.hears(3)
-        agent.link.heartbeat()
+        assert await agent.wait_for_inputs(2) == [("list", 0, None)] * 2
+        stream.send_frames(event(1))
+        await agent.wait_for_inputs(3)
+        agent.link.send_heartbeat()
         assert await commands.line() == {"type": "beat"}
         assert tap.opened["stream"].empty(), "one pair of connections is enough"
 
 
-@story
-async def test_a_tap_that_greets_and_hangs_up_is_not_hammered(path: str) -> None:
+@async_test
+async def test_reconnects_are_delayed_if_the_tap_keeps_disconnecting(path: str) -> None:
     async with linked(path) as (tap, _, stream, _):
         began = asyncio.get_running_loop().time()
         for _ in range(5):
-            stream.cut()
+            stream.disconnect()
             stream, _ = await tap.both()
         assert asyncio.get_running_loop().time() - began >= 5 * RECONNECT_DELAY_S
 
 
-@story
-async def test_after_close_nothing_is_opened_again(path: str) -> None:
+@async_test
+async def test_closed_link_does_not_reconnect(path: str) -> None:
     async with linked(path, snapshot(0)) as (tap, agent, stream, commands):
-        await agent.hears(1)
+        await agent.wait_for_inputs(1)
         agent.link.close()
         assert await stream.ended()
         assert await commands.ended()
         await asyncio.sleep(0.15)
         assert tap.opened["stream"].empty()
         assert not agent.gone
-        agent.link.heartbeat()  # and nothing that is said is an error
+        agent.link.send_heartbeat()  # sending after close must not raise
 
 
-# --- verbs, calls, words -------------------------------------------------------------------
+# --- commands, calls and status messages ---------------------------------------------------
 
 
-@story
-async def test_what_the_agent_says_arrives(path: str) -> None:
+@async_test
+async def test_heartbeats_status_and_responses_reach_the_tap(path: str) -> None:
     async with linked(path) as (_, agent, _, commands):
-        agent.link.heartbeat()
-        agent.link.serves()
-        agent.link.refuse("event_port = x: no port")
-        agent.link.answer(5, result=[1, {"a": None}])
-        agent.link.answer(6, fault="BAD_NAME", text="x")
+        agent.link.send_heartbeat()
+        agent.link.report_ready()
+        agent.link.report_startup_error("event_port = x: no port")
+        agent.link.respond(5, result=[1, {"a": None}])
+        agent.link.respond(6, fault="BAD_NAME", text="x")
         assert [await commands.line() for _ in range(5)] == [
             {"type": "beat"},
             {"type": "serves"},
@@ -325,8 +327,8 @@ async def test_what_the_agent_says_arrives(path: str) -> None:
         ]
 
 
-@story
-async def test_results_find_their_verbs_in_any_order(path: str) -> None:
+@async_test
+async def test_results_are_matched_to_commands_in_any_order(path: str) -> None:
     async with linked(path) as (_, agent, _, commands):
         first = asyncio.ensure_future(agent.link.do("start", namespec="g:n", extra_args="-v"))
         second = asyncio.ensure_future(agent.link.do("stop", namespec="g:n"))
@@ -336,73 +338,73 @@ async def test_results_find_their_verbs_in_any_order(path: str) -> None:
             {"do": "start", "namespec": "g:n", "extra_args": "-v"},
             {"do": "stop", "namespec": "g:n"},
         ]
-        commands.say({"type": "done", "id": 999})
-        commands.say({"type": "done", "id": ids[1]})
-        commands.say({"type": "done", "id": ids[0], "fault": "BAD_NAME", "text": "g:n"})
+        commands.send_frames({"type": "done", "id": 999})
+        commands.send_frames({"type": "done", "id": ids[1]})
+        commands.send_frames({"type": "done", "id": ids[0], "fault": "BAD_NAME", "text": "g:n"})
         assert await second == DoneFrame(ids[1])
         assert await first == DoneFrame(ids[0], "BAD_NAME", "g:n")
 
 
-@story
-async def test_a_verb_whose_connection_is_lost_is_unknown_and_not_tried_again(path: str) -> None:
+@async_test
+async def test_command_fails_without_a_retry_when_the_connection_is_lost(path: str) -> None:
     async with linked(path) as (tap, agent, _, commands):
-        verb = asyncio.ensure_future(agent.link.do("start", namespec="g:n"))
+        command_task = asyncio.ensure_future(agent.link.do("start", namespec="g:n"))
         await commands.line()
-        commands.cut()
+        commands.disconnect()
         with pytest.raises(TapError, match="lost"):
-            await verb
+            await command_task
         _, again = await tap.both()
-        agent.link.heartbeat()
+        agent.link.send_heartbeat()
         await agent.until(lambda: True)
         assert await again.line() == {"type": "beat"}
 
 
-@story
-async def test_a_verb_without_a_connection_is_refused(path: str) -> None:
+@async_test
+async def test_command_is_rejected_without_a_connection(path: str) -> None:
     with pytest.raises(TapError, match="not connected"):
         await Agent(path).link.do("stop", namespec="g:n")
 
 
-@story
-async def test_the_result_of_a_verb_that_nobody_awaits_any_more_is_ignored(path: str) -> None:
+@async_test
+async def test_result_of_a_cancelled_command_is_ignored(path: str) -> None:
     async with linked(path, snapshot(0)) as (_, agent, stream, commands):
-        verb = asyncio.ensure_future(agent.link.do("stop", namespec="g:n"))
+        command_task = asyncio.ensure_future(agent.link.do("stop", namespec="g:n"))
         line = await commands.line()
-        verb.cancel()
-        commands.say({"type": "done", "id": line["id"]})
+        command_task.cancel()
+        commands.send_frames({"type": "done", "id": line["id"]})
         other = asyncio.ensure_future(agent.link.do("stop", namespec="g:n"))
         line = await commands.line()
-        commands.say({"type": "done", "id": line["id"]})
+        commands.send_frames({"type": "done", "id": line["id"]})
         assert await other == DoneFrame(line["id"])
-        stream.say(event(1))
-        assert await agent.hears(2) == [("list", 0, None), 1]
+        stream.send_frames(event(1))
+        assert await agent.wait_for_inputs(2) == [("list", 0, None), 1]
 
 
-@story
-async def test_calls_are_handed_over_and_early_ones_wait(path: str) -> None:
+@async_test
+async def test_calls_are_buffered_until_the_link_is_started(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         (_, commands), _ = await asyncio.gather(tap.both(), agent.link.open())
-        commands.say({"type": "call", "id": 1, "method": "early", "params": ["a", 1]})
+        commands.send_frames({"type": "call", "id": 1, "method": "early", "params": ["a", 1]})
         await asyncio.sleep(0.01)
         assert agent.calls == []
         agent.start()
-        commands.say({"type": "call", "id": 2, "method": "late", "params": []})
+        commands.send_frames({"type": "call", "id": 2, "method": "late", "params": []})
         await agent.until(lambda: len(agent.calls) == 2)
         assert [(call.id, call.method) for call in agent.calls] == [(1, "early"), (2, "late")]
         assert [bytes(param) for param in agent.calls[0].params] == [b'"a"', b"1"]
 
 
-@story
+@async_test
 async def test_a_record_does_not_wait_for_the_calls_that_came_before_it(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         (stream, commands), _ = await asyncio.gather(tap.both(), agent.link.open())
         calls_before: list[int] = []
         agent.link.start("alpha", lambda _: calls_before.append(len(agent.calls)))
-        stream.say(snapshot(0))
+        stream.send_frames(snapshot(0))
         await agent.until(lambda: len(calls_before) == 1)
         for number in range(50):
-            commands.say({"type": "call", "id": number, "method": "any", "params": []})
-        stream.say(event(1))
+            commands.send_frames({"type": "call", "id": number, "method": "any", "params": []})
+        stream.send_frames(event(1))
         await agent.until(lambda: len(agent.calls) == 50)
         assert calls_before[1] < 10
         assert [call.id for call in agent.calls] == list(range(50))
@@ -410,7 +412,7 @@ async def test_a_record_does_not_wait_for_the_calls_that_came_before_it(path: st
 
 # --- supervisord is gone -------------------------------------------------------------------
 
-#: A parent that ends when it reads its input's end, and the agent that is its child.
+#: A parent process that exits when its stdin closes, and the agent that is its child.
 PARENT = """
 import subprocess, sys
 subprocess.Popen([sys.executable, "-c", sys.argv[1], sys.argv[2]], stdin=subprocess.DEVNULL)
@@ -438,17 +440,17 @@ def end(parent: subprocess.Popen[str]) -> None:
     parent.wait()
 
 
-@story
-async def test_the_end_of_its_parent_is_the_end(path: str) -> None:
+@async_test
+async def test_link_reports_when_its_parent_process_has_exited(path: str) -> None:
     async with tap_and_agent(path) as (tap, _):
         command = [sys.executable, "-c", PARENT, CHILD, path]
         parent = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         stream, _ = await tap.both()
         await asyncio.to_thread(end, parent)
         tap.close()
-        stream.cut()
+        stream.disconnect()
         assert parent.stdout is not None
-        words = await asyncio.to_thread(parent.stdout.read)  # to the end of the child
+        words = await asyncio.to_thread(parent.stdout.read)  # until the child exits
         assert words.split()[-1] == "gone"
         parent.stdout.close()
         await tap.open()

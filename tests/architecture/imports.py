@@ -46,11 +46,11 @@ def _core(internal: str) -> Allowed:
 #: The modules that all decision-making packages of the core may import.
 _CORE_BASE = (
     "model core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared "
-    "core.refusals core.records"
+    "core.rejections core.records"
 )
 
-#: One row per package, plus the layers inside `core`. The longest name that matches a module
-#: applies to it. A row may only refer to earlier rows, except for `UPWARD_DEPENDENCIES`.
+#: One row per package, plus the layers inside `core`, and a stricter row for `agent.handlers`. The
+#: longest name that matches a module applies to it. A row may only refer to earlier rows.
 ALLOWED = {
     "utils": _allow(standard=frozenset({"typing"})),
     "model": _allow(standard=frozenset({"__future__", "dataclasses", "enum", "typing"})),
@@ -66,7 +66,7 @@ ALLOWED = {
     "core.outputs": _core("model core.records core.messages core.inputs"),
     "core.clock": _core(""),
     "core.plausibility": _core("core.records core.messages core.clock"),
-    "core.refusals": _core("model"),
+    "core.rejections": _core("model"),
     "core.outbox": _core("core.outputs"),
     "core.state": _core("model core.messages core.rulebook core.inputs core.clock"),
     "core.view": _core("model core.messages core.reconciler core.state"),
@@ -111,23 +111,20 @@ ALLOWED = {
         "api bus config core journal keys model publisher rules runs shared storage system wire",
         "msgspec zmq",
     ),
-    "client": _allow("api cli.errors cli.remote.server model shared utils wire", "supervisor zmq"),
+    "client": _allow("api model shared utils wire", "supervisor zmq"),
     "web": _allow(
         "api client config model shared storage.tokens system wire",
         "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
     ),
     "recording": _allow("core.outputs journal model publisher system wire", "msgspec"),
     "cli": _allow(
-        "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.reception client config "
+        "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
+        "client config "
         "keys model plugin.config_hook plugin.rpc publisher recording rules shared storage system "
         "utils web.startup wire",
         "rich supervisor textual typer zmq",
     ),
 }
-
-#: Pairs of (importer, imported) that go against the order of the table. `cli` imports both
-#: packages, and both use its helpers. Do not add to this set.
-UPWARD_DEPENDENCIES = {("client", "cli")}
 
 
 def row_of(module: str) -> str:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.architecture.tree import MADE
 
-#: What would let the core see the clock, the world, or the accidents of one run.
+#: Built-ins that would give the core I/O, raw bytes, or values that differ from run to run.
 UNKNOWN_TO_CORE = frozenset(
     "__import__ breakpoint bytearray bytes compile eval exec globals hash id input locals "
     "memoryview open print".split()
@@ -48,31 +48,42 @@ def leftovers(path: str, text: str) -> list[str]:
 
 
 def machine_paths(path: str, text: str) -> list[str]:
-    """Find paths that exist on somebody's machine only."""
+    """Find paths that are specific to one developer's machine."""
     return _lines_with(MACHINE_PATH, path, text)
 
 
 def registries(path: str, text: str) -> list[str]:
-    """Find places where packages are fetched from: that is the machine's own business."""
+    """Find package registry URLs and settings, which belong in the machine's own configuration."""
     return _lines_with(REGISTRY, path, text)
 
 
 def impurities(module: str, source: str) -> list[str]:
-    """Find names that the core must not know."""
+    """Find uses of the built-ins that are forbidden in the core.
+
+    A `__hash__` method may call `hash`, as the generated method of a frozen dataclass does.
+    """
+    tree = ast.parse(source)
+    allowed = {
+        node
+        for method in ast.walk(tree)
+        if isinstance(method, ast.FunctionDef) and method.name == "__hash__"
+        for node in ast.walk(method)
+        if isinstance(node, ast.Name) and node.id == "hash"
+    }
     return [
         f"{module}:{node.lineno}: {node.id}"
-        for node in ast.walk(ast.parse(source))
-        if isinstance(node, ast.Name) and node.id in UNKNOWN_TO_CORE
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Name) and node.id in UNKNOWN_TO_CORE and node not in allowed
     ]
 
 
 def unnamed(text: str, names: Iterable[str]) -> list[str]:
-    """Return those of the names that a text does not spell between backticks."""
+    """Return the names that do not appear in backticks in a text."""
     return [name for name in names if f"`{name}`" not in text]
 
 
 def dead_paths(page: str, text: str, bases: Iterable[Path]) -> list[str]:
-    """Find paths that a page names and that are not there, what is made left out."""
+    """Find paths that a page mentions but that do not exist. Generated paths are ignored."""
     bases = list(bases)
     return [
         f"{page}: {path}"
@@ -83,7 +94,7 @@ def dead_paths(page: str, text: str, bases: Iterable[Path]) -> list[str]:
 
 
 def dead_links(page: Path) -> list[str]:
-    """Find links of a page to files, or to headings of them, that are not there."""
+    """Find links to files or headings that do not exist."""
     faults = []
     for link in _LINK.findall(_BLOCK.sub("", page.read_text())):
         path, _, heading = link.partition("#")
@@ -94,13 +105,13 @@ def dead_links(page: Path) -> list[str]:
 
 
 def _headings(text: str) -> set[str]:
-    """Return the headings of a page as links name them."""
+    """Return the link anchors of a page's headings."""
     titles = re.findall(r"^#+ (.*)$", _BLOCK.sub("", text), re.M)
     return {re.sub(r"[^\w -]", "", title).lower().replace(" ", "-") for title in titles}
 
 
 def unknown_words(page: str, text: str, makefile: str) -> list[str]:
-    """Find `make` words that a page, in its code, shows and the Makefile does not have."""
+    """Find `make` targets that a page shows as code but the Makefile does not define."""
     code = re.findall(r"`[^`\n]+`|^```.*?^```", text, re.M | re.S)
     targets = set(_TARGET.findall(makefile))
     return [
@@ -109,7 +120,7 @@ def unknown_words(page: str, text: str, makefile: str) -> list[str]:
 
 
 def dead_citations(module: str, source: str, page: str) -> list[str]:
-    """Find sections of the semantics that a source cites and the page does not have."""
+    """Find citations of sections that the semantics page does not have."""
     sections = set(re.findall(r"^## (\d+)\.", page, re.M))
     return [
         f"{module}: semantics, section {number}"
@@ -119,7 +130,7 @@ def dead_citations(module: str, source: str, page: str) -> list[str]:
 
 
 def fragment_faults(name: str, text: str, kinds: Iterable[str]) -> list[str]:
-    """Find what is wrong with one fragment of the change log."""
+    """Return the errors in the name and the text of a changelog fragment."""
     stem, _, kind = name.removesuffix(".md").rpartition(".")
     faults = []
     if not name.endswith(".md") or not re.fullmatch(r"\+[a-z0-9-]+", stem) or kind not in kinds:

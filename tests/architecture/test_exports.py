@@ -1,4 +1,4 @@
-"""The names that the specification of the event interface promises are there, and no more."""
+"""The package exports exactly the names that the event interface specification promises."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SUBSCRIBER = {"SupvisorsEventInterface", "create_logger", "zmq"}
 
 
 def assigned(source: str) -> set[str]:
-    """Return the names that a module binds at its top level, imports apart."""
+    """Return the names that a module binds at its top level, except for imports."""
     bound: set[str] = set()
     for node in ast.parse(source).body:
         match node:
@@ -35,18 +35,18 @@ def assigned(source: str) -> set[str]:
     return bound
 
 
-def test_utils_holds_the_headers_and_no_guest() -> None:
+def test_utils_defines_only_the_header_constants() -> None:
     assert assigned((PACKAGE / "utils.py").read_text()) == set(UTILS)
 
 
-def test_headers_are_spelt_as_specified() -> None:
+def test_header_constants_have_the_specified_values() -> None:
     assert {name: getattr(utils, name) for name in UTILS} == UTILS
 
 
 @pytest.mark.parametrize(
     "line", ["GUEST = 1", "GUEST: int = 1", "def GUEST(): ...", "class GUEST: ..."]
 )
-def test_a_guest_is_found(line: str) -> None:
+def test_an_extra_top_level_name_is_detected(line: str) -> None:
     assert assigned(f"import os\n{line}") == {"GUEST"}
 
 

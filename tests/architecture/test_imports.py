@@ -7,7 +7,6 @@ import pytest
 from supvisors.cli.command_table import COMMANDS
 from tests.architecture.imports import (
     ALLOWED,
-    UPWARD_DEPENDENCIES,
     dead_modules,
     forbidden_imports,
     row_of,
@@ -17,13 +16,12 @@ from tests.architecture.tree import packages, sources
 
 #: Modules that are loaded from outside the package, and what loads them.
 ENTRIES = {
-    "supvisors": "everybody",
+    "supvisors": "every import of the package",
     "supvisors.agent.__main__": "the plugin, as the program of the agent",
-    "tests.memory_bus": "the tests and the simulation, as a second engine of the bus",
     "supvisors.cli": "the console command",
     "supvisors.cli.__main__": "python -m supvisors.cli",
-    "supvisors.web.__main__": "the plugin, as the program of the door",
-    "supvisors.web.hooks.post": "the door, for each message to a URL",
+    "supvisors.web.__main__": "the plugin, as the program of the HTTP server",
+    "supvisors.web.hooks.post": "the HTTP server, for each webhook request",
     "supvisors.client.subscriber": "the clients of the event interface",
     "supvisors.plugin": "supervisord, by its option supervisor.rpcinterface_factory",
     "supvisors.supervisorctl": "supervisorctl, by its option supervisor.ctl_factory",
@@ -45,8 +43,9 @@ def test_the_table_names_only_existing_modules() -> None:
     assert [name for name in ALLOWED if f"supvisors.{name}" not in modules] == []
 
 
-def test_the_table_has_one_row_per_package_outside_the_core() -> None:
-    assert sorted(name for name in ALLOWED if not name.startswith("core.")) == packages()
+def test_import_table_has_a_row_for_every_package() -> None:
+    rows = {name for name in ALLOWED if not name.startswith("core.")}
+    assert rows == {*packages(), "agent.handlers"}
 
 
 def test_rows_only_refer_to_earlier_rows() -> None:
@@ -57,7 +56,7 @@ def test_rows_only_refer_to_earlier_rows() -> None:
         for imported in allowed.internal
         if order.index(row_of(imported)) > order.index(name)
     }
-    assert upward == UPWARD_DEPENDENCIES
+    assert upward == set()
 
 
 @pytest.mark.parametrize(
@@ -129,21 +128,28 @@ def test_the_core_is_pure() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(UNKNOWN_TO_CORE))
-def test_an_impure_name_is_found(name: str) -> None:
+def test_a_forbidden_builtin_in_the_core_is_reported(name: str) -> None:
     assert impurities(
         "supvisors.core.cluster.system_state", f"def f(x):\n    return {name}(x)"
     ) == [f"supvisors.core.cluster.system_state:2: {name}"]
 
 
-def test_no_module_is_dead() -> None:
+def test_hash_is_allowed_only_inside_a_hash_method() -> None:
+    source = "class A:\n    def {}(self):\n        return {}(self.bits)"
+    assert impurities("a", source.format("__hash__", "hash")) == []
+    assert impurities("a", source.format("__hash__", "id")) == ["a:3: id"]
+    assert impurities("a", source.format("key", "hash")) == ["a:3: hash"]
+
+
+def test_every_module_is_imported_or_an_entry_point() -> None:
     commands = [f"supvisors.cli.{row.module}" for row in COMMANDS.values()]
     assert dead_modules(sources(), [*ENTRIES, *commands]) == []
 
 
-def test_every_entry_exists() -> None:
+def test_every_listed_entry_point_exists() -> None:
     assert set(sources()) >= set(ENTRIES)
 
 
-def test_a_dead_module_is_found() -> None:
+def test_an_unused_module_is_reported() -> None:
     tree = {"a": "from a import b", "a.b": "import a.c.d", "a.c": "", "a.c.d": "", "a.e": ""}
     assert dead_modules(tree, {"a"}) == ["a.e"]

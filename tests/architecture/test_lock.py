@@ -1,6 +1,6 @@
-"""What runs with us has bounds, and `requirements.lock` pins it within them, with hashes.
+"""Runtime dependencies have version bounds, and `requirements.lock` pins them with hashes.
 
-What a release tells of it (`tools/sbom.py`) is the same.
+The SBOM of a release (`tools/sbom.py`) lists the same versions.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ def needed() -> list[Requirement]:
 
 
 def entries() -> dict[str, str]:
-    """Return what stands in the lock file for each package, by name."""
+    """Return the lock file's entry for each package, by name."""
     text = (ROOT / "requirements.lock").read_text()
     found = re.split(r"^(?=[a-z])", text, flags=re.M)[1:]
     return {entry.partition("==")[0]: entry for entry in found}
 
 
 def artifacts() -> Iterator[str]:
-    """Yield what `clients/java/pom.xml` asks for, as the folder that Maven keeps it in."""
+    """Yield the Maven repository folder of each artifact that `clients/java/pom.xml` requires."""
     pom = (ROOT / "clients" / "java" / "pom.xml").read_text()
     for name, value in re.findall(r"<([\w.]+\.(?:version|oldest))>(.*?)</", pom):
         pom = pom.replace(f"${{{name}}}", value)
@@ -44,12 +44,12 @@ def artifacts() -> Iterator[str]:
             yield "/".join([group.replace(".", "/"), *rest, ""])
 
 
-def test_no_major_release_comes_by_itself() -> None:
+def test_dependency_bounds_exclude_the_next_major_release() -> None:
     for requirement in needed():
         assert "<" in {each.operator for each in requirement.specifier}, requirement
 
 
-def test_what_is_needed_is_pinned_within_its_bounds() -> None:
+def test_every_dependency_is_pinned_within_its_bounds() -> None:
     pinned = entries()
     for requirement in needed():
         version = pinned[requirement.name].partition("==")[2].split()[0]
@@ -60,7 +60,7 @@ def test_every_pin_has_a_hash() -> None:
     assert [name for name, entry in entries().items() if "--hash=sha256:" not in entry] == []
 
 
-def test_a_release_tells_what_it_runs_with() -> None:
+def test_sbom_lists_the_locked_dependencies() -> None:
     told = sbom((ROOT / "requirements.lock").read_text(), "1.2.3")
     assert (told["bomFormat"], told["specVersion"]) == ("CycloneDX", "1.6")
     components = {component["name"]: component for component in told["components"]}
@@ -78,7 +78,7 @@ def test_a_release_tells_what_it_runs_with() -> None:
     assert "://" not in str(told), "packages may come from any registry"
 
 
-def test_what_maven_fetches_has_a_checksum() -> None:
+def test_every_maven_artifact_has_a_checksum() -> None:
     checksums = (ROOT / "clients" / "java" / "checksums.txt").read_text()
     assert len(list(artifacts())) > 10
     assert [each for each in artifacts() if each not in checksums] == [], "run 'make lock-java'"

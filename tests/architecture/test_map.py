@@ -1,4 +1,4 @@
-"""The pages for maintainers say what is there, and all of it."""
+"""The maintainer documentation is complete, and its paths, links and make targets exist."""
 
 from __future__ import annotations
 
@@ -42,15 +42,15 @@ def folders_of_tests() -> list[str]:
     ]
 
 
-def test_the_map_names_every_package() -> None:
+def test_architecture_page_lists_every_package() -> None:
     assert unnamed(MAP.read_text(), package_paths()) == []
 
 
-def test_the_map_names_every_folder_of_tests() -> None:
+def test_maintainer_docs_list_every_test_folder() -> None:
     assert unnamed((INTERNALS / "tests.md").read_text(), folders_of_tests()) == []
 
 
-def test_an_unnamed_package_is_found() -> None:
+def test_an_undocumented_package_is_reported() -> None:
     assert unnamed("`core/` and attic.py", ["core/", "attic.py"]) == ["attic.py"]
 
 
@@ -59,7 +59,7 @@ def test_paths_on_the_pages_exist(page: Path) -> None:
     assert dead_paths(page.name, page.read_text(), BASES) == []
 
 
-def test_a_dead_path_is_found() -> None:
+def test_a_missing_path_is_reported() -> None:
     text = "`core/`, `core/attic.py`, `attic/`, `gone.py`, `Makefile`, `a/b`, `clients/target/`"
     assert dead_paths("p", text, BASES) == [
         "p: core/attic.py",
@@ -78,17 +78,17 @@ def test_sections_that_the_sources_cite_exist() -> None:
     ] == []
 
 
-def test_a_dead_citation_is_found() -> None:
+def test_a_citation_of_a_missing_section_is_reported() -> None:
     source = "# semantics, section 2\n# semantics, section 11"
     assert dead_citations("m", source, "## 2. Words\n") == ["m: semantics, section 11"]
 
 
 @pytest.mark.parametrize("page", [*PAGES, ROOT / "wire" / "README.md"], ids=str)
-def test_links_of_the_pages_lead_somewhere(page: Path) -> None:
+def test_documentation_has_no_broken_links(page: Path) -> None:
     assert dead_links(page) == []
 
 
-def test_a_dead_link_is_found(tmp_path: Path) -> None:
+def test_a_broken_link_is_reported(tmp_path: Path) -> None:
     page = tmp_path / "p.md"
     page.write_text(
         "# The `a` and b, c\n```sh\n# d\n```\n"
@@ -98,16 +98,16 @@ def test_a_dead_link_is_found(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_words_for_make_on_the_pages_exist(page: Path) -> None:
+def test_documented_make_targets_exist(page: Path) -> None:
     assert unknown_words(page.name, page.read_text(), (ROOT / "Makefile").read_text()) == []
 
 
-def test_an_unknown_word_for_make_is_found() -> None:
+def test_an_unknown_make_target_is_reported() -> None:
     page = "They make sense. `make check`, `make tea`\n```sh\nmake coffee\n```\n"
     assert unknown_words("p", page, "check: x\n") == ["p: make tea", "p: make coffee"]
 
 
-def test_every_word_for_make_explains_itself() -> None:
+def test_every_make_target_has_a_help_text() -> None:
     makefile = (ROOT / "Makefile").read_text()
     (phony,) = re.findall(r"^\.PHONY: (.*)$", makefile, re.M)
     for word in phony.split():
@@ -123,7 +123,7 @@ def kinds_of_fragments() -> list[str]:
     return [kind["directory"] for kind in project()["tool"]["towncrier"]["type"]]
 
 
-def test_fragments_of_the_change_log() -> None:
+def test_changelog_fragments_are_valid() -> None:
     kinds = kinds_of_fragments()
     assert [
         fault
@@ -144,5 +144,5 @@ def test_fragments_of_the_change_log() -> None:
         ("+tap.added.md", " \n"),
     ],
 )
-def test_a_bad_fragment_is_found(name: str, text: str) -> None:
+def test_an_invalid_changelog_fragment_is_reported(name: str, text: str) -> None:
     assert len(fragment_faults(name, text, kinds_of_fragments())) == 1

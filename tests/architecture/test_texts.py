@@ -15,7 +15,7 @@ def judged() -> dict[str, str]:
     return {path: text for path, text in texts().items() if not path.startswith(OURS)}
 
 
-def test_no_leftovers() -> None:
+def test_no_file_has_a_marker_of_unfinished_work() -> None:
     assert [fault for path, text in judged().items() for fault in leftovers(path, text)] == []
 
 
@@ -33,7 +33,7 @@ def test_no_leftovers() -> None:
         ">>>>>>> theirs",
     ],
 )
-def test_a_leftover_is_found(text: str) -> None:
+def test_a_marker_of_unfinished_work_is_reported(text: str) -> None:
     assert leftovers("file", f"fine\n{text}\n")[0].startswith("file:2: ")
 
 
@@ -41,8 +41,8 @@ def test_a_todo_that_refers_to_an_issue_is_allowed() -> None:
     assert leftovers("file", "# TODO(#123): handle IPv6") == []
 
 
-def test_no_machine_paths() -> None:
-    """Tests may name files that they feed to something."""
+def test_no_file_has_a_machine_specific_path() -> None:
+    """Tests are exempt, because they may use such paths as input."""
     assert [
         fault
         for path, text in judged().items()
@@ -61,11 +61,11 @@ def test_a_machine_path_is_found(text: str) -> None:
 @pytest.mark.parametrize(
     "text", ["/etc/supervisord.conf", "src/home/x", "https://example.org/home/x", "~/work/x"]
 )
-def test_other_paths_are_not(text: str) -> None:
+def test_portable_paths_are_not_reported(text: str) -> None:
     assert machine_paths("file", text) == []
 
 
-def test_no_registry_is_named() -> None:
+def test_no_file_names_a_package_registry() -> None:
     assert [fault for path, text in judged().items() for fault in registries(path, text)] == []
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "src" / "supvisors"
 
-#: What is made, not written; `.git` is a file in a worktree.
+#: The names of generated files and directories. In a worktree, `.git` is a file.
 MADE = {
     ".git",
     ".hypothesis",
@@ -28,7 +28,7 @@ MADE = {
 
 
 def written_files() -> Iterator[Path]:
-    """Yield every file that somebody wrote, in order."""
+    """Yield every file that is not generated, in sorted order."""
     for folder, folders, names in os.walk(ROOT):
         folders[:] = sorted(name for name in folders if name not in MADE)
         yield from (

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from supvisors.model import ProcessState
 from tests.chaos.checks import ClientLog, ProcessEvent
-from tests.clients.followers import Follower, Told
+from tests.clients.followers import Follower, FollowerLog
 from tests.live.netkeys import NAMES
 from tests.live.netns import EVENT_PORT, Net
 
@@ -20,7 +20,7 @@ _SCRIPT: Final = Path(__file__).parents[2] / "examples" / "follow_cluster.py"
 _EXITED: Final = ("STOPPED", "EXITED", "BACKOFF", "FATAL")
 
 
-class _Output(Told):
+class _Output(FollowerLog):
     """Also keeps the details of each process event. It ignores those of the hostile member."""
 
     def __init__(self) -> None:
@@ -48,23 +48,25 @@ class Client(Follower):
     def __init__(self, name: str, net: Net, host: str, directory: Path) -> None:
         inside = ("ip", "netns", "exec", net.space(host), sys.executable, str(_SCRIPT))
         super().__init__(name, inside, EVENT_PORT, directory)
-        self.told: _Output = _Output()
+        self.received: _Output = _Output()
         self._joined_s = math.inf
 
     def has_joined(self) -> bool:
         """Return whether it has received a snapshot. From then on it must receive every event."""
         self.read()
-        if self.told.joined and math.isinf(self._joined_s):
+        if self.received.joined and math.isinf(self._joined_s):
             self._joined_s = time.monotonic()
-        return self.told.joined > 0
+        return self.received.joined > 0
 
     def log(self) -> ClientLog:
         """Return what it has received so far."""
         self.has_joined()
         hosts = {
             ":".join(key[1:]): tuple(body["addresses"])
-            for key, body in self.told.state.items()
+            for key, body in self.received.state.items()
             if key[0] == "process"
         }
-        name = f"{self.name} ({self.how_it_is})"
-        return ClientLog(name, self._joined_s, list(self.told.events), {*self.told.missed}, hosts)
+        name = f"{self.name} ({self.process_state})"
+        return ClientLog(
+            name, self._joined_s, list(self.received.events), {*self.received.missed}, hosts
+        )

@@ -1,4 +1,4 @@
-"""Chooses the faults of a storm from a seed. `hosts.py` injects them."""
+"""Chooses the faults of a storm from a seed. `testbed.py` injects them."""
 
 from __future__ import annotations
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.live.harness import Site
+from tests.live.harness import LiveHost
 
 #: For each log, the position of the level among the fields of a line, and the highest level.
 _CRITICAL: Final = {"agent.log": (1, b"critical"), "supervisord.log": (2, b"CRIT")}
@@ -57,12 +57,12 @@ class ErrorLogs:
         return list(self._errors)
 
 
-def agent_pids(site: Site) -> list[int]:
+def agent_pids(site: LiveHost) -> list[int]:
     """Return the pids of a host's agents, without asking supervisord."""
     return [pid for pid, words in site.processes().items() if "supvisors.agent" in words]
 
 
-def runtime_directories(site: Site) -> set[Path]:
+def runtime_directories(site: LiveHost) -> set[Path]:
     """Return the directories with the sockets of a host's agents, wherever the plugin put them."""
     prefix = b"SUPVISORS_TAP="
     found = set()
@@ -74,7 +74,7 @@ def runtime_directories(site: Site) -> set[Path]:
     return found
 
 
-def usage_of(site: Site) -> Usage | None:
+def usage_of(site: LiveHost) -> Usage | None:
     """Return the resources that a host's agent uses, or None if it does not run."""
     with suppress(OSError, IndexError, StopIteration):
         lines = Path(f"/proc/{agent_pids(site)[0]}/status").read_text().splitlines()

@@ -18,8 +18,9 @@ from xmlrpc.client import Fault as RpcFault
 
 from supervisor.xmlrpc import Faults
 
-from supvisors.cli.errors import CommandError
-from supvisors.cli.remote.server import Server, ask
+from supvisors.cli.remote.server import ask
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server
 from tests.chaos import clocks, recorder
 from tests.chaos.health import agent_pids, runtime_directories
 from tests.chaos.operators import CONNECTION_ERRORS
@@ -54,7 +55,7 @@ class Host:
 
     def __init__(self, cluster: Cluster, name: str) -> None:
         self.name = name
-        self.site = cluster.sites[name]
+        self.site = cluster.by_name[name]
         self.clock = clocks.WallClock(self.site.directory)
         self.deaths_s: list[float] = []
         self._cluster = cluster

@@ -24,7 +24,7 @@ import zmq
 
 from supvisors.bus import LocalAgent
 from supvisors.bus.codec import (
-    ASK_BYTES_MAX,
+    REQUEST_BYTES_MAX,
     CallEnvelope,
     Codec,
     Envelope,
@@ -33,10 +33,10 @@ from supvisors.bus.codec import (
 )
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
-from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import (
-    BusFact,
+    BusInput,
     CallReceived,
     HeartbeatReceived,
     PeerSnapshot,
@@ -112,7 +112,7 @@ class Hostile:
         self._codec = ForgingCodec()
         self._words = [*self._names, self._boot, *_NAMES]
         self._any = Anything(self._random, self._words, EXTREMES, lambda part: part)
-        self._received: deque[BusFact] = deque(maxlen=300)
+        self._received: deque[BusInput] = deque(maxlen=300)
         self._heartbeats: dict[str, HeartbeatReceived] = {}
         #: The incarnation of each host's supervisord, which a command for a run must name.
         self._supervisords: dict[str, str] = {}
@@ -123,7 +123,7 @@ class Hostile:
         log.set_level("error")
         security = CurveSecurity(context, KeyStore(state_dir).load(), self._own.name, log)
         self._mesh = ZmqTransport(
-            LocalEnd(context, self._own, security),
+            LocalLinkConfig(context, self._own, security),
             peers,
             LocalAgent(self._boot, self._snapshot_of, self._receive),
             log,
@@ -149,7 +149,7 @@ class Hostile:
 
     # --- valid behaviour -------------------------------------------------------------------
 
-    def _receive(self, fact: BusFact) -> None:
+    def _receive(self, fact: BusInput) -> None:
         self._received.append(fact)
         if isinstance(fact, HeartbeatReceived):
             before = self._heartbeats.get(fact.address)
@@ -181,7 +181,7 @@ class Hostile:
             model.state,
             vote=model.vote,
             ready=True,
-            heard=others,
+            reachable=others,
             running=tuple(self._names),
             digests=model.digests,
             follows=model.vote is not None,
@@ -218,7 +218,12 @@ class Hostile:
         state = self._random.choice(states)
         fences = (Fence(self._peer(), epoch, fenced=True, by=self._own.name),)
         heartbeat = replace(
-            self._heartbeat(), state=state, leads=True, vote=vote, obeyed=epoch, follows=False
+            self._heartbeat(),
+            state=state,
+            leads=True,
+            vote=vote,
+            followed_epoch=epoch,
+            follows=False,
         )
         self._mesh.tick(replace(heartbeat, fences=fences if self._random.random() < 0.5 else ()))
         self._write_table(vote)
@@ -334,7 +339,7 @@ class Hostile:
             self._seq += 1
             change = ProcessChanged(
                 *(self._own.name, "tap", self._seq, time.time_ns(), "g", "n", ProcessState.EXITED),
-                cause=LONG[: ASK_BYTES_MAX - 2000],
+                cause=LONG[: REQUEST_BYTES_MAX - 2000],
                 number=self._seq,
             )
             self._mesh.record(change)

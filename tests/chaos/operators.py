@@ -17,7 +17,7 @@ from tests.chaos.commands import PlannedCommand, RpcAction
 from tests.chaos.processes import ProcessMonitor
 from tests.chaos.workload import programs_of
 from tests.checker.history import Action, Command, Result, application_of
-from tests.live.harness import Site
+from tests.live.harness import LiveHost
 
 #: What a call raises if supervisord is not running, or exits before its response is complete.
 CONNECTION_ERRORS: Final = (OSError, HTTPException, ProtocolError, ExpatError, ValueError)
@@ -46,7 +46,7 @@ class Operators:
         transcript: a line for each finished command, for people to read.
     """
 
-    def __init__(self, sites: Mapping[str, Site], monitor: ProcessMonitor) -> None:
+    def __init__(self, sites: Mapping[str, LiveHost], monitor: ProcessMonitor) -> None:
         self._sites = sites
         self._monitor = monitor
         self._commands: list[Command] = []
@@ -116,7 +116,7 @@ class Operators:
         return command
 
 
-def _call(site: Site, planned: PlannedCommand) -> tuple[Result | None, str]:
+def _call(site: LiveHost, planned: PlannedCommand) -> tuple[Result | None, str]:
     """Return the result, which is None if the command was never sent, and a text for people."""
     try:
         _invoke(site.rpc(), planned)

@@ -11,7 +11,7 @@ from typing import Any
 
 import zmq
 
-from supvisors.bus.endpoint import ASK_PORT_OFFSET
+from supvisors.bus.endpoint import REQUEST_PORT_OFFSET
 from supvisors.keys import KeyStore
 from tests.live.netns import INTERNAL_PORT
 
@@ -26,7 +26,7 @@ def main(state_dir: str, *directors: str) -> None:
         dealer.curve_publickey = keys.public.encode()
         dealer.curve_secretkey = keys.secret.encode()
         dealer.curve_serverkey = keys.peers[name].encode()
-        dealer.connect(f"tcp://{ip}:{INTERNAL_PORT + ASK_PORT_OFFSET}")
+        dealer.connect(f"tcp://{ip}:{INTERNAL_PORT + REQUEST_PORT_OFFSET}")
         poller.register(dealer, zmq.POLLOUT)
     while True:
         for dealer, _ in poller.poll():

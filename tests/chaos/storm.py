@@ -36,7 +36,7 @@ from tests.checker.history import NEVER, FaultKind, History
 from tests.checker.report import Report
 from tests.live.cluster import pause
 from tests.live.harness import wait_for
-from tests.live.nethub import SERVERS
+from tests.live.netns_nats import SERVERS
 
 #: The cluster has settled when nothing has been left to wait for during this time.
 STABLE_S: Final = 2.0

@@ -153,7 +153,7 @@ def test_an_exception_that_the_plugin_catches_is_an_internal_error(tmp_path: Pat
     loggers.handle_file(logger, str(tmp_path / "supervisord.log"), line_format)
     guard = Guard()
     guard.log_to(logger)
-    guard.say("critical", "an expected failure")
+    guard.log("critical", "an expected failure")
     assert logs.errors() == []
     guard.wrap(lambda: 1 // 0, 0)()
     logger.close()

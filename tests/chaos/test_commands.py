@@ -9,7 +9,7 @@ from tests.chaos.workload import APPLICATIONS, PROGRAMS, configuration
 HOSTS = ("alpha", "beta", "gamma")
 
 
-def test_commands_are_reproducible_and_cover_every_verb_host_and_target() -> None:
+def test_commands_are_reproducible_and_cover_every_action_host_and_target() -> None:
     for generate in (storm_commands, calm_commands):
         assert generate(1, 2, HOSTS) == generate(1, 2, HOSTS)
         commands = [command for storm in range(200) for command in generate(1, storm, HOSTS)]

@@ -35,11 +35,11 @@ from tests.disks import Disk, mounted_disk
 from tests.live.clones import CLONE, booted_clone, wait_for_rejection
 from tests.live.cluster import Cluster, pause
 from tests.live.harness import wait_for
-from tests.live.hub import SITE
 from tests.live.nats_flooder import allowed_subjects, flood
-from tests.live.nethub import SERVERS, are_routed, net_servers
+from tests.live.nats_setup import CLUSTER_NAME
 from tests.live.netkeys import NAMES, make_keys
 from tests.live.netns import INTERNAL_PORT, Net, net_cluster
+from tests.live.netns_nats import SERVERS, are_routed, net_servers
 
 #: The name of the member that `hostile.py` plays.
 HOSTILE: Final = "mallory"
@@ -122,7 +122,7 @@ class Testbed:
         self.directory = cluster.directory
         self.hosts = {name: Host(cluster, name) for name in layout.hosts}
         self.monitor = monitor
-        self.operators = Operators(cluster.sites, monitor)
+        self.operators = Operators(cluster.by_name, monitor)
         self._net = net
         self._servers = servers
         self._disks = disks or {}
@@ -299,7 +299,7 @@ class Testbed:
     def _flooder(self, member: str) -> Iterator[None]:
         inside = ("ip", "netns", "exec", self.net.space(member))
         if self._servers is not None:
-            subjects = allowed_subjects(SITE, member, self.layout.directors)
+            subjects = allowed_subjects(CLUSTER_NAME, member, self.layout.directors)
             with flood(self._servers.urls[0], self._servers.seed_of(member), subjects, inside):
                 yield
             return
@@ -450,7 +450,7 @@ def testbed_in_namespaces(directory: Path, layout: Layout) -> Iterator[Testbed]:
             for name in layout.hosts:
                 cluster.write(name, members)
         disks = {}
-        for name, site in cluster.sites.items():
+        for name, site in cluster.by_name.items():
             disks[name] = stack.enter_context(_own_disk(site.directory / "state"))
             event_host = f"[supvisors]\nevent_host = {cluster.net.ip(name)}\n"
             site.conf.write_text(site.conf.read_text().replace("[supvisors]\n", event_host))

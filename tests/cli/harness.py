@@ -11,7 +11,7 @@ from typing import Any
 from supvisors.cli import main
 from tests.forked import run_forked
 
-#: Until when a command must have ended: far above what is needed, on a busy machine too.
+#: The time limit for a command. It is generous, to allow for a busy machine.
 TIMEOUT_S = 120.0
 COMMAND = (sys.executable, "-m", "supvisors.cli")
 
@@ -63,7 +63,7 @@ def run_in_new_interpreter(
 
 
 def start(*args: str | Path, stdout: int = subprocess.PIPE) -> subprocess.Popen[Any]:
-    """Start `supvisors`; whoever starts it ends it."""
+    """Start `supvisors`. The caller must terminate the process."""
     return subprocess.Popen(
         [*COMMAND, *map(str, args)],
         env=_environment(),
@@ -75,7 +75,7 @@ def start(*args: str | Path, stdout: int = subprocess.PIPE) -> subprocess.Popen[
 
 
 def check_one_line(done: subprocess.CompletedProcess[str], status: int, *words: str) -> None:
-    """Check that a command failed with one line on standard error that has the words."""
+    """Assert that a command failed with one line on stderr that contains all of `words`."""
     assert done.returncode == status
     assert done.stdout == ""
     assert done.stderr.startswith("supvisors: ")
@@ -85,5 +85,5 @@ def check_one_line(done: subprocess.CompletedProcess[str], status: int, *words: 
 
 
 def _environment() -> dict[str, str]:
-    """Return ours without what would flush in the command's place."""
+    """Return the environment without PYTHONUNBUFFERED, which would hide a missing flush."""
     return {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}

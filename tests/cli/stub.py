@@ -1,4 +1,4 @@
-"""A supervisord that only has the namespace `supvisors`, with answers that a test gives."""
+"""A fake supervisord that serves only the `supvisors` namespace, with canned responses."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from supervisor.xmlrpc import Faults
 
 from tests.cli.harness import write
 
-#: An answer, or what gives it for the parameters of a call.
+#: A response, or a function that computes it from the parameters of the call.
 Answer = Any
 
 _DB = {"application_name": "web", "process_name": "db"}
 _FRONT = {"application_name": "web", "process_name": "front"}
 _RULE = {"managed": True, "start_sequence": 1, "wait_exit": False}
-#: Unless a test says otherwise, every group is an application with a start order.
+#: By default, every group is an application with a start sequence.
 _USUAL_ANSWERS: dict[str, Answer] = {
     "get_plans": [],
     "get_board": {"address": "alpha"},
@@ -34,15 +34,14 @@ _USUAL_ANSWERS: dict[str, Answer] = {
 
 class _Server(ThreadingMixIn, SimpleXMLRPCServer):
     daemon_threads = True
-    request_queue_size = 1024  # as supervisord has it
+    request_queue_size = 1024  # as in supervisord
 
 
 class Stub:
-    """What the stub was asked, and what it answers.
+    """Canned responses and a record of the calls received.
 
-    Attributes:
-        answers: by name of the method.
-        asked: method and parameters of every call, without those of `get_plans`.
+    `answers` maps method names to responses. `asked` holds the method and parameters of every call
+    except `get_plans`.
     """
 
     def __init__(self, **answers: Answer) -> None:
@@ -65,13 +64,13 @@ class Stub:
 
 
 def refused(fault: str, text: str) -> Fault:
-    """Return a fault as supervisord makes it."""
+    """Return an XML-RPC fault in the format that supervisord uses."""
     return Fault(getattr(Faults, fault), f"{fault}: {text}")
 
 
 @contextmanager
 def serving(stub: Stub, directory: Path) -> Iterator[str]:
-    """Serve; yield the path of a configuration that leads there."""
+    """Run the stub server and yield the path of a configuration file that points to it."""
     with _Server(("127.0.0.1", 0), logRequests=False, allow_none=False) as server:
         server.register_instance(stub)
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))

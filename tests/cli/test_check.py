@@ -1,4 +1,4 @@
-"""`supvisors check`: every fault with file, line, option, value and cure; nothing is started."""
+"""`supvisors check` reports each error with its file, line, option, value and fix."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def taken_port() -> Iterator[int]:
 
 
 @pytest.mark.parametrize("option", [[], ["-c"], ["--conf"]])
-def test_a_good_file_is_praised_with_a_summary(
+def test_a_valid_file_prints_ok_with_a_summary(
     option: list[str], tmp_path: Path, free_port: int
 ) -> None:
     conf = write(tmp_path, f"{BASE}{PROGRAMS}[supvisors]\nevent_port = {free_port}\n")
@@ -61,7 +61,7 @@ def test_included_files_and_expansions_are_followed(tmp_path: Path, free_port: i
     assert f"events on 127.0.0.1:{free_port}, 1 program (applications: web)" in done.stdout
 
 
-def test_all_faults_are_told_at_once(tmp_path: Path) -> None:
+def test_all_errors_are_reported_in_one_run(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{SERVER}{SUPERVISORD}minfds = many\n{RPC}[include]\nfiles = *.inc\n")
     included = write(
         tmp_path,
@@ -85,8 +85,8 @@ def test_all_faults_are_told_at_once(tmp_path: Path) -> None:
     assert any(line.startswith(f"error: {conf}:6: [supervisord] minfds") for line in lines)
 
 
-def test_a_fault_hides_none_behind_it(tmp_path: Path) -> None:
-    """Options, state directory and rules are told of in one round."""
+def test_option_errors_do_not_hide_errors_in_the_rules_file(tmp_path: Path) -> None:
+    """Errors in the options, the log directory and the rules are reported in one run."""
     conf = write(
         tmp_path,
         f"{BASE}[supvisors]\naddress_list = <alpha>[x], beta\nquorum = none\n"
@@ -107,7 +107,9 @@ def test_a_fault_hides_none_behind_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("fault", ["minfds = many", "loglevel = loud"])
-def test_another_fault_does_not_hide_the_identifier(fault: str, tmp_path: Path) -> None:
+def test_an_error_in_the_supervisord_section_does_not_hide_the_identifier(
+    fault: str, tmp_path: Path
+) -> None:
     section = SUPERVISORD.replace("[supervisord]\n", f"[supervisord]\n{fault}\n")
     conf = write(tmp_path, f"{SERVER}{section}{RPC}[supvisors]\naddress_list = alpha, beta\n")
     lines = [line for _, line in findings(conf)]
@@ -125,10 +127,10 @@ CTL = "supervisor.ctl_factory = supvisors.supervisorctl:make_supvisors_controlle
         ("colour = red", "does not specify a supervisor.ctl_factory"),
     ],
 )
-def test_a_factory_of_supervisorctl_that_cannot_be_had(
+def test_reports_each_supervisorctl_plugin_that_cannot_be_imported(
     text: str, words: str, tmp_path: Path
 ) -> None:
-    """supervisorctl does not start with it. Each section is told of."""
+    """supervisorctl does not start with such a plugin."""
     conf = write(tmp_path, f"{BASE}[ctlplugin:a]\n{text}\n[ctlplugin:b]\n{text}\n")
     found = findings(conf)
     assert [severity for severity, _ in found] == ["fault", "fault"]
@@ -141,7 +143,7 @@ def test_a_factory_of_supervisorctl_that_cannot_be_had(
 FACTORY = "supervisor.rpcinterface_factory = supvisors.plugin:make_supvisors_rpcinterface"
 OURS = f"{SERVER}{SUPERVISORD}"
 
-#: configuration -> severity, and what the line says behind the name of the file
+#: Each configuration, with the severity and the message that follows the file name.
 FINDINGS = {
     OURS: (
         "fault",
@@ -239,34 +241,38 @@ FINDINGS = {
 }
 
 
-#: What is said beside a finding: of a shared machine, and of several addresses without keys.
+#: Unrelated findings to ignore, caused by a shared machine or by several hosts without keys.
 BESIDES = ("another process is listening", "agents do not use keys", "is currently in use")
 
 
 def findings(conf: Path) -> list[tuple[str, str]]:
     return [
-        (str(finding.severity), str(finding.mistake))
+        (str(finding.severity), str(finding.problem))
         for finding in examine(read(str(conf))).findings
-        if not any(words in finding.mistake.problem for words in BESIDES)
+        if not any(words in finding.problem.problem for words in BESIDES)
     ]
 
 
 @pytest.mark.parametrize("beta", ["", ", <beta>127.0.0.1:7001"])
-def test_a_bus_without_keys_is_told(beta: str, tmp_path: Path) -> None:
+def test_notes_missing_keys_only_when_there_are_several_hosts(beta: str, tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[supvisors]\naddress_list = <alpha>127.0.0.1{beta}\n")
-    told = [each for each in examine(read(str(conf))).findings if BESIDES[1] in str(each.mistake)]
-    assert [str(each.severity) for each in told] == (["info"] if beta else [])
+    matching = [
+        each for each in examine(read(str(conf))).findings if BESIDES[1] in str(each.problem)
+    ]
+    assert [str(each.severity) for each in matching] == (["info"] if beta else [])
 
 
-def test_it_says_what_it_means_that_no_director_is_named(tmp_path: Path) -> None:
+def test_notes_that_any_host_can_control_programs_without_directors(tmp_path: Path) -> None:
     for more, count in (("", 1), ("directors = alpha\n", 0)):
         text = f"{BASE}[supvisors]\naddress_list = alpha, <beta>192.0.2.2\n{more}"
-        said = [line for severity, line in findings(write(tmp_path, text)) if severity == "info"]
-        assert len([line for line in said if "programs on every host" in line]) == count
+        notes = [line for severity, line in findings(write(tmp_path, text)) if severity == "info"]
+        assert len([line for line in notes if "programs on every host" in line]) == count
 
 
 @pytest.mark.parametrize(("text", "expected"), FINDINGS.items())
-def test_a_finding_is_one_line(text: str, expected: tuple[str, str], tmp_path: Path) -> None:
+def test_each_finding_is_one_line_with_its_location(
+    text: str, expected: tuple[str, str], tmp_path: Path
+) -> None:
     conf = write(tmp_path, text)
     ((severity, line),) = findings(conf)
     assert (severity, line[: len(f"{conf}{expected[1]}")]) == (expected[0], f"{conf}{expected[1]}")
@@ -302,7 +308,7 @@ def rules_findings(tmp_path: Path, rules: str) -> list[tuple[str, str]]:
     ]
 
 
-def test_mistakes_of_the_rules_file_are_faults_with_its_lines(tmp_path: Path) -> None:
+def test_rules_file_errors_are_reported_with_their_line_numbers(tmp_path: Path) -> None:
     rules = (
         '<application name="shop"><program name="web">\n<colour/>\n'
         "<required>true</required><wait_exit>1</wait_exit></program></application>"
@@ -318,7 +324,7 @@ def test_mistakes_of_the_rules_file_are_faults_with_its_lines(tmp_path: Path) ->
         assert line.startswith(start)
 
 
-def test_a_good_rules_file_is_not_spoken_of(tmp_path: Path) -> None:
+def test_a_valid_rules_file_causes_only_the_autostart_warning(tmp_path: Path) -> None:
     rules = '<application name="shop"><program name="web"/></application>'
     found = rules_findings(tmp_path, rules)
     assert found == [
@@ -330,7 +336,7 @@ def test_a_good_rules_file_is_not_spoken_of(tmp_path: Path) -> None:
     ]
 
 
-def test_autostart_that_is_written_is_shown(tmp_path: Path) -> None:
+def test_the_autostart_warning_shows_the_configured_value(tmp_path: Path) -> None:
     assert rules_findings(tmp_path, '<application name="db"/>') == [
         (
             "warning",
@@ -346,7 +352,7 @@ def test_autorestart_causes_no_warning_with_a_strategy_for_the_application(tmp_p
     assert [each for each in rules_findings(tmp_path, rules) if "program:web" in each[1]] == []
 
 
-def test_rules_for_what_is_not_there_are_warned_of(tmp_path: Path) -> None:
+def test_warns_about_rules_for_unknown_applications_and_programs(tmp_path: Path) -> None:
     rules = (
         '<application name="shops"/>\n<application name="shop"><start_sequence>1</start_sequence>\n'
         '<program name="queue_2"/></application>'
@@ -364,7 +370,7 @@ def test_rules_for_what_is_not_there_are_warned_of(tmp_path: Path) -> None:
     ]
 
 
-def test_json_of_a_mistake_in_the_rules_file(tmp_path: Path) -> None:
+def test_json_output_describes_an_error_in_the_rules_file(tmp_path: Path) -> None:
     conf = write(tmp_path, WITH_RULES)
     rules = write(tmp_path, "<root>\n<application/></root>", "rules.xml")
     done = run("check", conf, "--json")
@@ -388,7 +394,7 @@ def test_json_of_a_mistake_in_the_rules_file(tmp_path: Path) -> None:
     "section",
     ["supervisorctl", "unix_http_server:x", "program:supvisor", "include-me", "group:supvisors"],
 )
-def test_other_sections_are_left_alone(section: str, tmp_path: Path) -> None:
+def test_unrelated_sections_cause_no_findings(section: str, tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[{section}]\ncommand = x\nfile = %(here)s/x\n")
     assert findings(conf) == []
 
@@ -404,8 +410,8 @@ def test_an_include_that_matches_nothing_is_warned_of(tmp_path: Path) -> None:
     ]
 
 
-def test_an_included_directory_is_told(tmp_path: Path) -> None:
-    """Supervisor passes over what it cannot open without a word."""
+def test_warns_when_an_include_pattern_matches_a_directory(tmp_path: Path) -> None:
+    """Supervisor silently skips included files that it cannot open."""
     conf = write(tmp_path, f"{BASE}[include]\nfiles = *.d\n")
     (tmp_path / "conf.d").mkdir()
     ((severity, line),) = findings(conf)
@@ -413,7 +419,7 @@ def test_an_included_directory_is_told(tmp_path: Path) -> None:
     assert line.startswith(f"{tmp_path}/conf.d: this included file cannot be read")
 
 
-def test_a_warning_is_no_failure(tmp_path: Path, taken_port: int) -> None:
+def test_a_warning_does_not_make_the_check_fail(tmp_path: Path, taken_port: int) -> None:
     conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = {taken_port}\n")
     done = run("check", conf)
     warning, ok = done.stdout.splitlines()
@@ -426,14 +432,14 @@ def test_a_warning_is_no_failure(tmp_path: Path, taken_port: int) -> None:
     assert done.returncode == 0
 
 
-def test_the_identifier_finds_the_own_entry(tmp_path: Path) -> None:
+def test_the_identifier_selects_the_local_address_entry(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[supvisors]\naddress_list = alpha\n")
     examination = examine(read(str(conf)))
     assert examination.settings is not None
     assert examination.settings.local.name == "alpha"
 
 
-def test_json_says_the_same(tmp_path: Path, free_port: int) -> None:
+def test_json_output_summarises_a_valid_file(tmp_path: Path, free_port: int) -> None:
     conf = write(
         tmp_path, f"{BASE}{PROGRAMS}[supvisors]\naddress_list = alpha\nevent_port = {free_port}\n"
     )
@@ -455,12 +461,12 @@ def test_json_says_the_same(tmp_path: Path, free_port: int) -> None:
     }
 
 
-def test_json_has_no_summary_of_what_does_not_work(tmp_path: Path) -> None:
+def test_json_output_has_no_summary_for_an_invalid_file(tmp_path: Path) -> None:
     result = json.loads(run("check", write(tmp_path, OURS), "--json").stdout)
     assert (result["ok"], result["summary"]) == (False, None)
 
 
-def test_json_of_faults(tmp_path: Path) -> None:
+def test_json_output_lists_errors_with_their_location_and_fix(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = sixty\n")
     done = run("check", conf, "--json")
     assert done.returncode == 1
@@ -480,12 +486,12 @@ def test_json_of_faults(tmp_path: Path) -> None:
     ]
 
 
-def test_a_value_cannot_steer_the_terminal_or_be_taken_for_markup(tmp_path: Path) -> None:
+def test_control_characters_and_markup_in_a_value_are_shown_literally(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = [red]\x1b[2J\n")
     assert r"event_port = '[red]\x1b[2J'" in run("check", conf).stdout
 
 
-def test_it_starts_and_leaves_nothing(tmp_path: Path) -> None:
+def test_check_starts_no_program_and_leaves_no_files(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[program:touch]\ncommand = touch %(here)s/touched\n")
     temporary = tmp_path / "tmp"
     temporary.mkdir()

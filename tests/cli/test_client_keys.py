@@ -1,4 +1,4 @@
-"""`supvisors keys client`: from a new pair to a client that may come in, and out again."""
+"""`supvisors keys client`: creating, authorizing and removing the key of an event client."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 import zmq
 
 from supvisors.cli.commands.client_keys import show
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from supvisors.keys import KeyKind, KeyStore, make_pair_file
 from tests.cli.harness import BASE, check_one_line, run, write
 
@@ -28,7 +28,7 @@ def store(conf: Path) -> KeyStore:
     return KeyStore(str(conf.parent / "state"))
 
 
-def test_a_client_is_let_in_and_shut_out(conf: Path, tmp_path: Path) -> None:
+def test_a_client_key_can_be_created_added_and_removed(conf: Path, tmp_path: Path) -> None:
     assert run("keys", "init", "-c", conf).returncode == 0
     file = tmp_path / "viewer.key"
     made = run("keys", "client", "make", file)
@@ -51,14 +51,14 @@ def test_a_client_is_let_in_and_shut_out(conf: Path, tmp_path: Path) -> None:
     )
 
 
-def test_a_pair_is_never_overwritten(tmp_path: Path) -> None:
+def test_an_existing_key_file_is_never_overwritten(tmp_path: Path) -> None:
     file = tmp_path / "viewer.key"
     file.write_text("mine")
     check_one_line(run("keys", "client", "make", file), 1, "the file already exists")
     assert file.read_text() == "mine"
 
 
-def test_no_key_opens_both_doors(conf: Path) -> None:
+def test_the_key_of_a_host_cannot_be_added_as_a_client_key(conf: Path) -> None:
     store(conf).init()
     key = run("keys", "client", "make", conf.parent / "a").stdout.strip()
     store(conf).add("beta", key)
@@ -67,7 +67,7 @@ def test_no_key_opens_both_doors(conf: Path) -> None:
     assert store(conf).others(KeyKind.CLIENT) == {}
 
 
-def test_without_event_host_it_is_said(tmp_path: Path) -> None:
+def test_adding_a_client_key_warns_when_event_host_is_not_set(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[supvisors]\nstate_dir = %(here)s/state\n")
     store(conf).init()
     key = run("keys", "client", "make", tmp_path / "a").stdout.strip()
@@ -86,7 +86,7 @@ def test_event_host_needs_a_key(conf: Path) -> None:
     assert "no client key is configured, so no event client can connect on 127.0.0.9" in done.stdout
 
 
-def test_a_key_that_others_may_read_is_refused(tmp_path: Path) -> None:
+def test_a_world_readable_secret_key_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "viewer.key"
     assert run("keys", "client", "make", file).returncode == 0
     file.chmod(0o644)
@@ -94,7 +94,7 @@ def test_a_key_that_others_may_read_is_refused(tmp_path: Path) -> None:
     check_one_line(done, 1, "other users can read this secret key file", f"'chmod 600 {file}'")
 
 
-def test_the_public_key_is_printed_again(
+def test_show_prints_the_public_key_of_a_secret_key_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "viewer.key"

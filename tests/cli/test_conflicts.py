@@ -10,7 +10,7 @@ import pytest
 import typer
 
 from supvisors.cli.commands.conflicts import STRATEGIES, conciliate, conflicts
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from tests.cli.stub import Stub, refused, serving
 
 CONFLICT: dict[str, Any] = {
@@ -24,7 +24,9 @@ CONFLICT: dict[str, Any] = {
 }
 
 
-def test_conflicts(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_conflicts_lists_the_processes_and_the_available_strategies(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(get_conflicts=[CONFLICT]), tmp_path) as conf:
         conflicts(conf=conf)
         table, choices = capsys.readouterr().out.split("\n\n")
@@ -37,13 +39,17 @@ def test_conflicts(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert json.loads(capsys.readouterr().out) == [CONFLICT]
 
 
-def test_no_conflict(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_conflicts_prints_a_message_when_there_are_none(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(get_conflicts=[]), tmp_path) as conf:
         conflicts(conf=conf)
     assert capsys.readouterr().out == "no program is in conflict\n"
 
 
-def test_they_are_resolved(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_conciliate_sends_the_strategy_and_reports_the_result(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     stub = Stub()
     with serving(stub, tmp_path) as conf:
         conciliate("SENICIDE", conf=conf)

@@ -1,4 +1,4 @@
-"""`start`, `stop` and `restart`: what is asked of the agent, and what is said of the outcome."""
+"""`start`, `stop` and `restart`: the RPC calls that they make and the results that they print."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ import pytest
 import typer
 
 from supvisors.cli.commands.control import restart, start, stop
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from tests.cli.harness import check_one_line, run
 from tests.cli.stub import Stub, refused, serving
 
 
 @pytest.mark.parametrize(
-    ("command", "options", "asked", "said"),
+    ("command", "options", "asked", "message"),
     [
         (start, {"name": "web"}, ("start_application", "", "web", True), "web is started"),
         (
@@ -66,11 +66,11 @@ from tests.cli.stub import Stub, refused, serving
         ),
     ],
 )
-def test_an_order_is_one_call(
+def test_each_command_makes_one_rpc_call_and_prints_the_result(
     command: Callable[..., None],
     options: dict[str, Any],
     asked: tuple[object, ...],
-    said: str,
+    message: str,
     tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
@@ -78,7 +78,7 @@ def test_an_order_is_one_call(
     with serving(stub, tmp_path) as conf:
         command(**options, conf=conf)
         assert stub.requests == [asked]
-        assert capsys.readouterr().out == f"{said}\n"
+        assert capsys.readouterr().out == f"{message}\n"
         command(**options, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": asked[0], "result": True}
 
@@ -104,7 +104,7 @@ def test_an_order_is_one_call(
         ),
     ],
 )
-def test_what_does_not_go_together(
+def test_incompatible_options_are_rejected_before_any_request(
     command: Callable[..., None], options: dict[str, Any], words: str, tmp_path: Path
 ) -> None:
     stub = Stub()
@@ -115,7 +115,7 @@ def test_what_does_not_go_together(
 
 @pytest.mark.parametrize("as_json", [False, True])
 @pytest.mark.parametrize("no_wait", [False, True])
-def test_a_refusal_is_told_in_the_words_of_the_agent(
+def test_a_rejected_command_shows_the_error_text_of_the_agent(
     no_wait: bool, as_json: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     stub = Stub(start_process=refused("FAILED", "no quorum: 1 of 3"))
@@ -125,7 +125,7 @@ def test_a_refusal_is_told_in_the_words_of_the_agent(
     assert capsys.readouterr().out == ""
 
 
-def test_that_everything_ends_is_told_in_the_words_of_the_agent(tmp_path: Path) -> None:
+def test_a_command_during_shutdown_shows_the_error_text_of_the_agent(tmp_path: Path) -> None:
     stub = Stub(start_process=refused("SHUTDOWN_STATE", "Supvisors is SHUTTING_DOWN"))
     with serving(stub, tmp_path) as conf, pytest.raises(CommandError) as error:
         start("web:db", conf=conf)
@@ -133,7 +133,7 @@ def test_that_everything_ends_is_told_in_the_words_of_the_agent(tmp_path: Path) 
 
 
 @pytest.mark.slow
-def test_the_exit_status_tells_the_outcome(tmp_path: Path) -> None:
+def test_exit_status_distinguishes_success_failure_and_usage_errors(tmp_path: Path) -> None:
     stub = Stub(stop_process=refused("FAILED", "web:db runs nowhere"))
     with serving(stub, tmp_path) as conf:
         done = run("start", "web:db", "-c", conf)

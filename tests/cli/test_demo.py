@@ -1,4 +1,4 @@
-"""The demo names a command that its reader can type."""
+"""`supvisors demo`: the commands that it suggests and its start-up errors."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.cli.demo import demo
 from supvisors.cli.demo.hosts import SupervisordHost
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ from supvisors.cli.errors import CommandError
         ("supvisors/cli/__main__.py", None, "supvisors"),
     ],
 )
-def test_it_names_itself_as_a_shell_finds_it(
+def test_demo_suggests_a_command_that_the_shell_can_find(
     called_as: str, found: str | None, named: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sys, "argv", [called_as, "demo"])
@@ -29,20 +29,19 @@ def test_it_names_itself_as_a_shell_finds_it(
     assert demo._command() == named
 
 
-@pytest.mark.parametrize("has_ended", [True, False])
-def test_it_tells_a_supervisord_that_has_ended_from_a_slow_start(
-    has_ended: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("has_exited", [True, False])
+def test_demo_distinguishes_an_exited_supervisord_from_a_slow_start(
+    has_exited: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     host = SupervisordHost("alpha", tmp_path, 10_000)
-    monkeypatch.setattr(SupervisordHost, "has_ended", lambda _: has_ended)
-    with pytest.raises(CommandError) as error:
-        demo._check([host], is_heard=False)
-    words = "exited unexpectedly" if has_ended else "this machine is overloaded"
-    assert words in str(error.value)
-    assert str(error.value).endswith("was: (the log is empty)")
+    monkeypatch.setattr(SupervisordHost, "has_exited", lambda _: has_exited)
+    error = demo._host_failure([host])
+    words = "exited unexpectedly" if has_exited else "this machine is overloaded"
+    assert words in str(error)
+    assert str(error).endswith("was: (the log is empty)")
 
 
-def test_a_cluster_is_refused_without_its_server_or_its_extra(
+def test_nats_demo_fails_without_nats_server_or_the_nats_extra(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))

@@ -9,8 +9,8 @@ import pytest
 
 from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.config_checks import examine
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.server import find_server
+from supvisors.client.errors import CommandError
 from tests.cli.harness import BASE, write
 from tests.live.harness import wait_for
 from tests.web.harness import hosted
@@ -59,7 +59,7 @@ def test_check_names_the_option_and_not_the_environment(
 ) -> None:
     result = examine(supervisor_conf.read(str(write(tmp_path, f"{BASE}{text}\n"))))
     assert_no_environment(result.findings)
-    assert option in [each.mistake.option for each in result.findings if each.severity == "fault"]
+    assert option in [each.problem.option for each in result.findings if each.severity == "fault"]
 
 
 def test_an_invalid_server_url_does_not_reveal_the_environment(tmp_path: Path) -> None:
@@ -70,7 +70,7 @@ def test_an_invalid_server_url_does_not_reveal_the_environment(tmp_path: Path) -
 
 def test_a_running_host_does_not_reveal_the_environment(tmp_path: Path) -> None:
     with hosted(tmp_path) as host:
-        host.site.environment["CANARY"] = "canary"
+        host.supervisord.environment["CANARY"] = "canary"
         # The spawn error quotes the name of this program, which contains the environment.
         missing = '[program:b]\ncommand = "/missing/100% sure"\nstartretries = 0\n'
         host.write(f"{missing}[supvisors_hook:h]\ncommand = true\nstate = 100% s\n")
@@ -80,7 +80,7 @@ def test_a_running_host_does_not_reveal_the_environment(tmp_path: Path) -> None:
         for text, option in INVALID.items():
             host.write(f"{text}\n")
             with pytest.raises(Fault, match="CANT_REREAD") as raised:
-                host.site.rpc().supvisors.reread_configuration("alpha")
+                host.supervisord.rpc().supvisors.reread_configuration("alpha")
             assert_no_environment(raised.value)
             assert option in raised.value.faultString
-        assert_no_environment(host.log() + host.site.agent_log())
+        assert_no_environment(host.log() + host.supervisord.agent_log())

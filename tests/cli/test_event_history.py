@@ -15,24 +15,24 @@ import pytest
 
 from supvisors.model import ProcessState
 from tests.cli.harness import TIMEOUT_S, check_one_line, run, start
-from tests.client.conftest import make_site
-from tests.client.site import Site
+from tests.client.agent_publisher import AgentPublisher
+from tests.client.conftest import make_agent
 
 pytestmark = pytest.mark.slow  # each test runs the command
-__all__ = ["make_site"]
+__all__ = ["make_agent"]
 
 RUNNING = ProcessState.RUNNING
 STOPPED = ProcessState.STOPPED
-MakeSite = Callable[..., Site]
+MakeSite = Callable[..., AgentPublisher]
 
 
 @pytest.fixture
-def site(make_site: MakeSite) -> Site:
-    site = make_site()
-    site.change(RUNNING)
-    site.change(STOPPED)
-    site.change(RUNNING, "pg", "db")
-    return site
+def agent(make_agent: MakeSite) -> AgentPublisher:
+    agent = make_agent()
+    agent.change(RUNNING)
+    agent.change(STOPPED)
+    agent.change(RUNNING, "pg", "db")
+    return agent
 
 
 def events_of(done: subprocess.CompletedProcess[str]) -> list[tuple[str, int]]:
@@ -42,14 +42,14 @@ def events_of(done: subprocess.CompletedProcess[str]) -> list[tuple[str, int]]:
     return [(line["body"]["name"], line["body"]["now"]) for line in lines]
 
 
-def test_oldest_first_and_then_it_ends(site: Site) -> None:
-    done = run("events", "--since", "2h", "--json", "--port", str(site.port))
+def test_since_prints_past_events_oldest_first_and_exits(agent: AgentPublisher) -> None:
+    done = run("events", "--since", "2h", "--json", "--port", str(agent.port))
     assert events_of(done) == [("nginx", 1), ("nginx", 2), ("pg", 3)]
     assert done.stderr == ""
 
 
-def test_filters_and_count(site: Site) -> None:
-    port = str(site.port)
+def test_since_applies_filters_and_count(agent: AgentPublisher) -> None:
+    port = str(agent.port)
     done = run("events", "--since", "2h", "--json", "--port", port, "--application", "db")
     assert events_of(done) == [("pg", 3)]
     done = run("events", "--since", "2h", "--json", "--port", port, "--process", "web:*")
@@ -62,20 +62,20 @@ def test_filters_and_count(site: Site) -> None:
     assert events_of(done) == []
 
 
-def test_a_line_has_the_date_of_its_publication(site: Site) -> None:
-    done = run("events", "--since", "1d", "--port", str(site.port))
+def test_a_past_event_is_shown_with_its_publication_time(agent: AgentPublisher) -> None:
+    done = run("events", "--since", "1d", "--port", str(agent.port))
     date, clock, header, name, state, *_ = done.stdout.splitlines()[0].split()
     assert re.fullmatch(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}[+-]\d\d:\d\d", f"{date} {clock}")
     assert (header, name, state) == ("event", "web:nginx", "RUNNING")
 
 
-def test_follow_goes_on(site: Site) -> None:
-    args = ["events", "--since", "2h", "--follow", "--json", "--port", str(site.port)]
+def test_follow_continues_with_live_events_after_the_history(agent: AgentPublisher) -> None:
+    args = ["events", "--since", "2h", "--follow", "--json", "--port", str(agent.port)]
     process = start(*args)
     try:
         assert process.stdout is not None
         assert [header_of(process) for _ in range(3)] == ["event"] * 3
-        site.change(STOPPED)
+        agent.change(STOPPED)
         assert [header_of(process) for _ in range(3)] == ["event", "process", "application"]
         process.send_signal(signal.SIGINT)
         _, stderr = process.communicate(timeout=TIMEOUT_S)
@@ -92,12 +92,12 @@ def header_of(process: subprocess.Popen[Any]) -> str:
     return header
 
 
-def test_what_nobody_heard_is_said(site: Site) -> None:
-    site.lose(2)
-    site.change(RUNNING)
-    site.lose(1)
-    site.give_up()
-    done = run("events", "--since", "2h", "--json", "--port", str(site.port))
+def test_lost_events_are_reported_in_the_history(agent: AgentPublisher) -> None:
+    agent.lose(2)
+    agent.change(RUNNING)
+    agent.lose(1)
+    agent.give_up()
+    done = run("events", "--since", "2h", "--json", "--port", str(agent.port))
     assert [number for _, number in events_of(done)] == [1, 2, 3, 6]
     assert done.stderr.splitlines() == [
         "supvisors: process events 4 to 5 from alpha were lost",
@@ -105,16 +105,16 @@ def test_what_nobody_heard_is_said(site: Site) -> None:
     ]
 
 
-def test_what_nobody_heard_is_said_of_the_present_too(site: Site) -> None:
-    """The numbers are known from the second event on: then one is lost with each."""
-    process = start("events", "event", "--json", "--address", "alpha", "--port", str(site.port))
+def test_lost_events_are_reported_in_the_live_stream(agent: AgentPublisher) -> None:
+    """The client knows the event numbers from the second event on, so it detects later losses."""
+    process = start("events", "event", "--json", "--address", "alpha", "--port", str(agent.port))
     assert process.stderr is not None
     try:
         deadline = time.monotonic() + TIMEOUT_S
         while not select.select([process.stderr], [], [], 0)[0]:
             assert time.monotonic() < deadline
-            site.lose(1)
-            site.change(RUNNING)
+            agent.lose(1)
+            agent.change(RUNNING)
         words = process.stderr.readline().split()
         assert words[:3] + words[4:] == "supvisors: process event from alpha was lost".split()
     finally:
@@ -122,27 +122,27 @@ def test_what_nobody_heard_is_said_of_the_present_too(site: Site) -> None:
         process.communicate(timeout=TIMEOUT_S)
 
 
-def test_without_a_journal_it_is_said(make_site: MakeSite) -> None:
-    site = make_site(journal=False)
-    done = run("events", "--since", "2h", "--port", str(site.port))
+def test_since_reports_lost_events_when_there_is_no_journal(make_agent: MakeSite) -> None:
+    agent = make_agent(journal=False)
+    done = run("events", "--since", "2h", "--port", str(agent.port))
     assert (done.returncode, done.stdout) == (0, "")
     assert "lost" in done.stderr
 
 
-def test_it_ends_badly_where_nobody_publishes(make_site: MakeSite) -> None:
-    site = make_site()
-    site.stop()
-    done = run("events", "--since", "2h", "--seconds", "0.2", "--port", str(site.port))
-    check_one_line(done, 1, f"nothing is listening on 127.0.0.1:{site.port}")
+def test_since_fails_when_nothing_listens_on_the_port(make_agent: MakeSite) -> None:
+    agent = make_agent()
+    agent.stop()
+    done = run("events", "--since", "2h", "--seconds", "0.2", "--port", str(agent.port))
+    check_one_line(done, 1, f"nothing is listening on 127.0.0.1:{agent.port}")
 
 
-def test_filters_without_since(site: Site) -> None:
-    args = ["events", "--json", "--application", "db", "--port", str(site.port)]
+def test_filters_apply_to_live_events_without_since(agent: AgentPublisher) -> None:
+    args = ["events", "--json", "--application", "db", "--port", str(agent.port)]
     process = start(*args, "--count", "3")
     try:
         while process.poll() is None:
-            site.change(RUNNING)
-            site.change(RUNNING, "pg", "db")
+            agent.change(RUNNING)
+            agent.change(RUNNING, "pg", "db")
         stdout, _ = process.communicate(timeout=TIMEOUT_S)
         lines = [json.loads(line)["body"] for line in stdout.splitlines()]
         assert len(lines) == 3

@@ -26,7 +26,7 @@ from supvisors.publisher import HOST, port
 from supvisors.wire import HEADERS, body_as_dict
 from tests.cli.harness import BASE, TIMEOUT_S, check_one_line, run, start, write
 from tests.client.harness import BODIES, Publisher
-from tests.publisher.harness import Stage, stage
+from tests.publisher.harness import PublisherHarness, publisher_harness
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
@@ -42,7 +42,7 @@ def publisher() -> Iterator[Publisher]:
 def listening(
     publisher: Publisher, *args: str, subscriptions: int = len(HEADERS), stdout: int | None = None
 ) -> Iterator[subprocess.Popen[Any]]:
-    """Run `supvisors events` with its subscriptions made; end it if it did not end."""
+    """Run `supvisors events` and wait until it has subscribed. Kill it afterwards if necessary."""
     port = ["--port", str(publisher.port)] if "-c" not in args else []
     process = start("events", *args, *port, stdout=subprocess.PIPE if stdout is None else stdout)
     try:
@@ -55,8 +55,8 @@ def listening(
         process.communicate(timeout=TIMEOUT_S)
 
 
-def ended(process: subprocess.Popen[Any]) -> tuple[list[str], str]:
-    """Return lines and errors of a command that ends well by itself."""
+def wait_for_exit(process: subprocess.Popen[Any]) -> tuple[list[str], str]:
+    """Wait for the command to exit successfully, and return its output lines and stderr."""
     stdout, stderr = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 0, stderr
     return stdout.splitlines(), stderr
@@ -67,10 +67,10 @@ def publish_all(publisher: Publisher) -> None:
         publisher.publish(body)
 
 
-def test_json_is_one_object_a_line(publisher: Publisher) -> None:
+def test_json_output_has_one_object_per_line(publisher: Publisher) -> None:
     with listening(publisher, "--json", "--count", "5") as process:
         publish_all(publisher)
-        lines, stderr = ended(process)
+        lines, stderr = wait_for_exit(process)
     assert [json.loads(line) for line in lines] == [
         {"header": header, "body": body_as_dict(body)} for header, body in BODIES.items()
     ]
@@ -80,7 +80,7 @@ def test_json_is_one_object_a_line(publisher: Publisher) -> None:
     assert stderr == ""
 
 
-def test_each_line_is_there_at_once(publisher: Publisher) -> None:
+def test_each_line_is_flushed_immediately(publisher: Publisher) -> None:
     with listening(publisher, "--json") as process:
         assert process.stdout is not None
         for header, body in BODIES.items():
@@ -96,18 +96,20 @@ def test_json_is_utf_8_in_every_locale(publisher: Publisher, monkeypatch: Any) -
     assert "bêta" in stdout
 
 
-def test_lines_are_written_in_every_locale(publisher: Publisher, monkeypatch: Any) -> None:
+def test_text_output_escapes_characters_that_the_locale_cannot_encode(
+    publisher: Publisher, monkeypatch: Any
+) -> None:
     monkeypatch.setenv("PYTHONIOENCODING", "ascii")
     with listening(publisher, "process", "--count", "1", subscriptions=1) as process:
         publisher.publish(BODIES["process"])
-        lines, _ = ended(process)
+        lines, _ = wait_for_exit(process)
     assert lines[0].endswith(r"RUNNING   on alpha, b\xeata")
 
 
-def test_without_json_it_is_one_readable_line(publisher: Publisher) -> None:
+def test_text_output_has_one_readable_line_per_event(publisher: Publisher) -> None:
     with listening(publisher, "--count", "5") as process:
         publish_all(publisher)
-        lines, _ = ended(process)
+        lines, _ = wait_for_exit(process)
     assert [line.split()[1] for line in lines] == list(HEADERS)
     assert lines[-1].partition(" ")[2] == (
         " event        web:nginx                 RUNNING   on alpha, pid 42"
@@ -115,7 +117,7 @@ def test_without_json_it_is_one_readable_line(publisher: Publisher) -> None:
     assert not any("\x1b" in line for line in lines)
 
 
-def test_a_terminal_has_colours(publisher: Publisher, monkeypatch: Any) -> None:
+def test_output_to_a_terminal_is_coloured(publisher: Publisher, monkeypatch: Any) -> None:
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.delenv("NO_COLOR", raising=False)
     ours, theirs = pty.openpty()
@@ -136,7 +138,7 @@ def test_a_terminal_has_colours(publisher: Publisher, monkeypatch: Any) -> None:
 
 
 @pytest.mark.parametrize("header", HEADERS)
-def test_it_subscribes_to_what_is_asked_for_and_shows_nothing_else(
+def test_only_the_requested_header_is_subscribed_and_shown(
     publisher: Publisher, header: str
 ) -> None:
     process = start("events", header, "--json", "--count", "1", "--port", str(publisher.port))
@@ -144,7 +146,7 @@ def test_it_subscribes_to_what_is_asked_for_and_shows_nothing_else(
         assert publisher.next_subscription() == b"\x01" + header.encode()
         publisher.send(header.encode() + b"es", b"{}")
         publish_all(publisher)
-        lines, stderr = ended(process)
+        lines, stderr = wait_for_exit(process)
     finally:
         process.kill()
         process.communicate(timeout=TIMEOUT_S)
@@ -152,65 +154,67 @@ def test_it_subscribes_to_what_is_asked_for_and_shows_nothing_else(
     assert stderr == ""
 
 
-def test_several_headers_may_be_asked_for(publisher: Publisher) -> None:
+def test_several_headers_can_be_requested(publisher: Publisher) -> None:
     wanted = ["process", "event"]
     with listening(publisher, *wanted, "--json", "--count", "2", subscriptions=2) as process:
         publish_all(publisher)
-        lines, _ = ended(process)
+        lines, _ = wait_for_exit(process)
     assert [json.loads(line)["header"] for line in lines] == wanted
 
 
-def test_malformed_messages_are_counted_and_told(publisher: Publisher) -> None:
+def test_malformed_messages_are_counted_and_reported(publisher: Publisher) -> None:
     with listening(publisher, "--json", "--count", "1") as process:
         publisher.send(b"event", b"{")
         publisher.send(b"event", b"{}", b"third")
         publisher.publish(BODIES["event"])
-        lines, stderr = ended(process)
+        lines, stderr = wait_for_exit(process)
     assert len(lines) == 1
     first, second = stderr.splitlines()
     assert first.startswith("supvisors: skipped malformed message number 1: bad_json")
     assert second.startswith("supvisors: skipped malformed message number 2: frame_count")
 
 
-def test_it_ends_after_the_seconds(publisher: Publisher) -> None:
+def test_exits_after_the_time_given_by_seconds(publisher: Publisher) -> None:
     began = time.monotonic()
     with listening(publisher, "--seconds", "0.5", subscriptions=0) as process:
-        lines, _ = ended(process)
+        lines, _ = wait_for_exit(process)
     assert lines == []
     assert time.monotonic() - began >= 0.5
 
 
 @pytest.mark.parametrize("seconds", ["inf", "1e300"])
-def test_any_number_of_seconds_is_fine(publisher: Publisher, seconds: str) -> None:
+def test_extreme_values_of_seconds_are_accepted(publisher: Publisher, seconds: str) -> None:
     with listening(publisher, "--seconds", seconds, "--count", "1") as process:
         publisher.publish(BODIES["event"])
-        assert len(ended(process)[0]) == 1
+        assert len(wait_for_exit(process)[0]) == 1
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_ctrl_c_is_a_good_end(publisher: Publisher, number: signal.Signals) -> None:
+def test_an_interrupt_signal_exits_with_status_0(
+    publisher: Publisher, number: signal.Signals
+) -> None:
     with listening(publisher) as process:
         process.send_signal(number)
-        assert ended(process) == ([], "")
+        assert wait_for_exit(process) == ([], "")
 
 
 @pytest.fixture
 def ignored_ctrl_c() -> Iterator[None]:
-    """What is started inherits it, as from a shell that starts things in the background."""
+    """Ignore SIGINT. Children inherit this, like the background jobs of a shell."""
     before = signal.signal(signal.SIGINT, signal.SIG_IGN)
     yield
     signal.signal(signal.SIGINT, before)
 
 
 @pytest.mark.usefixtures("ignored_ctrl_c")
-def test_ctrl_c_is_heeded_in_the_background_of_a_shell(publisher: Publisher) -> None:
+def test_ctrl_c_works_when_the_parent_ignores_sigint(publisher: Publisher) -> None:
     with listening(publisher) as process:
         process.send_signal(signal.SIGINT)
-        assert ended(process) == ([], "")
+        assert wait_for_exit(process) == ([], "")
 
 
 @pytest.mark.parametrize("form", [["--json"], []])
-def test_ctrl_c_ends_it_while_nobody_takes_its_output(
+def test_ctrl_c_exits_while_blocked_on_a_full_output_pipe(
     publisher: Publisher, form: list[str]
 ) -> None:
     with listening(publisher, *form) as process:
@@ -225,8 +229,10 @@ def test_ctrl_c_ends_it_while_nobody_takes_its_output(
 
 
 @pytest.mark.parametrize("form", [["--json"], []])
-def test_a_reader_that_leaves_ends_it_quietly(publisher: Publisher, form: list[str]) -> None:
-    """Nothing is written after the reader left, so that the pipe itself must tell."""
+def test_exits_quietly_when_the_output_pipe_is_closed_while_idle(
+    publisher: Publisher, form: list[str]
+) -> None:
+    """Nothing is written after the pipe is closed, so the command must poll the pipe itself."""
     with listening(publisher, *form) as process:
         assert process.stdout is not None
         publisher.publish(BODIES["event"])
@@ -238,7 +244,7 @@ def test_a_reader_that_leaves_ends_it_quietly(publisher: Publisher, form: list[s
 
 
 @pytest.mark.parametrize("form", [["--json"], []])
-def test_a_reader_that_leaves_while_it_writes_ends_it_quietly(
+def test_exits_quietly_when_the_output_pipe_is_closed_during_a_write(
     publisher: Publisher, form: list[str]
 ) -> None:
     with listening(publisher, *form) as process:
@@ -253,7 +259,7 @@ def test_a_reader_that_leaves_while_it_writes_ends_it_quietly(
 
 
 def wait_until_full(pipe: int) -> None:
-    """Wait until a pipe holds all that it can, but for a line that no longer fits."""
+    """Wait until a pipe is too full to accept another line."""
     capacity_bytes = fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ)
     ends_at = time.monotonic() + TIMEOUT_S
     pause = threading.Event()
@@ -269,7 +275,7 @@ def test_the_port_comes_from_the_configuration(publisher: Publisher, tmp_path: P
     write(tmp_path, f"[supvisors]\nevent_port = {publisher.port}\naddress_list = x\n", "a.inc")
     with listening(publisher, "-c", str(conf), "--count", "1") as process:
         publisher.publish(BODIES["event"])
-        assert len(ended(process)[0]) == 1
+        assert len(wait_for_exit(process)[0]) == 1
 
 
 @pytest.mark.parametrize(
@@ -280,26 +286,28 @@ def test_the_port_comes_from_the_configuration(publisher: Publisher, tmp_path: P
         ("nonsense\n", ["supervisord.conf:1: the line 'nonsense'"]),
     ],
 )
-def test_a_port_that_cannot_be_made_out_is_one_line(
+def test_a_configuration_without_a_usable_port_gives_a_one_line_error(
     text: str, words: list[str], tmp_path: Path
 ) -> None:
     check_one_line(run("events", "-c", write(tmp_path, text)), 1, *words)
 
 
-def test_a_named_port_goes_before_the_configuration(publisher: Publisher, tmp_path: Path) -> None:
+def test_the_port_option_overrides_the_configuration(publisher: Publisher, tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = none\n")
     process = start("events", "-c", conf, "--port", str(publisher.port), "--count", "1")
     try:
         for _ in HEADERS:
             publisher.next_subscription()
         publisher.publish(BODIES["event"])
-        assert len(ended(process)[0]) == 1
+        assert len(wait_for_exit(process)[0]) == 1
     finally:
         process.kill()
         process.communicate(timeout=TIMEOUT_S)
 
 
-def test_a_file_that_was_found_but_cannot_be_read_is_told(tmp_path: Path) -> None:
+def test_warns_and_uses_the_default_port_when_the_configuration_is_unreadable(
+    tmp_path: Path,
+) -> None:
     write(tmp_path, "nonsense\n")
     done = run("events", "--seconds", "0", cwd=tmp_path)
     assert "supervisord.conf:1: the line 'nonsense'" in done.stderr
@@ -307,7 +315,7 @@ def test_a_file_that_was_found_but_cannot_be_read_is_told(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("seconds", ["0", str(HINT_DELAY_S + 0.2)])
-def test_it_ends_badly_when_nobody_publishes(seconds: str) -> None:
+def test_fails_when_nothing_listens_on_the_port(seconds: str) -> None:
     with socket.socket() as sock:
         sock.bind(("127.0.0.1", 0))
         port = sock.getsockname()[1]
@@ -315,18 +323,18 @@ def test_it_ends_badly_when_nobody_publishes(seconds: str) -> None:
     check_one_line(done, 1, f"nothing is listening on 127.0.0.1:{port}. Hint: check that the agent")
 
 
-def test_it_hints_otherwise_when_there_is_only_silence(publisher: Publisher) -> None:
+def test_prints_a_notice_when_connected_but_no_event_arrives(publisher: Publisher) -> None:
     with listening(publisher) as process:
         assert process.stderr is not None
         stderr = process.stderr.readline()
         process.send_signal(signal.SIGINT)
-        assert ended(process) == ([], "")
+        assert wait_for_exit(process) == ([], "")
     assert stderr == (
         f"supvisors: connected to 127.0.0.1:{publisher.port}; no matching event has arrived yet\n"
     )
 
 
-def cut_late(it: Stage) -> None:
+def disconnect_after_subscribing(it: PublisherHarness) -> None:
     """Disconnect the surplus client only after it has subscribed, as the CURVE port may do."""
     for client in list(it.port._connections.values())[3:]:
         if client.fd in it.port._registrations._topics:
@@ -334,42 +342,45 @@ def cut_late(it: Stage) -> None:
     it.turn()
 
 
-def cut_early(it: Stage, door: socket.socket) -> None:
-    """Lead who is at the door to the publisher, which cuts before any word of his arrives."""
-    if select.select([door], [], [], 0)[0]:
-        with door.accept()[0] as here, socket.create_connection((HOST, it.port_number)) as there:
+def disconnect_before_subscribing(it: PublisherHarness, proxy: socket.socket) -> None:
+    """Forward a pending connection to the publisher, which closes it before the client sends."""
+    if select.select([proxy], [], [], 0)[0]:
+        with proxy.accept()[0] as here, socket.create_connection((HOST, it.port_number)) as there:
             it.until(lambda: select.select([there], [], [], 0)[0])
-            while said := there.recv(4096):
+            while stderr_text := there.recv(4096):
                 with suppress(ConnectionError):  # the command has ended
-                    here.sendall(said)
+                    here.sendall(stderr_text)
                 it.until(lambda: select.select([there], [], [], 0)[0])
 
 
 @pytest.mark.parametrize("is_let_in_first", [True, False])
-def test_it_says_that_it_is_cut(monkeypatch: pytest.MonkeyPatch, is_let_in_first: bool) -> None:
-    """This user has all places: whoever is the latest of his goes."""
+def test_reports_that_the_publisher_has_too_many_connections(
+    monkeypatch: pytest.MonkeyPatch, is_let_in_first: bool
+) -> None:
+    """This user holds all connection slots, so their newest connection is closed."""
     monkeypatch.setattr(port, "CONNECTIONS_MAX", 3 + is_let_in_first)
-    with stage() as it, socket.create_server((HOST, 0)) as door:
+    with publisher_harness() as it, socket.create_server((HOST, 0)) as proxy:
         for _ in range(3):
             it.client(b"event")
         it.until(lambda: len(it.port._connections) == 3)
-        number = it.port_number if is_let_in_first else door.getsockname()[1]
+        number = it.port_number if is_let_in_first else proxy.getsockname()[1]
         process = start("events", "--port", str(number), "--seconds", str(HINT_DELAY_S + 2))
         while process.poll() is None:
             if is_let_in_first:
-                cut_late(it)
+                disconnect_after_subscribing(it)
             else:
-                cut_early(it, door)
+                disconnect_before_subscribing(it, proxy)
             time.sleep(0.05)
-        _, said = process.communicate()
-    assert process.returncode == 1, said
-    assert said.count("\n") == 1
+        _, stderr_text = process.communicate()
+    assert process.returncode == 1, stderr_text
+    assert stderr_text.count("\n") == 1
     assert (
-        f"127.0.0.1:{number} keeps closing the connection, because it already has too many" in said
+        f"127.0.0.1:{number} keeps closing the connection, because it already has too many"
+        in stderr_text
     )
 
 
-def test_it_finds_a_publisher_that_comes_back() -> None:
+def test_reconnects_when_the_publisher_restarts() -> None:
     first = Publisher()
     with listening(first, "--json", "--count", "2") as process:
         first.publish(BODIES["event"])
@@ -381,12 +392,12 @@ def test_it_finds_a_publisher_that_comes_back() -> None:
             while second.next_subscription() != b"\x01event":
                 pass
             second.publish(BODIES["event"])
-            assert len(ended(process)[0]) == 1
+            assert len(wait_for_exit(process)[0]) == 1
         finally:
             second.close()
 
 
-def test_another_host_may_be_named(publisher: Publisher) -> None:
+def test_the_host_option_selects_the_host_to_connect_to(publisher: Publisher) -> None:
     there = ("--port", str(publisher.port), "--seconds", "0")
     done = run("events", "--host", "localhost", *there)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
@@ -395,5 +406,5 @@ def test_another_host_may_be_named(publisher: Publisher) -> None:
     )
 
 
-def test_a_host_that_is_none_is_one_line() -> None:
+def test_an_invalid_host_name_gives_a_one_line_error() -> None:
     check_one_line(run("events", "--host", "a b", "--port", "1"), 1, "a b:1", "correct --host")

@@ -1,4 +1,4 @@
-"""How the history of the system reads."""
+"""The output of `supvisors history`, and history entries shown between events."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ LOST: dict[str, Any] = {
 }
 
 
-#: As the command has it.
+#: The same entry after the command has converted it.
 READ = {**LOST, "date_ms": 1_769_860_800_123}
 AGAIN = {"date_ms": 1_769_860_800_128.0, "what": "SILENT → CHECKING"}
 
@@ -34,22 +34,24 @@ def _zone(monkeypatch: pytest.MonkeyPatch) -> None:
     time.tzset()
 
 
-def test_a_happening_is_a_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_history_entry_is_printed_as_one_line(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(get_history=[LOST]), tmp_path) as conf:
         history(conf=conf)
-        told = capsys.readouterr().out
-        assert told == "2026-01-31 14:00:00.123+02:00  beta: RUNNING → SILENT (no beat)\n"
+        printed = capsys.readouterr().out
+        assert printed == "2026-01-31 14:00:00.123+02:00  beta: RUNNING → SILENT (no beat)\n"
         history(conf=conf, as_json=True)
         assert json.loads(capsys.readouterr().out) == [READ]
 
 
-def test_who_and_why_may_be_missing_and_nothing_is_obeyed_by_a_terminal() -> None:
-    told = line({**READ, "who": "", "why": "", "what": "\x1b[2J"})
-    assert told == "2026-01-31 14:00:00.123+02:00  \N{SYMBOL FOR ESCAPE}[2J"
+def test_empty_fields_are_omitted_and_control_characters_are_escaped() -> None:
+    printed = line({**READ, "who": "", "why": "", "what": "\x1b[2J"})
+    assert printed == "2026-01-31 14:00:00.123+02:00  \N{SYMBOL FOR ESCAPE}[2J"
 
 
 @pytest.mark.parametrize(("since", "seconds"), [("8h", 28_800), ("90s", 90)])
-def test_it_begins_when_asked_to(
+def test_since_is_sent_to_the_agent_in_seconds(
     since: str, seconds: int, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     stub = Stub(get_history=[])
@@ -59,28 +61,30 @@ def test_it_begins_when_asked_to(
     assert capsys.readouterr().out == f"no history entries found (--since {since})\n"
 
 
-def test_it_is_told_between_events(tmp_path: Path) -> None:
-    told: list[str] = []
+def test_history_entries_are_interleaved_with_events_by_time(tmp_path: Path) -> None:
+    printed: list[str] = []
     with serving(Stub(get_history=[LOST, {**LOST, **AGAIN}]), tmp_path) as conf:
-        between = InterleavedHistory(conf, timedelta(hours=1), told.append)
+        between = InterleavedHistory(conf, timedelta(hours=1), printed.append)
     between.before(LOST["date_ms"] - 1)
-    assert told == []
+    assert printed == []
     between.before(LOST["date_ms"])
-    assert told == [line(READ)]
+    assert printed == [line(READ)]
     between.before(math.inf)
-    assert told == [line(READ), line({**READ, **AGAIN, "date_ms": 1_769_860_800_128})]
+    assert printed == [line(READ), line({**READ, **AGAIN, "date_ms": 1_769_860_800_128})]
 
 
-def test_it_is_told_of_what_is_asked_for(tmp_path: Path) -> None:
-    told: list[str] = []
+def test_interleaved_history_is_filtered_by_name(tmp_path: Path) -> None:
+    printed: list[str] = []
     lost = {**LOST, "what": "is lost; it was running shop:web_1, shop:web_2", "why": ""}
     with serving(Stub(get_history=[LOST, lost]), tmp_path) as conf:
         for about in ("shop:web_1", "shop:*", "shop:web", "gamma"):
-            InterleavedHistory(conf, timedelta(hours=1), told.append, [about]).before(math.inf)
-    assert told == [line({**READ, **lost, "date_ms": READ["date_ms"]})] * 2
+            InterleavedHistory(conf, timedelta(hours=1), printed.append, [about]).before(math.inf)
+    assert printed == [line({**READ, **lost, "date_ms": READ["date_ms"]})] * 2
 
 
-def test_events_are_shown_without_it(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_only_events_are_shown_when_the_history_is_unavailable(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(get_history=refused("UNKNOWN_METHOD", "get_history")), tmp_path) as conf:
         InterleavedHistory(conf, timedelta(hours=1), print).before(math.inf)
     assert "showing only process events" in capsys.readouterr().err

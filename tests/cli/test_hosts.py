@@ -1,4 +1,4 @@
-"""`drain`, `undrain`, and the end of everything, which is asked for."""
+"""`drain`, `undrain`, and the cluster-wide restart and shutdown, which need confirmation."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 import typer
 
 from supvisors.cli.commands.hosts import drain, restart, shutdown, undrain
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from tests.cli.harness import check_one_line, run
 from tests.cli.stub import Stub, refused, serving
 
@@ -19,25 +19,27 @@ ADDRESSES = [{"address_name": "alpha"}, {"address_name": "beta"}]
 
 
 @pytest.mark.parametrize(
-    ("wait", "said"),
+    ("wait", "message"),
     [
         (True, "beta is drained, until 'supvisors undrain beta'\n"),
         (False, "the drain of beta was requested; 'supvisors plans' shows the progress\n"),
     ],
 )
-def test_a_host_is_drained(
-    wait: bool, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+def test_drain_calls_the_agent_and_prints_the_result(
+    wait: bool, message: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     stub = Stub()
     with serving(stub, tmp_path) as conf:
         drain("beta", no_wait=not wait, conf=conf)
-        assert capsys.readouterr().out == said
+        assert capsys.readouterr().out == message
         drain("beta", no_wait=not wait, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": "drain", "result": True}
     assert stub.asked == [("drain", "beta", wait)] * 2
 
 
-def test_a_host_is_undrained(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_undrain_prints_the_result_or_the_error(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     stub = Stub()
     with serving(stub, tmp_path) as conf:
         undrain("beta", conf=conf)
@@ -49,28 +51,30 @@ def test_a_host_is_undrained(tmp_path: Path, capsys: pytest.CaptureFixture[str])
 
 
 @pytest.mark.parametrize(
-    ("command", "name", "said"),
+    ("command", "name", "message"),
     [
         (restart, "restart", "all hosts are being restarted. Hint: see 'supvisors status'\n"),
         (shutdown, "shutdown", "all hosts are being shut down. Hint: see 'supvisors status'\n"),
     ],
 )
-def test_everything_ends_when_the_user_says_yes(
+def test_restart_and_shutdown_run_without_a_prompt_with_yes(
     command: Callable[..., None],
     name: str,
-    said: str,
+    message: str,
     tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     stub = Stub()
     with serving(stub, tmp_path) as conf:
         command(yes=True, conf=conf)
-    assert capsys.readouterr().out == said
+    assert capsys.readouterr().out == message
     assert stub.asked == [(name,)]
 
 
 @pytest.mark.parametrize("answer", [True, False])
-def test_the_user_is_asked(answer: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cluster_restart_asks_for_confirmation_on_a_terminal(
+    answer: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     questions: list[str] = []
 
     def confirm(question: str) -> bool:
@@ -93,7 +97,7 @@ def test_the_user_is_asked(answer: bool, tmp_path: Path, monkeypatch: pytest.Mon
 
 
 @pytest.mark.slow
-def test_where_nobody_can_be_asked_yes_must_be_said(tmp_path: Path) -> None:
+def test_cluster_shutdown_requires_yes_without_a_terminal(tmp_path: Path) -> None:
     stub = Stub(get_all_addresses_info=ADDRESSES)
     with serving(stub, tmp_path) as conf:
         check_one_line(run("site", "shutdown", "-c", conf), 2, "pass --yes")

@@ -12,7 +12,7 @@ NEVER = ("lxml", "psutil", "starlette", "uvicorn", "textual")
 
 
 def imported(*arguments: str) -> set[str]:
-    """Return the modules that a program imports until it ends for the lack of a supervisord."""
+    """Return the modules that a program imports before it exits because no supervisord runs."""
     command = [sys.executable, "-X", "importtime", "-m", *arguments]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     lines = [line for line in done.stderr.splitlines() if line.startswith("import time:")]

@@ -23,7 +23,7 @@ from supvisors.cli.conf.interpreter_search import Interpreter, find_interpreter
 from tests.cli.harness import BASE, RPC, run, write
 from tests.intruder import common_directory
 from tests.live import harness
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -81,31 +81,31 @@ def running(command: list[str], **options: Any) -> Iterator[subprocess.Popen[byt
             process.kill()
 
 
-def test_check_fails_whenever_a_reload_would_end_supervisord(tmp_path: Path) -> None:
+def test_check_fails_when_a_reload_would_crash_supervisord(tmp_path: Path) -> None:
     system = Environment(tmp_path / "system")
-    site = Site(tmp_path)
-    site.prefix = ("sh", "-c", f'shift 3; exec {system.script} "$@"', "sh")
-    site.write(base=harness.BASE.replace(RPC, ""))
+    host = LiveHost(tmp_path)
+    host.prefix = ("sh", "-c", f'shift 3; exec {system.script} "$@"', "sh")
+    host.write(base=harness.BASE.replace(RPC, ""))
     try:
-        site.start(ready=False)
-        site.write()
-        done = run("check", site.conf)
+        host.start(ready=False)
+        host.write()
+        done = run("check", host.conf)
         assert done.returncode == 1
-        for fact in (f"pid {site.pid}", "named 'supvisors'", f"{system.python} -m pip install"):
+        for fact in (f"pid {host.pid}", "named 'supvisors'", f"{system.python} -m pip install"):
             assert fact in done.stdout
 
         system.add_to_path(OUR_PACKAGE.parent, OUR_LIBRARIES)
-        done = run("check", site.conf)
+        done = run("check", host.conf)
         assert done.returncode == 1
         assert "Restart supervisord instead of reloading it" in done.stdout
-        site.ctl("reload")
-        assert site.wait_ended() != 0
+        host.ctl("reload")
+        assert host.wait_ended() != 0
 
-        site.start()
-        done = run("check", site.conf, "--json")
+        host.start()
+        done = run("check", host.conf, "--json")
         assert (done.returncode, json.loads(done.stdout)["interpreter"]) == (0, "suitable")
     finally:
-        site.clean()
+        host.clean()
 
 
 def test_finds_a_daemon_whose_pid_file_is_missing(tmp_path: Path, other: Environment) -> None:
@@ -185,7 +185,7 @@ def test_rejects_other_versions(
     write(other.packages, text, file)
     result = checked(write(tmp_path, BASE))
     assert result.outcome is Outcome.UNSUITABLE
-    assert fact in str(result.mistake)
+    assert fact in str(result.problem)
 
 
 def test_rejects_an_interpreter_without_the_agents_dependencies(
@@ -194,7 +194,7 @@ def test_rejects_an_interpreter_without_the_agents_dependencies(
     other.add_to_path(OUR_PACKAGE.parent)
     result = checked(write(tmp_path, BASE))
     assert result.outcome is Outcome.UNSUITABLE
-    assert "the agent's dependencies (ModuleNotFoundError" in str(result.mistake)
+    assert "the agent's dependencies (ModuleNotFoundError" in str(result.problem)
 
 
 @pytest.mark.needs("root")

@@ -1,4 +1,4 @@
-"""`supvisors keys export` and `import`: one file lets all hosts of a site know each other."""
+"""`supvisors keys export` and `import`: distributing the keys of all hosts in one file."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.commands.key_files import take
-from supvisors.cli.errors import CommandError
+from supvisors.cli.commands.key_files import import_keys
+from supvisors.client.errors import CommandError
 from supvisors.keys import KeyStore
 from tests.cli.harness import BASE, check_one_line, run, write
 from tests.cli.test_keys import new_key
@@ -28,7 +28,9 @@ def store(conf: Path) -> KeyStore:
     return KeyStore(str(conf.parent / "state"))
 
 
-def test_the_same_file_serves_every_host(confs: dict[str, Path], tmp_path: Path) -> None:
+def test_one_exported_file_can_be_imported_on_every_host(
+    confs: dict[str, Path], tmp_path: Path
+) -> None:
     lines = []
     for conf in confs.values():
         store(conf).init()
@@ -46,7 +48,9 @@ def test_the_same_file_serves_every_host(confs: dict[str, Path], tmp_path: Path)
     assert sorted(whole.splitlines()) == sorted("".join(lines).splitlines())
 
 
-def test_who_is_still_missing_is_named(confs: dict[str, Path], tmp_path: Path) -> None:
+def test_import_lists_the_hosts_that_still_have_no_key(
+    confs: dict[str, Path], tmp_path: Path
+) -> None:
     file = tmp_path / "site.keys"
     file.write_text(f"beta {new_key()}\n")
     done = run("keys", "import", file, "-c", confs["alpha"])
@@ -59,7 +63,7 @@ OTHER = new_key()
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("", "contains no keys"),
         (f"beta {KEY}\ngamma x", "line 2: a key must have 40 characters, but this one has 1"),
@@ -70,18 +74,20 @@ OTHER = new_key()
     ],
     ids=range(6),
 )
-def test_a_file_with_a_mistake_changes_nothing(
-    text: str, said: str, confs: dict[str, Path], tmp_path: Path
+def test_importing_an_invalid_file_changes_nothing(
+    text: str, message: str, confs: dict[str, Path], tmp_path: Path
 ) -> None:
     conf = confs["alpha"]
     file = tmp_path / "site.keys"
     store(conf).init()
     file.write_text(text)
-    check_one_line(run("keys", "import", file, "-c", conf), 1, said, "supvisors keys export")
+    check_one_line(run("keys", "import", file, "-c", conf), 1, message, "supvisors keys export")
     assert store(conf).peers() == {}
 
 
-def test_a_file_that_is_not_there(confs: dict[str, Path], tmp_path: Path) -> None:
+def test_importing_a_missing_file_gives_a_one_line_error(
+    confs: dict[str, Path], tmp_path: Path
+) -> None:
     done = run("keys", "import", tmp_path / "none", "-c", confs["alpha"])
     check_one_line(done, 1, "none: No such file")
 
@@ -93,7 +99,7 @@ FORGED = new_key()
 def import_text(conf: Path, text: str, *, replace: bool = False) -> None:
     file = conf.parent / "site.keys"
     file.write_bytes(text.encode())
-    take(str(file), str(conf), replace)
+    import_keys(str(file), str(conf), replace)
 
 
 @pytest.mark.parametrize(
@@ -139,15 +145,15 @@ def test_a_known_key_changes_only_with_prefixes_and_replace(
     for text, replace in (line, False), (line, True), (bound, False):
         with pytest.raises(CommandError, match=r"changes the known key of gamma.*--replace"):
             import_text(conf, text, replace=replace)
-        assert (store(conf).peers(), store(conf).coming()) == ({"gamma": REAL}, {})
+        assert (store(conf).peers(), store(conf).pending_keys()) == ({"gamma": REAL}, {})
     import_text(conf, bound, replace=True)
-    assert (store(conf).peers()["gamma"], *store(conf).coming().values()) == keys
+    assert (store(conf).peers()["gamma"], *store(conf).pending_keys().values()) == keys
 
 
 def test_a_file_without_prefixes_does_not_finish_a_rotation(confs: dict[str, Path]) -> None:
     conf = confs["alpha"]
     store(conf).add("gamma", REAL)
-    store(conf).expect("gamma", OTHER)
+    store(conf).add_pending("gamma", OTHER)
     import_text(conf, f"gamma {OTHER}\n")
     assert store(conf).peers() == {"gamma": REAL}
 

@@ -1,4 +1,4 @@
-"""`supvisors keys`: the keys of a site, as an operator makes and hands them on."""
+"""`supvisors keys`: creating, listing and exchanging the keys of hosts."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 import zmq
 
 from supvisors.keys import KeyKind, KeyStore
-from supvisors.keys.change import KeyRotation
+from supvisors.keys.rotation import KeyRotation
 from tests.cli.harness import BASE, check_one_line, run, write
 from tests.intruder import NOBODY, common_directory
 
@@ -28,12 +28,12 @@ def store(conf: Path) -> KeyStore:
 
 
 def new_key() -> str:
-    """Return a public key as `init` makes them: none that a command takes for an option."""
+    """Return a public key that does not start with a dash, like those that `init` creates."""
     key = zmq.curve_keypair()[0].decode()
     return new_key() if key.startswith("-") else key
 
 
-def test_two_hosts_get_to_know_each_other(conf: Path, tmp_path: Path) -> None:
+def test_the_output_of_show_can_be_added_on_another_host(conf: Path, tmp_path: Path) -> None:
     other = write(tmp_path / "other", f"{BASE}[supvisors]\n{OPTIONS}".replace("= alpha", "= beta"))
     for file in (conf, other):
         assert run("keys", "init", "-c", file).returncode == 0
@@ -52,7 +52,7 @@ def test_a_key_is_added_from_standard_input(conf: Path) -> None:
     assert store(conf).load().peers == {"beta": key}
 
 
-def test_init_says_what_to_do_next(conf: Path) -> None:
+def test_init_prints_the_next_steps_and_never_overwrites_a_key(conf: Path) -> None:
     done = run("keys", "init", "-c", conf)
     assert (done.returncode, done.stdout) == (0, "")
     public = store(conf).public()
@@ -65,7 +65,7 @@ def test_init_says_what_to_do_next(conf: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["beta", "gamma"])
-def test_remove_forgets_a_key(name: str, conf: Path) -> None:
+def test_remove_deletes_the_key_of_a_host(name: str, conf: Path) -> None:
     store(conf).init()
     store(conf).add(name, new_key())
     assert run("keys", "remove", name, "-c", conf).returncode == 0
@@ -73,7 +73,7 @@ def test_remove_forgets_a_key(name: str, conf: Path) -> None:
     check_one_line(run("keys", "remove", name, "-c", conf), 1, "no key is stored under this name")
 
 
-def test_list_shows_who_has_a_key_and_who_lacks_one(conf: Path) -> None:
+def test_list_shows_hosts_with_and_without_keys(conf: Path) -> None:
     assert run("keys", "list", "-c", conf).stdout.splitlines() == [
         f"alpha  {'no key':40}  this host",
         "beta   no key",
@@ -81,13 +81,13 @@ def test_list_shows_who_has_a_key_and_who_lacks_one(conf: Path) -> None:
     store(conf).init()
     public = store(conf).public()
     key = new_key()
-    stranger = new_key()
+    unlisted_key = new_key()
     store(conf).add("beta", key)
-    store(conf).add("gamma", stranger)
+    store(conf).add("gamma", unlisted_key)
     assert run("keys", "list", "-c", conf).stdout.splitlines() == [
         f"alpha  {public}  this host",
         f"beta   {key}",
-        f"gamma  {stranger}  not in address_list",
+        f"gamma  {unlisted_key}  not in address_list",
     ]
 
 
@@ -96,7 +96,7 @@ def test_list_shows_pending_keys_of_this_host_and_of_others(conf: Path) -> None:
     key = new_key()
     pending = new_key()
     store(conf).add("beta", key)
-    store(conf).expect("beta", pending)
+    store(conf).add_pending("beta", pending)
     rotation = KeyRotation(store(conf))
     rotation.begin()
     own_pending = rotation.pair()[0]
@@ -123,7 +123,7 @@ def test_add_changes_a_known_key_only_with_replace(kind: KeyKind, conf: Path) ->
     assert store(conf).others(kind) == {"beta": new}
 
 
-def test_json_says_the_same(conf: Path) -> None:
+def test_show_and_list_support_json_output(conf: Path) -> None:
     store(conf).init()
     public = store(conf).public()
     assert json.loads(run("keys", "show", "--json", "-c", conf).stdout) == {
@@ -139,8 +139,8 @@ def test_json_says_the_same(conf: Path) -> None:
     }
 
 
-def test_a_key_that_looks_like_an_option_follows_two_dashes(conf: Path) -> None:
-    """Other tools make such keys, one in 85."""
+def test_a_key_that_starts_with_a_dash_needs_the_double_dash_separator(conf: Path) -> None:
+    """One in 85 keys created by other tools starts with a dash."""
     key = zmq.curve_keypair()[0].decode()
     while not key.startswith("-"):
         key = zmq.curve_keypair()[0].decode()
@@ -149,7 +149,7 @@ def test_a_key_that_looks_like_an_option_follows_two_dashes(conf: Path) -> None:
     assert store(conf).peers() == {"beta": key}
 
 
-def test_an_address_that_is_not_listed_is_taken_with_a_word(conf: Path) -> None:
+def test_adding_a_key_for_an_unlisted_host_succeeds_with_a_warning(conf: Path) -> None:
     done = run("keys", "add", "gamma", new_key(), "-c", conf)
     assert done.returncode == 0
     assert "gamma is not in address_list" in done.stderr
@@ -157,7 +157,7 @@ def test_an_address_that_is_not_listed_is_taken_with_a_word(conf: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("args", "said"),
+    ("args", "message"),
     [
         (["show"], ["keys/self: this host has no key yet", "Run 'supvisors keys init'"]),
         (["add", "beta", "x"], ["beta.pub: a key must have 40 characters, but this one has 1"]),
@@ -166,35 +166,35 @@ def test_an_address_that_is_not_listed_is_taken_with_a_word(conf: Path) -> None:
         (["remove", "beta"], ["beta.pub: no key is stored under this name"]),
     ],
 )
-def test_what_cannot_be_done_is_one_line_with_the_cure(
-    args: list[str], said: list[str], conf: Path
+def test_a_failed_keys_command_prints_one_line_with_a_hint(
+    args: list[str], message: list[str], conf: Path
 ) -> None:
-    check_one_line(run("keys", *args, "-c", conf), 1, *said)
+    check_one_line(run("keys", *args, "-c", conf), 1, *message)
 
 
-def test_the_own_key_is_not_added(conf: Path) -> None:
+def test_adding_the_local_key_for_a_peer_is_rejected(conf: Path) -> None:
     store(conf).init()
     done = run("keys", "add", "beta", store(conf).public(), "-c", conf)
     check_one_line(done, 1, "the given key is this host's own key")
 
 
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "message"),
     [
         ("state_dir = none\n", ["[supvisors] state_dir is none", "state_dir = %(here)s/state"]),
         ("state_dir = x\n", ["state_dir = 'x': not an absolute path"]),
         ("event_port = x\n", ["event_port = 'x': not a whole number"]),
     ],
 )
-def test_a_configuration_without_a_place_for_keys_is_told(
-    options: str, said: list[str], tmp_path: Path
+def test_a_configuration_without_a_usable_state_directory_is_reported(
+    options: str, message: list[str], tmp_path: Path
 ) -> None:
     conf = write(tmp_path, f"{BASE}[supvisors]\n{options}")
-    check_one_line(run("keys", "list", "-c", conf), 1, str(conf), *said)
+    check_one_line(run("keys", "list", "-c", conf), 1, str(conf), *message)
 
 
 @pytest.mark.parametrize("name", ["init", "show", "add", "remove", "list"])
-def test_every_command_of_keys_explains_itself(name: str) -> None:
+def test_every_keys_subcommand_has_help(name: str) -> None:
     done = run("keys", name, "--help")
     assert done.returncode == 0
     assert f"supvisors keys {name}" in done.stdout
@@ -203,19 +203,19 @@ def test_every_command_of_keys_explains_itself(name: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("args", "said"),
+    ("args", "message"),
     [
         (["frob"], ["'frob'", "See 'supvisors keys --help'"]),
         (["add", "beta"], ["KEY", "See 'supvisors keys add --help'"]),
         (["show", "x"], ["(x)", "See 'supvisors keys show --help'"]),
     ],
 )
-def test_wrong_usage_is_one_line(args: list[str], said: list[str]) -> None:
-    check_one_line(run("keys", *args), 2, *said)
+def test_a_usage_error_is_one_line_with_status_2(args: list[str], message: list[str]) -> None:
+    check_one_line(run("keys", *args), 2, *message)
 
 
 @pytest.mark.needs("root")
-def test_what_root_makes_belongs_to_the_agents_user() -> None:
+def test_keys_created_by_root_belong_to_the_agents_user() -> None:
     with common_directory() as directory:
         options = OPTIONS.replace("/state", "/new/state")
         conf = write(directory, f"{BASE}[supvisors]\n{options}user = nobody\n")

@@ -1,4 +1,4 @@
-"""`supvisors keys nats`: the credential of a host, and the users for the servers."""
+"""`supvisors keys nats`: creating a host's NATS credential and the servers' user list."""
 
 from __future__ import annotations
 
@@ -12,12 +12,14 @@ from supvisors.bus.nats.nkey import is_nkey, new_seed, public_nkey
 from supvisors.bus.nats.server_conf import Role, RoleUser, account
 from supvisors.cli.commands.keys import keys
 from supvisors.cli.demo.servers import find_server
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from tests.cli.harness import BASE, run_in_new_interpreter, write
 from tests.intruder import NOBODY, common_directory
 
-HUB = f"{BASE}[supvisors]\ncluster = nats://127.0.0.1\ncluster_name = shop\ndirectors = alpha\n"
-WITH_SEED = f"{HUB}state_dir = none\ncluster_credentials = %(here)s/nats.nk\n"
+NATS_CONF = (
+    f"{BASE}[supvisors]\ncluster = nats://127.0.0.1\ncluster_name = shop\ndirectors = alpha\n"
+)
+WITH_SEED = f"{NATS_CONF}state_dir = none\ncluster_credentials = %(here)s/nats.nk\n"
 SEED = new_seed()
 KEY = public_nkey(SEED)
 OTHER = public_nkey(new_seed())
@@ -29,7 +31,7 @@ def printed(conf: Path, *words: str, stdin: str = "") -> str:
     return CliRunner().invoke(keys, arguments, stdin, catch_exceptions=False).stdout
 
 
-def test_init_makes_a_seed_once_and_prints_its_public_half(tmp_path: Path) -> None:
+def test_init_creates_a_seed_once_and_prints_its_public_key(tmp_path: Path) -> None:
     conf = write(tmp_path, WITH_SEED)
     path = tmp_path / "nats.nk"
     line = printed(conf, "--init")
@@ -57,20 +59,22 @@ def test_the_seed_belongs_to_the_user_of_the_agent(mode: int) -> None:
             f"{BASE}[supvisors]\n",
             "lists no NATS servers. Hint: set the cluster option, for example: cluster =",
         ),
-        (HUB, "cluster_credentials is not set. Hint: set it"),
-        (f"{HUB}cluster_credentials = %(here)s/no/nats.nk\n", "cannot create or read"),
-        (f"{HUB}cluster_credentials = %(here)s/supervisord.conf\n", "never overwritten"),
+        (NATS_CONF, "cluster_credentials is not set. Hint: set it"),
+        (f"{NATS_CONF}cluster_credentials = %(here)s/no/nats.nk\n", "cannot create or read"),
+        (f"{NATS_CONF}cluster_credentials = %(here)s/supervisord.conf\n", "never overwritten"),
     ],
 )
-def test_init_is_refused_with_a_cure(text: str, words: str, tmp_path: Path) -> None:
+def test_init_fails_with_a_hint_for_an_unsuitable_configuration(
+    text: str, words: str, tmp_path: Path
+) -> None:
     with pytest.raises(CommandError, match=words):
         printed(write(tmp_path, text), "--init")
     assert (tmp_path / "supervisord.conf").read_text() == text
 
 
-def test_a_server_takes_the_users_that_are_printed(tmp_path: Path) -> None:
+def test_nats_server_accepts_the_generated_user_list(tmp_path: Path) -> None:
     lines = f"alpha {KEY}\n\nweb.1 {OTHER}\nalpha {KEY}\ndb CN=db,O=Süd AG\n"
-    block = printed(write(tmp_path, HUB), str(write(tmp_path, lines, "site.nkeys")))
+    block = printed(write(tmp_path, NATS_CONF), str(write(tmp_path, lines, "site.nkeys")))
     users = {"alpha": KEY, "web.1": OTHER, "db": "CN=db,O=Süd AG"}
     assert block == account("shop", users, ["alpha"])
     assert f'nkey: "{KEY}"' in block
@@ -96,10 +100,12 @@ def test_a_server_takes_the_users_that_are_printed(tmp_path: Path) -> None:
     ],
     ids=["empty", "no key", "no name", "cut", "mistyped", "secret", "two keys", "two names"],
 )
-def test_a_line_with_a_mistake_is_named(lines: str, words: str, tmp_path: Path) -> None:
-    with pytest.raises(CommandError, match=words) as refusal:
-        printed(write(tmp_path, HUB), stdin=lines)
-    assert SEED.decode() not in str(refusal.value)
+def test_an_invalid_line_is_reported_without_revealing_a_seed(
+    lines: str, words: str, tmp_path: Path
+) -> None:
+    with pytest.raises(CommandError, match=words) as raised:
+        printed(write(tmp_path, NATS_CONF), stdin=lines)
+    assert SEED.decode() not in str(raised.value)
 
 
 FORGED = public_nkey(new_seed())
@@ -119,11 +125,11 @@ FORGED = public_nkey(new_seed())
 )
 def test_a_host_cannot_supply_the_key_of_a_director(lines: str, tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="line"):
-        printed(write(tmp_path, HUB), stdin=lines)
+        printed(write(tmp_path, NATS_CONF), stdin=lines)
 
 
 @pytest.mark.slow
-def test_only_a_new_key_needs_the_extra(tmp_path: Path) -> None:
+def test_only_init_needs_the_nats_extra(tmp_path: Path) -> None:
     for library in ("nats", "nkeys"):
         write(tmp_path / "without", "raise ImportError", f"{library}.py")
     conf = write(tmp_path, WITH_SEED)
@@ -150,7 +156,7 @@ def test_creates_users_for_people_without_a_configuration(tmp_path: Path) -> Non
         RoleUser(role, f"my-{role}", public_nkey(path.read_bytes().strip()))
         for role, path in files.items()
     ]
-    block = printed(write(tmp_path, HUB), stdin=f"from=alpha alpha {KEY}\n{lines}")
+    block = printed(write(tmp_path, NATS_CONF), stdin=f"from=alpha alpha {KEY}\n{lines}")
     assert block == account("shop", {"alpha": KEY}, ["alpha"], users)
     assert all(user.key in block for user in users)
 
@@ -171,12 +177,12 @@ def test_creates_users_for_people_without_a_configuration(tmp_path: Path) -> Non
 )
 def test_rejects_an_invalid_or_forged_user_line(lines: str, words: str, tmp_path: Path) -> None:
     with pytest.raises(CommandError, match=words) as error:
-        printed(write(tmp_path, HUB), stdin=f"from=alpha alpha {KEY}\n{lines}\n")
+        printed(write(tmp_path, NATS_CONF), stdin=f"from=alpha alpha {KEY}\n{lines}\n")
     assert SEED.decode() not in str(error.value)
 
 
 def test_warns_about_missing_users_and_users_of_unknown_origin(tmp_path: Path) -> None:
-    arguments = ["nats", "-c", str(write(tmp_path, HUB))]
+    arguments = ["nats", "-c", str(write(tmp_path, NATS_CONF))]
     lines = f"alpha {KEY}\nrole=operator eve {OTHER}\n"
     messages = CliRunner().invoke(keys, arguments, lines).stderr
     assert "operator eve" in messages

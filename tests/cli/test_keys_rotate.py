@@ -1,4 +1,7 @@
-"""`supvisors keys rotate` where nobody answers; tests/live/test_keys_rotate.py has real agents."""
+"""`supvisors keys rotate` with unreachable peers.
+
+tests/live/test_keys_rotate.py covers rotation with real agents.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +10,10 @@ from pathlib import Path
 import pytest
 import zmq
 
-from supvisors.cli.commands.key_files import export, take
+from supvisors.cli.commands.key_files import export, import_keys
 from supvisors.cli.commands.rotate import rotate
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import key_probe
+from supvisors.client.errors import CommandError
 from supvisors.keys import KeyStore
 from tests.cli.harness import BASE, write
 from tests.ports import internal_port
@@ -21,7 +24,7 @@ def new_key() -> str:
 
 
 class Host:
-    """A host whose peers beta and gamma are not there."""
+    """A host whose peers beta and gamma are unreachable."""
 
     def __init__(self, directory: Path, name: str = "alpha") -> None:
         port = internal_port()
@@ -36,10 +39,10 @@ class Host:
 NAMES = ("alpha", "beta", "gamma")
 
 
-def test_who_is_down_for_days_holds_it_up_until_the_user_goes_on(
+def test_unreachable_peers_block_a_rotation_until_they_are_excluded(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(key_probe, "LOOK_S", 0.3)
+    monkeypatch.setattr(key_probe, "PROBE_TIMEOUT_S", 0.3)
     host = Host(tmp_path)
     host.store.add("beta", new_key())
     assert rotate(False, None, host.conf) == 1
@@ -49,11 +52,11 @@ def test_who_is_down_for_days_holds_it_up_until_the_user_goes_on(
     assert (name, key) == ("alpha", host.key)
 
     assert rotate(False, ["beta"], host.conf) == 1
-    said = (
+    output = (
         "beta   does not respond\ngamma  cannot be checked, because its key is not stored on this "
         "host\n"
     )
-    assert capsys.readouterr().out == said
+    assert capsys.readouterr().out == output
     assert rotate(True, None, host.conf) == 0, "--make changes nothing now"
     assert host.store.public() == host.key
 
@@ -62,7 +65,7 @@ def test_who_is_down_for_days_holds_it_up_until_the_user_goes_on(
     assert "beta, gamma cannot connect to this host until you import" in capsys.readouterr().err
 
 
-def test_who_is_no_address_is_not_left_out(tmp_path: Path) -> None:
+def test_without_rejects_a_name_that_is_not_in_address_list(tmp_path: Path) -> None:
     host = Host(tmp_path)
     with pytest.raises(
         CommandError, match=r"delta is not in address_list. Hint: correct .* --without"
@@ -70,7 +73,7 @@ def test_who_is_no_address_is_not_left_out(tmp_path: Path) -> None:
         rotate(False, ["beta", "delta"], host.conf)
 
 
-def test_a_file_has_both_keys_and_an_older_one_changes_nothing(tmp_path: Path) -> None:
+def test_import_tracks_active_and_pending_keys_across_two_rotations(tmp_path: Path) -> None:
     """`keys import` on beta, while alpha changes its key twice."""
     host = Host(tmp_path, "beta")
     one = new_key()
@@ -80,13 +83,13 @@ def test_a_file_has_both_keys_and_an_older_one_changes_nothing(tmp_path: Path) -
 
     def held_after(*keys: str) -> tuple[str | None, str | None]:
         file.write_text(f"from=alpha alpha {' '.join(keys)}\nfrom=beta beta {host.key}\n")
-        take(str(file), host.conf, replace=True)
-        return host.store.peers().get("alpha"), host.store.coming().get("alpha")
+        import_keys(str(file), host.conf, replace=True)
+        return host.store.peers().get("alpha"), host.store.pending_keys().get("alpha")
 
     assert held_after(one) == (one, None)
     assert held_after(one, two) == (one, two)
     assert held_after(one) == (one, two)
-    host.store.settle("alpha", two)
+    host.store.activate_pending("alpha", two)
     assert held_after(one, two) == (two, None)
     assert held_after(two, three) == (two, three)
     assert held_after(three) == (three, None)

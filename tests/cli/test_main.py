@@ -11,21 +11,21 @@ import pytest
 import typer
 
 from supvisors import __version__
-from supvisors.cli.command_table import COMMANDS, command_of
+from supvisors.cli.command_table import COMMANDS, import_command
 from supvisors.config import OPTIONS
 from tests.cli.harness import TIMEOUT_S, check_one_line, run, run_in_new_interpreter
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
-#: What holds commands of its own.
-HOLDERS = {name for name in COMMANDS if isinstance(command_of(name), typer.Typer)}
+#: The commands that have subcommands.
+HOLDERS = {name for name in COMMANDS if isinstance(import_command(name), typer.Typer)}
 
 
 def words(text: str) -> str:
     return " ".join(text.split())
 
 
-def test_help_tells_a_new_user_what_he_needs() -> None:
+def test_help_shows_first_steps_and_lists_every_command() -> None:
     done = run("--help")
     assert done.returncode == 0
     assert done.stderr == ""
@@ -43,12 +43,12 @@ def test_help_tells_a_new_user_what_he_needs() -> None:
         assert f"  {name:{max(map(len, COMMANDS))}}  {row.help}\n" in done.stdout
 
 
-def test_without_a_command_it_shows_the_help() -> None:
+def test_help_is_shown_when_no_command_is_given() -> None:
     assert run().stdout == run("--help").stdout
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_every_command_explains_itself(name: str) -> None:
+def test_every_command_has_help(name: str) -> None:
     """A new interpreter also shows that the command's module can be imported first."""
     done = run_in_new_interpreter(name, "--help")
     assert done.returncode == 0
@@ -57,29 +57,29 @@ def test_every_command_explains_itself(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_the_line_in_the_list_begins_the_help_of_the_command(name: str) -> None:
-    command = command_of(name)
-    if isinstance(command, typer.Typer):  # it holds commands of its own
+def test_the_command_list_shows_the_first_line_of_each_commands_help(name: str) -> None:
+    command = import_command(name)
+    if isinstance(command, typer.Typer):  # a command with subcommands
         assert command.registered_callback is not None
         command = command.registered_callback.callback or print
     assert (command.__doc__ or "").partition("\n")[0] == COMMANDS[name].help
 
 
 @pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "replay", "version", *HOLDERS}))
-def test_a_command_about_one_supervisord_takes_its_file(name: str) -> None:
-    """The commands of `keys` do too: test_keys.py."""
+def test_commands_that_contact_supervisord_accept_the_conf_option(name: str) -> None:
+    """test_keys.py checks the same for the subcommands of `keys`."""
     assert "-c, --conf CONF" in run(name, "--help").stdout
 
 
 @pytest.mark.parametrize("words", ["rules show", "rules reload", "site restart", "site shutdown"])
-def test_so_does_one_within_another(words: str) -> None:
+def test_subcommands_that_contact_supervisord_accept_the_conf_option(words: str) -> None:
     assert "-c, --conf CONF" in run(*words.split(), "--help").stdout
 
 
 @pytest.mark.parametrize(
     "name", sorted(set(COMMANDS) - {"demo", "record", "replay", "top", *HOLDERS})
 )
-def test_every_command_speaks_to_programs(name: str) -> None:
+def test_every_command_has_a_json_option(name: str) -> None:
     assert "--json" in run(name, "--help").stdout
 
 
@@ -94,7 +94,7 @@ def test_the_version_is_shown() -> None:
     assert (done.returncode, done.stdout) == (0, f"supvisors {__version__}\n")
 
 
-def test_the_console_command_is_the_same() -> None:
+def test_the_console_script_matches_the_module_entry_point() -> None:
     done = subprocess.run(
         [Path(sys.executable).with_name("supvisors"), "--version"],
         capture_output=True,
@@ -106,7 +106,7 @@ def test_the_console_command_is_the_same() -> None:
 
 
 @pytest.mark.parametrize(
-    ("args", "said"),
+    ("args", "message"),
     [
         (["log"], ["'log'", "Did you mean 'logs'"]),
         (["cluster", "updat"], ["Did you mean 'update'"]),
@@ -134,26 +134,28 @@ def test_the_console_command_is_the_same() -> None:
         (["plans", "beta"], ["(beta)", "See 'supvisors plans --help'"]),
     ],
 )
-def test_wrong_usage_is_one_line_with_the_cure(args: list[str], said: list[str]) -> None:
-    check_one_line(run(*args), 2, *said)
+def test_a_usage_error_is_one_line_with_a_hint(args: list[str], message: list[str]) -> None:
+    check_one_line(run(*args), 2, *message)
 
 
 @pytest.mark.parametrize("command", ["check", "events", "status"])
-def test_a_file_that_is_not_there_is_one_line_with_the_cure(command: str, tmp_path: Path) -> None:
+def test_a_missing_configuration_file_gives_one_line_with_a_hint(
+    command: str, tmp_path: Path
+) -> None:
     missing = str(tmp_path / "nowhere.conf")
     check_one_line(run(command, "-c", missing), 1, missing, "-c CONF")
     check_one_line(run(command, "-c", tmp_path), 1, str(tmp_path), "-c CONF")
 
 
-def test_an_error_of_ours_is_one_line_too(tmp_path: Path) -> None:
-    """A broken library stands for what we cannot foresee."""
+def test_an_internal_error_is_reported_in_one_line(tmp_path: Path) -> None:
+    """A broken library simulates an unexpected exception."""
     (tmp_path / "zmq.py").write_text("raise RuntimeError('broken\\nlibrary')\n")
     path = os.pathsep.join(filter(None, (str(tmp_path), os.environ.get("PYTHONPATH"))))
     done = run_in_new_interpreter("events", PYTHONPATH=path)
     check_one_line(done, 1, "internal error", "RuntimeError", "zmq.py:1", "broken library")
 
 
-def test_help_does_not_load_what_the_commands_need() -> None:
+def test_help_does_not_import_heavy_libraries() -> None:
     script = (
         "import sys\n"
         "from supvisors.cli import main\n"
@@ -182,7 +184,7 @@ def test_help_does_not_load_what_the_commands_need() -> None:
         ("supvisors nonsense --j", []),
     ],
 )
-def test_the_shell_completes(line: str, completions: list[str]) -> None:
+def test_shell_completion_offers_commands_and_options(line: str, completions: list[str]) -> None:
     done = run(
         _SUPVISORS_COMPLETE="complete_bash",
         COMP_WORDS=line.replace(" ", "\n"),

@@ -1,4 +1,4 @@
-"""The marked lines of `cluster join` are added and removed without a trace."""
+"""Adding and removing the marked block that `cluster join` writes to a configuration file."""
 
 from __future__ import annotations
 
@@ -9,13 +9,15 @@ import pytest
 from supvisors.cli.commands.joining import _with_backup
 from supvisors.cli.conf.file_change import FileChange
 from supvisors.cli.conf.marked_block import JOIN
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 
 BLOCK = JOIN.around(["[supvisors]"])
 
 
 @pytest.mark.parametrize("before", [b"", b"[a]\nb = c", b"[a]\r\nb = \xe9\r\n\r\n", b"[a]\n"])
-def test_the_file_is_as_before_byte_for_byte(tmp_path: Path, before: bytes) -> None:
+def test_adding_and_removing_the_block_restores_the_file_exactly(
+    tmp_path: Path, before: bytes
+) -> None:
     real = tmp_path / "real.conf"
     link = tmp_path / "link.conf"
     real.write_bytes(before)
@@ -30,11 +32,11 @@ def test_the_file_is_as_before_byte_for_byte(tmp_path: Path, before: bytes) -> N
     assert link.is_symlink()
 
 
-def test_what_was_written_behind_the_lines_stays() -> None:
+def test_text_after_the_block_is_kept_on_removal() -> None:
     assert JOIN.removed_from(b"[a]" + BLOCK + b"[b]\n", "x.conf") == b"[a]\n[b]\n"
 
 
-def test_nothing_is_removed_without_the_last_mark() -> None:
+def test_removal_fails_when_the_end_marker_is_missing() -> None:
     damaged = b"[a]\n" + BLOCK.replace(JOIN.end, b"[b]\n")
     with pytest.raises(CommandError, match=r"x\.conf lacks the comment.*; <<< end of"):
         JOIN.removed_from(damaged, "x.conf")

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.cli.remote.names import concerns, is_process, plan_concerns, rejoin_colons
+from supvisors.cli.remote.names import is_process, matches_name, plan_involves, rejoin_colons
 from tests.cli.harness import BASE, run, write
 from tests.cli.stub import Stub, refused, serving
 
@@ -22,7 +22,7 @@ STATUS: dict[str, Any] = {
 }
 
 
-def test_a_colon_means_processes() -> None:
+def test_a_name_with_a_colon_refers_to_processes() -> None:
     assert [is_process(name) for name in ("web", "web:db", "web:*")] == [False, True, True]
 
 
@@ -38,8 +38,10 @@ def test_a_colon_means_processes() -> None:
         ("web:*", "webs:db", False),
     ],
 )
-def test_which_processes_a_name_means(name: str, namespec: str, expected: bool) -> None:
-    assert concerns(name, namespec) is expected
+def test_matches_name_selects_the_processes_of_a_name(
+    name: str, namespec: str, expected: bool
+) -> None:
+    assert matches_name(name, namespec) is expected
 
 
 @pytest.mark.parametrize(
@@ -51,8 +53,8 @@ def test_which_processes_a_name_means(name: str, namespec: str, expected: bool) 
         ({"application_name": "cron", "active": ["cron:cron"], "waiting": []}, False),
     ],
 )
-def test_which_plans_are_about_a_name(plan: dict[str, Any], expected: bool) -> None:
-    assert plan_concerns("web", plan) is expected
+def test_plan_involves_selects_the_plans_of_a_name(plan: dict[str, Any], expected: bool) -> None:
+    assert plan_involves("web", plan) is expected
 
 
 @pytest.mark.parametrize(
@@ -69,7 +71,9 @@ def test_which_plans_are_about_a_name(plan: dict[str, Any], expected: bool) -> N
         (["supvisors", "start", ""], ["supvisors", "start", ""], ""),
     ],
 )
-def test_words_that_bash_parts_are_joined(words: list[str], joined: list[str], prefix: str) -> None:
+def test_words_that_bash_splits_at_colons_are_rejoined(
+    words: list[str], joined: list[str], prefix: str
+) -> None:
     environment = {"COMP_WORDS": "\n".join(words), "COMP_CWORD": str(len(words) - 1)}
     rejoin_colons(environment)
     assert environment["COMP_WORDS"].split("\n") == joined
@@ -102,7 +106,7 @@ def completed(*words: str) -> list[str]:
         (["rules", "show", "-c", "CONF", "c"], ["cron", "cron:cron"]),
         (["conciliate", "S"], ["SENICIDE", "STOP"]),
         (["start", "--strategy", "L"], ["LESS_LOADED"]),
-        (["site", "re"], ["remove", "replace", "reread", "restart", "recover"]),
+        (["site", "re"], ["remove", "replace", "reread", "restore", "restart", "recover"]),
     ],
 )
 def test_names_are_completed(words: list[str], expected: list[str], tmp_path: Path) -> None:
@@ -111,7 +115,7 @@ def test_names_are_completed(words: list[str], expected: list[str], tmp_path: Pa
 
 
 @pytest.mark.slow
-def test_where_nobody_answers_there_is_nothing_to_choose(tmp_path: Path) -> None:
+def test_completion_is_empty_when_the_agent_is_unreachable(tmp_path: Path) -> None:
     assert completed("start", "-c", str(write(tmp_path, BASE)), "w") == []
     with serving(Stub(get_status=refused("FAILED", "no agent")), tmp_path) as conf:
         assert completed("start", "-c", conf, "w") == []

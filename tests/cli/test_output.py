@@ -1,5 +1,4 @@
-"""Standard output that is full, closed or not for writing: its cause is named, and nothing of ours
-is blamed. On a terminal, no text steers it, wherever it came from."""
+"""Errors for unwritable output, and escaping of control characters on a terminal."""
 
 from __future__ import annotations
 
@@ -35,7 +34,7 @@ CLOSED = "standard output is closed. Hint: to discard the output, use '> /dev/nu
 
 
 @pytest.mark.parametrize(
-    ("redirection", "said"),
+    ("redirection", "message"),
     [
         ("> /dev/full", FULL),
         (">&-", CLOSED),
@@ -43,22 +42,24 @@ CLOSED = "standard output is closed. Hint: to discard the output, use '> /dev/nu
     ],
 )
 @pytest.mark.parametrize("words", ["status", "status --json", "stop web:db", "--version"])
-def test_the_cause_is_named(words: str, redirection: str, said: str, tmp_path: Path) -> None:
+def test_unwritable_stdout_is_reported_with_its_cause(
+    words: str, redirection: str, message: str, tmp_path: Path
+) -> None:
     with serving(Stub(get_status=marshallable(STATUS)), tmp_path) as conf:
         done = shell(words if words == "--version" else f"{words} -c {conf}", redirection)
     assert done.returncode == 1
-    assert done.stderr.startswith(f"supvisors: {said}")
+    assert done.stderr.startswith(f"supvisors: {message}")
     assert done.stderr.count("\n") == 1
 
 
-def test_with_a_closed_output_nothing_is_done(tmp_path: Path) -> None:
+def test_no_request_is_sent_when_stdout_is_closed(tmp_path: Path) -> None:
     stub = Stub()
     with serving(stub, tmp_path) as conf:
         shell(f"stop web:db -c {conf}", ">&-")
     assert stub.asked == []
 
 
-def test_the_other_streams_may_be_closed() -> None:
+def test_commands_work_with_stdin_and_stderr_closed() -> None:
     assert shell("--version", "0<&- 2>&-").stdout.startswith("supvisors ")
     done = shell("nonsense", "2>&-")
     assert (done.returncode, done.stdout) == (2, "")
@@ -76,20 +77,20 @@ def on_a_full_disk(*words: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_a_full_disk_keeps_nobody_from_looking(tmp_path: Path) -> None:
+def test_status_works_on_a_full_disk(tmp_path: Path) -> None:
     with serving(Stub(get_status=marshallable(STATUS)), tmp_path) as conf:
         done = on_a_full_disk("status", "-c", conf)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith("Supvisors  OPERATION")
 
 
-def test_who_has_to_write_names_the_full_disk() -> None:
+def test_a_command_that_writes_files_reports_a_full_disk() -> None:
     done = on_a_full_disk("demo", "--seconds", "1")
     check_one_line(done, 1, "(File too large). Hint: free some disk space")
 
 
 def on_terminal(*words: str) -> str:
-    """Run a command on a terminal; return what arrives there, without what rich draws."""
+    """Run a command on a terminal and return its output without rich's own escape sequences."""
     ours, its = pty.openpty()
     try:
         subprocess.run(
@@ -114,7 +115,7 @@ CLEAR = "\x9b2J"
 CLEARS = "\N{REPLACEMENT CHARACTER}2J"
 
 
-def test_no_text_steers_the_terminal(tmp_path: Path) -> None:
+def test_control_characters_from_any_source_are_escaped_on_a_terminal(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[supvisors]\n\x1b]0;owned\x07 = {CLEAR}\n", "bad.conf")
     shown = on_terminal("check", str(conf))
     assert "␛]0;owned␇" in shown
@@ -125,8 +126,8 @@ def test_no_text_steers_the_terminal(tmp_path: Path) -> None:
     }
     with serving(Stub(**answers), tmp_path) as asked:
         for words in ("tail web:db", "rules reload", "stop web:db"):
-            said = on_terminal(*words.split(), "-c", asked)
-            assert CLEARS in said
-            shown += said
+            message = on_terminal(*words.split(), "-c", asked)
+            assert CLEARS in message
+            shown += message
     assert "a\tb\r\n" in shown
     assert re.sub(r"[\t\r\n]", "", shown).isprintable()

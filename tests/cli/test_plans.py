@@ -1,4 +1,4 @@
-"""How plans read."""
+"""The output of `supvisors plans`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,9 @@ PLAN: dict[str, Any] = {
 }
 
 
-def test_plans_under_way(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_active_plans_are_shown_as_a_table_or_as_json(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(get_plans=[PLAN]), tmp_path) as conf:
         plans(conf=conf)
         assert [line.split("  ")[0].strip() for line in capsys.readouterr().out.splitlines()] == [
@@ -32,7 +34,7 @@ def test_plans_under_way(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> 
         assert json.loads(capsys.readouterr().out) == [PLAN]
 
 
-def test_a_large_plan_has_lines_that_can_be_read(
+def test_a_large_plan_is_wrapped_into_short_lines(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     names = [f"web:front_{number}" for number in range(200)]
@@ -43,7 +45,9 @@ def test_a_large_plan_has_lines_that_can_be_read(
     assert all(name in text for name in names)
 
 
-def test_no_plan(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_prints_a_message_when_no_plan_is_active(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(), tmp_path) as conf:
         plans(conf=conf)
         assert capsys.readouterr().out == "no starts or stops are in progress\n"
@@ -60,5 +64,5 @@ def test_no_plan(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
         ({"active": ["\x1b"], "waiting": []}, "stopping \N{SYMBOL FOR ESCAPE}"),
     ],
 )
-def test_a_plan_is_a_line(changes: dict[str, Any], line: str) -> None:
+def test_plan_line_summarises_a_plan_in_one_line(changes: dict[str, Any], line: str) -> None:
     assert plan_line({**PLAN, **changes}) == line

@@ -1,4 +1,4 @@
-"""Ports and sockets that supervisord cannot open are found before it ends with them."""
+"""`supvisors check` detects ports and sockets that supervisord would fail to open."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ from tests.live.harness import free_port
 from tests.ports import internal_port
 
 
-def told(
+def problems_of(
     conf: Path, event_port: int | None = None, local: AddressEntry | None = None
 ) -> tuple[list[str], list[str]]:
-    """Return faults and warnings."""
+    """Return the errors and the warnings as strings."""
     faults, warnings = examine_ports(read(str(conf)), event_port, local)
     return [str(each) for each in faults], [str(each) for each in warnings]
 
 
 @pytest.mark.parametrize("host", ["[::1]", "::1", "no.such.host.invalid", "192.0.2.7"])
-def test_an_http_port_that_cannot_be_opened(host: str, tmp_path: Path) -> None:
+def test_an_http_address_that_cannot_be_bound_is_an_error(host: str, tmp_path: Path) -> None:
     port = f"{host}:{free_port()}"
     conf = write(tmp_path, f"{BASE}[inet_http_server]\nport = {port}\n")
-    (fault,), warnings = told(conf)
+    (fault,), warnings = problems_of(conf)
     assert warnings == []
     assert fault.startswith(
         f"{conf}:9: [inet_http_server] port = '{port}': supervisord will not start"
@@ -37,9 +37,9 @@ def test_an_http_port_that_cannot_be_opened(host: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1:", "localhost:", "*:", ""])
-def test_one_that_can(host: str, tmp_path: Path) -> None:
+def test_an_http_address_that_can_be_bound_causes_no_findings(host: str, tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[inet_http_server]\nport = {host}{free_port()}\n")
-    assert told(conf) == ([], [])
+    assert problems_of(conf) == ([], [])
 
 
 @pytest.mark.parametrize(
@@ -49,37 +49,43 @@ def test_one_that_can(host: str, tmp_path: Path) -> None:
         (f"/tmp/{100 * 'x'}", "is too long"),
     ],
 )
-def test_a_socket_that_cannot_be_made(file: str, words: str, tmp_path: Path) -> None:
+def test_a_unix_socket_that_cannot_be_created_is_an_error(
+    file: str, words: str, tmp_path: Path
+) -> None:
     conf = write(tmp_path, f"{SUPERVISORD}[unix_http_server]\nfile = {file}\n")
-    (fault,), _ = told(conf)
+    (fault,), _ = problems_of(conf)
     assert f"[unix_http_server] file = '{file}': supervisord will not start" in fault
     assert words in fault
 
 
 @pytest.fixture
-def stranger() -> Iterator[int]:
+def busy_port() -> Iterator[int]:
     with socket.create_server(("127.0.0.1", 0)) as server:
         yield server.getsockname()[1]
 
 
-def test_a_stranger_on_a_port(stranger: int, tmp_path: Path) -> None:
-    conf = write(tmp_path, f"{BASE}[inet_http_server]\nport = 127.0.0.1:{stranger}\n")
-    faults, warnings = told(conf, event_port=stranger)
+def test_warns_when_another_process_uses_the_http_or_event_port(
+    busy_port: int, tmp_path: Path
+) -> None:
+    conf = write(tmp_path, f"{BASE}[inet_http_server]\nport = 127.0.0.1:{busy_port}\n")
+    faults, warnings = problems_of(conf, event_port=busy_port)
     assert faults == []
     assert len(warnings) == 2
     for warning in warnings:
-        assert f"another process is listening on 127.0.0.1:{stranger}." in warning
+        assert f"another process is listening on 127.0.0.1:{busy_port}." in warning
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "alpha", "localhost"])
 @pytest.mark.parametrize("offset", BUS_PORT_OFFSETS)
-def test_a_stranger_where_peers_ask(host: str, offset: int, tmp_path: Path) -> None:
+def test_warns_when_another_process_uses_an_internal_port(
+    host: str, offset: int, tmp_path: Path
+) -> None:
     conf = write(tmp_path, BASE)
     first = internal_port()
     local = AddressEntry("alpha", host, first)
-    assert told(conf, local=local) == ([], [])
+    assert problems_of(conf, local=local) == ([], [])
     with socket.create_server(("127.0.0.1", first + offset)):
-        faults, (warning,) = told(conf, local=local)
+        faults, (warning,) = problems_of(conf, local=local)
     assert faults == []
     assert "[supvisors] internal_port" in warning
     assert f":{first + offset}." in warning

@@ -10,13 +10,13 @@ import pytest
 
 from supvisors.cli.commands.programs import disable, enable
 from supvisors.cli.commands.tail import tail
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from tests.cli.harness import check_one_line, run
 from tests.cli.stub import Stub, refused, serving
 
 
 @pytest.mark.parametrize(
-    ("command", "name", "said"),
+    ("command", "name", "message"),
     [
         (enable, "enable", "web:db is enabled and can be started again\n"),
         (
@@ -26,17 +26,17 @@ from tests.cli.stub import Stub, refused, serving
         ),
     ],
 )
-def test_a_wish_is_one_call(
+def test_enable_and_disable_make_one_rpc_call(
     command: Callable[..., None],
     name: str,
-    said: str,
+    message: str,
     tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     stub = Stub()
     with serving(stub, tmp_path) as conf:
         command("web:db", conf=conf)
-        assert capsys.readouterr().out == said
+        assert capsys.readouterr().out == message
         command("web:db", conf=conf, as_json=True)
         assert json.loads(capsys.readouterr().out) == {"command": name, "result": True}
         stub.answers[name] = refused("FAILED", "nothing to lift")
@@ -48,7 +48,7 @@ def test_a_wish_is_one_call(
 @pytest.mark.parametrize(
     ("text", "shown"), [("a\nb\n", "a\nb\n"), ("a\nb", "a\nb\n"), ("", ""), ("\x85", "\x85\n")]
 )
-def test_the_end_of_an_output(
+def test_tail_prints_the_end_of_the_process_output(
     text: str, shown: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     stub = Stub(tail_process=text)
@@ -64,5 +64,5 @@ def test_the_end_of_an_output(
 
 
 @pytest.mark.slow
-def test_how_much_is_read_has_a_limit() -> None:
+def test_tail_rejects_a_byte_count_above_the_limit() -> None:
     check_one_line(run("tail", "web:db", "--bytes", "65537"), 2, "--bytes", "65536")

@@ -1,4 +1,4 @@
-"""Waiting for what takes its time: progress is shown, and does not decide anything."""
+"""Progress output while a command waits. It never affects the command's result."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from supvisors.cli.errors import CommandError
-from supvisors.cli.remote.progress import carry_out
+from supvisors.cli.remote.invoke import call_with_progress
 from supvisors.cli.remote.server import find_server
+from supvisors.client.errors import CommandError
 from tests.cli.harness import TIMEOUT_S, start
 from tests.cli.stub import Stub, refused, serving
 
@@ -31,7 +31,7 @@ def plan(active: str, *waiting: str) -> dict[str, Any]:
 
 
 class Slow(Stub):
-    """Answers an order when the last of some looks at its plans was made."""
+    """A stub that responds to a command only after its plans have been polled several times."""
 
     def __init__(self, *looks: Any, outcome: Any = True) -> None:
         self.seen = threading.Event()
@@ -59,11 +59,13 @@ def shown(stub: Stub, directory: Path, concerns: Any = lambda _plan: True, **con
     with serving(stub, directory) as conf:
         where = find_server(conf)
         params = ["", "web", True]
-        assert carry_out(where, "start_application", params, Console(file=out, **console), concerns)
+        assert call_with_progress(
+            where, "start_application", params, Console(file=out, **console), concerns
+        )
     return out.getvalue()
 
 
-def test_a_line_for_each_change(tmp_path: Path) -> None:
+def test_progress_prints_one_line_per_change(tmp_path: Path) -> None:
     first = [plan("web:db", "web:app", "web:front")]
     text = shown(Slow(first, first, [plan("web:app", "web:front")], []), tmp_path)
     assert text == "starting web:db (2 waiting)\nstarting web:app (1 waiting)\n"
@@ -73,26 +75,26 @@ def test_other_plans_are_not_shown(tmp_path: Path) -> None:
     assert shown(Slow([plan("web:db")]), tmp_path, lambda _plan: False) == ""
 
 
-def test_one_line_that_goes_away_on_a_terminal(tmp_path: Path) -> None:
+def test_progress_on_a_terminal_is_one_line_that_is_erased_afterwards(tmp_path: Path) -> None:
     looks = [[plan("web:db")]] * 3
     text = shown(Slow(*looks, []), tmp_path, force_terminal=True, width=80)
     assert "starting web:db" in text
     assert text.endswith(("\x1b[2K", "\x1b[?25h"))
 
 
-def test_progress_that_cannot_be_had_is_left_out(tmp_path: Path) -> None:
+def test_a_failed_progress_query_is_ignored(tmp_path: Path) -> None:
     stub = Slow(refused("FAILED", "no agent answers"), [plan("web:db")])
     assert shown(stub, tmp_path) == "starting web:db\n"
 
 
-def test_the_outcome_is_the_one_of_the_order(tmp_path: Path) -> None:
+def test_the_error_of_the_command_is_raised_despite_progress_output(tmp_path: Path) -> None:
     stub = Slow([plan("web:db")], outcome=refused("ABNORMAL_TERMINATION", "web:db is FATAL"))
     with pytest.raises(CommandError, match=r"^web:db is FATAL$"):
         shown(stub, tmp_path)
 
 
 @pytest.mark.slow
-def test_ctrl_c_ends_the_wait_and_not_the_order(tmp_path: Path) -> None:
+def test_ctrl_c_stops_waiting_but_does_not_cancel_the_operation(tmp_path: Path) -> None:
     stub = Slow([plan("web:db")], *[[]] * 10_000)
     with serving(stub, tmp_path) as conf:
         process = start("start", "web", "-c", conf)
@@ -100,7 +102,7 @@ def test_ctrl_c_ends_the_wait_and_not_the_order(tmp_path: Path) -> None:
             assert process.stdout is not None
             assert process.stdout.readline() == "starting web:db\n"
             os.kill(process.pid, signal.SIGINT)
-            _, said = process.communicate(timeout=TIMEOUT_S)
+            _, message = process.communicate(timeout=TIMEOUT_S)
         except BaseException:
             process.kill()
             raise
@@ -108,5 +110,5 @@ def test_ctrl_c_ends_the_wait_and_not_the_order(tmp_path: Path) -> None:
             stub.seen.set()
             process.wait()
     assert process.returncode == 1
-    assert said.startswith("supvisors: stopped waiting, but the operation continues. ")
-    assert said.count("\n") == 1
+    assert message.startswith("supvisors: stopped waiting, but the operation continues. ")
+    assert message.count("\n") == 1

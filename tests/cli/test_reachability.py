@@ -1,4 +1,4 @@
-"""Why nobody is heard: one sentence for each thing that can be wrong, against real sockets."""
+"""`why_unreachable` diagnoses each way that an event port can fail, using real sockets."""
 
 from __future__ import annotations
 
@@ -57,19 +57,19 @@ def host() -> Iterator[Host]:
     host.close()
 
 
-def test_who_would_be_let_in_has_nothing_to_mend(host: Host) -> None:
+def test_a_reachable_port_gives_no_diagnosis(host: Host) -> None:
     assert why_unreachable(HOST, host.publish(), None) == ""
     assert why_unreachable(HOST, host.publish(SERVER_SECRET), CLIENT) == ""
 
 
-def test_a_wrong_name() -> None:
-    said = why_unreachable("nowhere.invalid", 1, None)
-    assert said.startswith("cannot resolve the host name 'nowhere.invalid' (")
-    assert said.endswith("correct --host")
+def test_reports_a_host_name_that_does_not_resolve() -> None:
+    message = why_unreachable("nowhere.invalid", 1, None)
+    assert message.startswith("cannot resolve the host name 'nowhere.invalid' (")
+    assert message.endswith("correct --host")
     assert "cannot resolve the host name" in why_unreachable("a..b", 1, None)
 
 
-def test_a_closed_port() -> None:
+def test_reports_a_closed_port() -> None:
     port = free_port()
     assert f"nothing is listening on {HOST}:{port}. Hint: check that the agent" in why_unreachable(
         HOST, port, None
@@ -77,40 +77,42 @@ def test_a_closed_port() -> None:
     assert "check --port" in why_unreachable("127.0.0.9", port, None)
 
 
-def test_a_host_that_cannot_be_reached() -> None:
-    """Nobody may connect to a broadcast address."""
+def test_reports_an_unreachable_host() -> None:
+    """Connecting to a broadcast address always fails."""
     assert why_unreachable("255.255.255.255", 1, None).startswith(
         "255.255.255.255:1 cannot be reached"
     )
 
 
-def test_another_key_of_the_host(host: Host) -> None:
+def test_reports_a_wrong_server_key(host: Host) -> None:
     port = host.publish(pair()[1])
     assert why_unreachable(HOST, port, CLIENT).startswith(
         f"{HOST}:{port} does not match --server-key. Hint: pass the key from 'supvisors keys show'"
     )
 
 
-def test_keys_on_one_side_only(host: Host) -> None:
+def test_reports_encryption_on_one_side_only(host: Host) -> None:
     assert "does not use encryption" in why_unreachable(HOST, host.publish(), CLIENT)
-    said = why_unreachable(HOST, host.publish(SERVER_SECRET), None)
-    assert "pass --server-key and --key" in said
+    message = why_unreachable(HOST, host.publish(SERVER_SECRET), None)
+    assert "pass --server-key and --key" in message
 
 
 @pytest.mark.parametrize("status", [b"300", b"400"])
-def test_a_key_that_is_not_known_there(host: Host, status: bytes) -> None:
-    """Whichever status of ZAP (RFC 27) refuses it: one is told to the client, and one is not."""
+def test_reports_a_client_key_that_is_not_authorized(host: Host, status: bytes) -> None:
+    """The ZAP status (RFC 27) must not matter, although only one of them reaches the client."""
     with refusing(host, status):
         port = host.publish(SERVER_SECRET)
-        said = why_unreachable(HOST, port, CLIENT)
-    assert said.startswith(f"{HOST}:{port} has not authorized the key of this client. On that host")
+        message = why_unreachable(HOST, port, CLIENT)
+    assert message.startswith(
+        f"{HOST}:{port} has not authorized the key of this client. On that host"
+    )
     public = zmq.curve_public(CLIENT.secret_key.encode()).decode()
-    assert said.endswith(f"supvisors keys client add NAME '{public}'")
+    assert message.endswith(f"supvisors keys client add NAME '{public}'")
 
 
 @contextmanager
 def refusing(host: Host, status: bytes) -> Iterator[None]:
-    """Refuse every key with a status, as the agent does of those that it does not know."""
+    """Reject every key with a ZAP status, as the agent does for unknown keys."""
     over = threading.Event()
 
     def answer() -> None:
@@ -133,8 +135,8 @@ def refusing(host: Host, status: bytes) -> Iterator[None]:
         thread.join()
 
 
-def test_another_server() -> None:
-    """It waits for words of its own language, as supervisord does."""
+def test_reports_a_server_that_is_not_an_event_port() -> None:
+    """The server waits silently for a request in its own protocol, as supervisord does."""
     with socket.create_server((HOST, 0)) as server:
         assert "is not a Supvisors event port" in why_unreachable(
             HOST, server.getsockname()[1], None

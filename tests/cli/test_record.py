@@ -1,4 +1,4 @@
-"""`supvisors record` and `supvisors replay`: what was recorded is what clients hear."""
+"""`supvisors record` and `supvisors replay`: clients receive what was recorded."""
 
 from __future__ import annotations
 
@@ -23,18 +23,18 @@ from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.model import ApplicationState, ApplicationStatus, ProcessState, ProcessStatus
 from supvisors.recording.format import Recorder, RecordingEntry, read
 from tests.cli.harness import BASE, COMMAND, TIMEOUT_S, check_one_line, run, start, write
-from tests.client.conftest import make_site
+from tests.client.agent_publisher import AgentPublisher
+from tests.client.conftest import make_agent
 from tests.client.harness import BODIES
-from tests.client.site import Site
 from tests.intruder import between_calls, common_directory, run_as_nobody
 from tests.ports import free_port
 
 pytestmark = pytest.mark.slow  # each test runs the commands
-__all__ = ["make_site"]
+__all__ = ["make_agent"]
 
 RUNNING = ProcessState.RUNNING
 STOPPED = ProcessState.STOPPED
-MakeSite = Callable[..., Site]
+MakeSite = Callable[..., AgentPublisher]
 
 
 @contextmanager
@@ -44,7 +44,7 @@ def running(*args: str | Path) -> Iterator[Any]:
         yield process
     finally:
         if process.poll() is None:
-            process.terminate()  # which leaves nothing
+            process.terminate()  # lets the command clean up
         process.communicate(timeout=TIMEOUT_S)
 
 
@@ -53,14 +53,14 @@ def wait_for_text(path: Path, text: str) -> None:
         pass
 
 
-def test_state_and_changes_are_recorded_until_ctrl_c(make_site: MakeSite, tmp_path: Path) -> None:
-    site = make_site()
+def test_state_and_changes_are_recorded_until_ctrl_c(make_agent: MakeSite, tmp_path: Path) -> None:
+    agent = make_agent()
     file = tmp_path / "day.jsonl"
-    site.publish(BODIES["supvisors"])
-    site.change(RUNNING)
-    with running("record", file, "--port", str(site.port)) as process:
+    agent.publish(BODIES["supvisors"])
+    agent.change(RUNNING)
+    with running("record", file, "--port", str(agent.port)) as process:
         wait_for_text(file, "nginx")
-        site.change(STOPPED)
+        agent.change(STOPPED)
         wait_for_text(file, '"application","body":{"application_name":"web","statecode":0')
         process.send_signal(signal.SIGINT)
         _, stderr = process.communicate(timeout=TIMEOUT_S)
@@ -68,7 +68,7 @@ def test_state_and_changes_are_recorded_until_ctrl_c(make_site: MakeSite, tmp_pa
     assert "3 events" in stderr
     with file.open(encoding="utf-8") as stream:
         moments = list(read(stream))
-    assert [(m.at_ms > 0, m.told.header) for m in moments] == [
+    assert [(m.at_ms > 0, m.item.header) for m in moments] == [
         (False, "supvisors"),
         (False, "application"),
         (False, "process"),
@@ -78,20 +78,22 @@ def test_state_and_changes_are_recorded_until_ctrl_c(make_site: MakeSite, tmp_pa
     ]
 
 
-def test_the_port_of_a_configuration(make_site: MakeSite, tmp_path: Path) -> None:
-    site = make_site()
+def test_record_reads_the_port_from_the_configuration_and_never_overwrites(
+    make_agent: MakeSite, tmp_path: Path
+) -> None:
+    agent = make_agent()
     file = tmp_path / "day.jsonl"
-    conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = {site.port}\n")
+    conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = {agent.port}\n")
     with running("record", file, "-c", conf, "--count", "1") as process:
         while process.poll() is None:
-            site.change(RUNNING)
+            agent.change(RUNNING)
     assert process.returncode == 0
     check_one_line(run("record", file, "-c", conf), 1, str(file), "File exists")
 
 
 @pytest.mark.needs("root")
-def test_no_other_file_is_removed_when_nobody_is_heard() -> None:
-    """Where another user may write, he puts a link to any directory in the place of his own."""
+def test_cleanup_after_a_failed_recording_does_not_follow_a_swapped_directory() -> None:
+    """Another user replaces their directory with a symbolic link to a directory of root."""
     with common_directory() as common:
         vault = common / "vault"
         vault.mkdir()
@@ -109,7 +111,7 @@ def test_no_other_file_is_removed_when_nobody_is_heard() -> None:
 
 @pytest.fixture
 def recording(tmp_path: Path) -> Path:
-    """A process that comes, changes 200 times and goes."""
+    """A recording of a process that appears, changes 200 times and is removed."""
     event = BODIES["event"]
     file = tmp_path / "recording.jsonl"
     with file.open("w", encoding="utf-8") as stream:
@@ -136,16 +138,18 @@ FAULTS = ["--drop", "0.1", "--duplicate", "0.1", "--reorder", "0.1", "--seed", "
 
 
 @pytest.mark.parametrize("faults", [[], FAULTS], ids=["clean", "faulty"])
-def test_a_synchronised_client_misses_nothing(recording: Path, faults: list[str]) -> None:
-    """On a bad network as on a good one: all 200 events in order, and the right state."""
+def test_a_synchronised_client_receives_every_replayed_event(
+    recording: Path, faults: list[str]
+) -> None:
+    """All 200 events arrive in order and the state is correct, even with network faults."""
     port = free_port()
 
-    async def story() -> list[int]:
+    async def scenario() -> list[int]:
         held = []
         async with connect(port=port) as stream:
-            async for happening in stream:
-                if isinstance(happening, Event):
-                    held.append(happening.id[2])
+            async for notification in stream:
+                if isinstance(notification, Event):
+                    held.append(notification.id[2])
                 cluster = stream.cluster
                 if len(held) == 200 and "web" in cluster.applications:
                     assert "web:nginx" not in cluster.processes or faults
@@ -155,17 +159,17 @@ def test_a_synchronised_client_misses_nothing(recording: Path, faults: list[str]
         raise AssertionError("the stream ended")
 
     with running("replay", recording, "--port", str(port), "--speed", "4", "--stay", "60", *faults):
-        held = asyncio.run(asyncio.wait_for(story(), TIMEOUT_S))
+        held = asyncio.run(asyncio.wait_for(scenario(), TIMEOUT_S))
     assert held == list(range(1, 201))
 
 
-def test_a_client_of_dialect_1_hears_what_it_heard(recording: Path) -> None:
+def test_a_dialect_1_client_receives_the_replayed_statuses_in_order(recording: Path) -> None:
     port = free_port()
-    heard: queue.SimpleQueue[int] = queue.SimpleQueue()
+    timestamps: queue.SimpleQueue[int] = queue.SimpleQueue()
 
     class Listener(SupvisorsEventInterface):
         def on_process_status(self, data: dict[str, Any]) -> None:
-            heard.put(data["last_event_time"])
+            timestamps.put(data["last_event_time"])
 
     context: zmq.Context[Any] = zmq.Context()
     listener = Listener(context, port, logging.Logger("test"))
@@ -174,20 +178,20 @@ def test_a_client_of_dialect_1_hears_what_it_heard(recording: Path) -> None:
     try:
         done = run("replay", recording, "--port", str(port), "--speed", "100", "--stay", "0.5")
         assert done.returncode == 0, done.stderr
-        told = [heard.get(timeout=TIMEOUT_S) for _ in range(201)]
-        assert told == [*range(1, 201), 0]
+        received = [timestamps.get(timeout=TIMEOUT_S) for _ in range(201)]
+        assert received == [*range(1, 201), 0]
     finally:
         listener.stop()
         context.term()
 
 
-def test_a_disk_that_is_full_is_named(make_site: MakeSite, tmp_path: Path) -> None:
-    """A limit of the file's size stands for the disk."""
-    site = make_site()
+def test_record_reports_a_full_disk(make_agent: MakeSite, tmp_path: Path) -> None:
+    """A file size limit simulates the full disk."""
+    agent = make_agent()
     file = tmp_path / "day.jsonl"
     for number in range(20):
-        site.change(RUNNING, f"{number}{'x' * 100}")
-    words = ("record", str(file), "--port", str(site.port), "--seconds", "20")
+        agent.change(RUNNING, f"{number}{'x' * 100}")
+    words = ("record", str(file), "--port", str(agent.port), "--seconds", "20")
     done = subprocess.run(
         ["sh", "-c", 'ulimit -f 1; exec "$@"', "sh", *COMMAND, *words],
         capture_output=True,
@@ -198,7 +202,9 @@ def test_a_disk_that_is_full_is_named(make_site: MakeSite, tmp_path: Path) -> No
     check_one_line(done, 1, f"{file} (File too large). Hint: free some disk space")
 
 
-def test_what_cannot_be_replayed(tmp_path: Path, recording: Path) -> None:
+def test_replay_reports_an_invalid_file_a_missing_file_and_a_busy_port(
+    tmp_path: Path, recording: Path
+) -> None:
     nonsense = write(tmp_path, "nonsense\n", "x")
     port = str(free_port())
     check_one_line(run("replay", nonsense, "--port", port), 1, str(nonsense), "line 1")

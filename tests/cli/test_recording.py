@@ -1,4 +1,4 @@
-"""Recordings: what is written is read again."""
+"""Writing and reading recording files."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ def recorded() -> str:
     return file.getvalue()
 
 
-def test_what_is_written_is_read_again() -> None:
+def test_a_recording_round_trips() -> None:
     assert list(read(io.StringIO(recorded()))) == MOMENTS
     assert recorded().count("\n") == len(MOMENTS) + 1
 
 
-def test_a_file_that_ends_in_a_line_is_read_up_to_there() -> None:
+def test_a_truncated_last_line_is_ignored() -> None:
     assert list(read(io.StringIO(recorded()[:-5]))) == MOMENTS[:-1]
 
 
@@ -54,6 +54,6 @@ def test_a_file_that_ends_in_a_line_is_read_up_to_there() -> None:
         ('{"supvisors_recording":1}\n{"at_ms":1,"removed":["a"]}\n', "line 2"),
     ],
 )
-def test_what_is_none(text: str, where: str) -> None:
+def test_an_invalid_recording_is_rejected_with_its_location(text: str, where: str) -> None:
     with pytest.raises(InvalidRecordingError, match=where):
         list(read(io.StringIO(text)))

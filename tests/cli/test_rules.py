@@ -1,4 +1,4 @@
-"""How rules read, and what is said when they are read anew."""
+"""The output of `supvisors rules show` and `supvisors rules reload`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from supvisors.cli.commands.rules import reload_rules, show
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from tests.cli.stub import Stub, refused, serving
 
 WEB: dict[str, Any] = {
@@ -79,7 +79,7 @@ OF_PROCESS = [
         ),
     ],
 )
-def test_rules_in_force(
+def test_show_prints_the_active_rules(
     name: str, expected: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(**STUB), tmp_path) as conf:
@@ -87,13 +87,15 @@ def test_rules_in_force(
     assert [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()] == expected
 
 
-def test_without_rules(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_show_prints_a_message_when_no_application_is_managed(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(get_all_applications_info=[]), tmp_path) as conf:
         show("", conf=conf)
     assert capsys.readouterr().out.startswith("no application is managed: ")
 
 
-def test_as_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_show_supports_json_output(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with serving(Stub(**STUB), tmp_path) as conf:
         show("web", as_json=True, conf=conf)
     assert json.loads(capsys.readouterr().out) == {
@@ -103,7 +105,9 @@ def test_as_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     }
 
 
-def test_rules_are_read_anew(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_reload_prints_the_result_for_each_host(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     stub = Stub(reload_rules="alpha: applied\nbeta: unchanged")
     with serving(stub, tmp_path) as conf:
         reload_rules(conf=conf)
@@ -112,7 +116,7 @@ def test_rules_are_read_anew(tmp_path: Path, capsys: pytest.CaptureFixture[str])
     assert json.loads(capsys.readouterr().out)["result"] == "alpha: applied\nbeta: unchanged"
 
 
-def test_rules_that_are_refused(tmp_path: Path) -> None:
+def test_reload_fails_with_the_location_of_an_invalid_rule(tmp_path: Path) -> None:
     stub = Stub(reload_rules=refused("FAILED", "beta: rules.xml:4: not a whole number"))
     with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match=r"rules\.xml:4"):
         reload_rules(conf=conf)

@@ -1,4 +1,4 @@
-"""`supvisors rules check`: every mistake of a rules file with its line; nothing has to run."""
+"""`supvisors rules check` reports each error with its line, without a running supervisord."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ TEXT = """<root>
 """
 
 
-def test_a_file_alone(tmp_path: Path) -> None:
-    """No configuration is needed: then addresses and programs may have any name."""
+def test_a_rules_file_can_be_checked_without_a_configuration(tmp_path: Path) -> None:
+    """Without a configuration, any host or program name is accepted."""
     done = run("rules", "check", write(tmp_path, TEXT.format(1), "rules.xml"))
     assert done.returncode == 0, done.stderr
     assert "rules.xml: " in done.stdout
@@ -31,7 +31,7 @@ def test_a_file_alone(tmp_path: Path) -> None:
     assert done.stdout.endswith(", checked without a supervisord.conf (applications: db)\n")
 
 
-def test_every_mistake_has_a_line(tmp_path: Path) -> None:
+def test_every_error_is_reported_with_its_line_number(tmp_path: Path) -> None:
     text = TEXT.format("soon").replace("</program>", "<colour>red</colour></program>")
     rules = write(tmp_path, text, "rules.xml")
     done = run("rules", "check", rules)
@@ -45,7 +45,7 @@ def test_every_mistake_has_a_line(tmp_path: Path) -> None:
     assert last == f"{rules}: 2 errors"
 
 
-def test_a_file_is_held_against_a_configuration(tmp_path: Path) -> None:
+def test_rules_are_checked_against_the_given_configuration(tmp_path: Path) -> None:
     rules = write(tmp_path, TEXT.format(1), "rules.xml")
     conf = write(tmp_path, f"{BASE}{PROGRAMS}{ADDRESSES}")
     done = run("rules", "check", rules, "-c", conf)
@@ -65,30 +65,35 @@ def test_a_file_is_held_against_a_configuration(tmp_path: Path) -> None:
     assert "no process of the group db on this host matches this rule" in done.stdout
 
 
-def test_a_mistake_in_the_configuration_hides_none_in_the_rules(tmp_path: Path) -> None:
+def test_a_configuration_error_does_not_hide_errors_in_the_rules(tmp_path: Path) -> None:
     rules = write(tmp_path, TEXT.format("soon"), "rules.xml")
     conf = write(tmp_path, f"{BASE}{PROGRAMS}{ADDRESSES}event_port = sixty\n")
     done = run("rules", "check", rules, "-c", conf)
     assert done.returncode == 1
     assert "start_sequence = 'soon'" in done.stdout
-    assert "event_port" not in done.stdout  # 'supvisors check' tells of it
+    assert "event_port" not in done.stdout  # 'supvisors check' reports that error
 
 
-def test_as_json_with_the_digest_that_status_shows(tmp_path: Path) -> None:
+def test_json_output_includes_the_rules_digest(tmp_path: Path) -> None:
     rules = tmp_path / "rules.xml"
     shutil.copy(RULES, rules)
     done = run("rules", "check", rules, "--json")
-    told = json.loads(done.stdout)
-    assert (done.returncode, told["ok"], told["findings"], told["conf"]) == (0, True, [], None)
-    assert len(told["digest"]) == 12
+    result = json.loads(done.stdout)
+    assert (done.returncode, result["ok"], result["findings"], result["conf"]) == (
+        0,
+        True,
+        [],
+        None,
+    )
+    assert len(result["digest"]) == 12
     rules.write_text("<root>")
     done = run("rules", "check", rules, "--json")
-    told = json.loads(done.stdout)
-    assert (done.returncode, told["ok"], told["digest"]) == (1, False, None)
-    assert told["findings"][0]["severity"] == "fault"
+    result = json.loads(done.stdout)
+    assert (done.returncode, result["ok"], result["digest"]) == (1, False, None)
+    assert result["findings"][0]["severity"] == "fault"
 
 
 @pytest.mark.parametrize("name", ["none.xml", "."])
-def test_what_is_no_file(name: str, tmp_path: Path) -> None:
+def test_a_path_that_is_not_a_file_is_rejected(name: str, tmp_path: Path) -> None:
     done = run("rules", "check", tmp_path / name)
     check_one_line(done, 1, "is not a file", "path of a rules file")

@@ -1,4 +1,4 @@
-"""A part of a status: some names, some addresses, or what is not as it should be."""
+"""Filtering a status by name, by host, or for failures."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from supvisors.cli.errors import CommandError
 from supvisors.cli.show.selection import select
+from supvisors.client.errors import CommandError
 from supvisors.model import namespec
 from tests.cli.test_status import STATUS, changed
 
@@ -18,7 +18,7 @@ FOUND = changed(warnings=[QUORUM, SILENT, WEB])
 
 
 def shown(found: dict[str, Any]) -> tuple[list[str], list[str], list[str], list[str]]:
-    """Return the names of what is left, and the warnings."""
+    """Return the names that remain after filtering, and the warnings."""
     assert found.keys() == STATUS.keys()
     return (
         [body["address_name"] for body in found["addresses"]],
@@ -42,25 +42,25 @@ ALL = ["station:camera", "station:radio"]
         (["survey", "station:radio"], ([], ["survey"], ["station:radio"], [QUORUM, WEB])),
     ],
 )
-def test_names(names: list[str], left: tuple[list[str], ...]) -> None:
+def test_status_is_filtered_by_name(names: list[str], left: tuple[list[str], ...]) -> None:
     assert shown(select(FOUND, names, (), failed=False)) == left
 
 
-def test_an_address() -> None:
+def test_status_is_filtered_by_host() -> None:
     beta = (["beta"], ["station"], ["station:camera"], [QUORUM, SILENT])
     assert shown(select(FOUND, (), ["beta"], failed=False)) == beta
     none = select(FOUND, ["station:radio"], ["beta"], failed=False)
     assert shown(none) == ([], [], [], [QUORUM, SILENT, WEB])
 
 
-def test_what_is_not_as_it_should_be() -> None:
+def test_failed_selects_only_unhealthy_entries() -> None:
     found = select(FOUND, (), (), failed=True)
     left = (["beta", "gamma"], ["station"], ["station:radio"], [QUORUM, SILENT, WEB])
     assert shown(found) == left
     assert found["plans"] == []
 
 
-def test_a_name_is_not_found_in_a_longer_one() -> None:
+def test_a_name_does_not_match_a_longer_name_in_a_warning() -> None:
     warnings = [
         "alpha2 is SILENT",
         "web.alpha is SILENT",
@@ -79,6 +79,6 @@ def test_a_name_is_not_found_in_a_longer_one() -> None:
         ([], ["station"], "no host is named 'station'; known: alpha, beta, gamma"),
     ],
 )
-def test_a_name_that_nobody_has(names: list[str], addresses: list[str], words: str) -> None:
+def test_an_unknown_name_is_rejected(names: list[str], addresses: list[str], words: str) -> None:
     with pytest.raises(CommandError, match=words):
         select(FOUND, names, addresses, failed=False)

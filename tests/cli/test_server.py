@@ -1,4 +1,4 @@
-"""Where a supervisord is looked for, and what is said when it cannot be asked."""
+"""Finding supervisord from a configuration, and the errors when it cannot be reached."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.errors import CommandError
-from supvisors.cli.remote.server import Server, ask, call, find_server, unreachable
+from supvisors.cli.remote.server import ask, call, find_server
+from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import Server, unreachable
 from tests.cli.harness import BASE, SERVER, SUPERVISORD, check_one_line, run, write
 from tests.ports import free_port
 
@@ -51,7 +52,7 @@ def found(directory: Path, text: str) -> Server:
         ),
     ],
 )
-def test_it_is_found_as_supervisorctl_finds_it(
+def test_the_server_is_found_the_same_way_as_by_supervisorctl(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     text: str,
@@ -65,7 +66,7 @@ def test_it_is_found_as_supervisorctl_finds_it(
     assert found(tmp_path, text) == expected
 
 
-def test_a_section_in_an_included_file_counts(tmp_path: Path) -> None:
+def test_a_server_section_in_an_included_file_is_used(tmp_path: Path) -> None:
     write(tmp_path, SERVER, "more/server.conf")
     server = found(tmp_path, f"{SUPERVISORD}[include]\nfiles = more/*.conf\n")
     assert server.url == f"unix://{tmp_path}/more/supervisor.sock"
@@ -82,7 +83,7 @@ def test_a_section_in_an_included_file_counts(tmp_path: Path) -> None:
         (f"{SUPERVISORD}[inet_http_server]\nport = x\n", ["[inet_http_server]", "'x"]),
     ],
 )
-def test_a_configuration_that_does_not_say_where(
+def test_a_configuration_without_a_usable_server_url_is_reported(
     tmp_path: Path, text: str, words: list[str]
 ) -> None:
     with pytest.raises(CommandError) as caught:
@@ -92,7 +93,7 @@ def test_a_configuration_that_does_not_say_where(
     assert "PATH" not in str(caught.value), "it shows the environment"
 
 
-def test_a_file_that_cannot_be_read_at_all(tmp_path: Path) -> None:
+def test_an_unparsable_configuration_is_reported(tmp_path: Path) -> None:
     conf = write(tmp_path, "no configuration")
     with pytest.raises(CommandError, match=r"supervisord\.conf"):
         call(str(conf), "get_status")
@@ -110,7 +111,7 @@ def why(url: str, timeout_s: float = 10.0) -> str:
 
 @contextmanager
 def listening(answer: bytes) -> Iterator[str]:
-    """Serve every connection with the same bytes once it has asked; yield the URL."""
+    """Respond to every request with the same bytes, and yield the server's URL."""
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:
@@ -133,20 +134,20 @@ def test_explains_a_server_name_that_does_not_resolve() -> None:
     assert "http://nowhere:9001 does not resolve" in text
 
 
-def test_nobody_listens(tmp_path: Path) -> None:
+def test_suggests_starting_supervisord_when_nothing_listens(tmp_path: Path) -> None:
     for url in (f"unix://{tmp_path}/no.sock", f"http://127.0.0.1:{free_port()}"):
         assert why(url).startswith(f"cannot connect to supervisord at {url} (")
         assert why(url).endswith("start it with 'supervisord -c some.conf'")
 
 
-def test_a_socket_of_another_user() -> None:
-    """It is made up here, since root may open everything."""
+def test_explains_a_socket_without_access_permission() -> None:
+    """The error is simulated because root can open any socket."""
     error = PermissionError(errno.EACCES, "Permission denied")
-    said = str(unreachable(error, Server("unix:///a.sock", None, None, "some.conf")))
-    assert said.startswith("cannot open unix:///a.sock (Permission denied). Hint: run as")
+    message = str(unreachable(error, Server("unix:///a.sock", None, None, "some.conf")))
+    assert message.startswith("cannot open unix:///a.sock (Permission denied). Hint: run as")
 
 
-def test_one_that_hangs() -> None:
+def test_reports_a_server_that_does_not_respond_in_time() -> None:
     with socket.socket() as sock:
         sock.bind(("127.0.0.1", 0))
         sock.listen()
@@ -167,12 +168,12 @@ def test_one_that_hangs() -> None:
         ),
     ],
 )
-def test_something_else_answers(answer: bytes, words: str) -> None:
+def test_reports_a_server_that_is_not_a_supervisord(answer: bytes, words: str) -> None:
     with listening(answer) as url:
-        said = why(url)
-    assert words in said
-    assert url in said
-    assert "some.conf" in said
+        message = why(url)
+    assert words in message
+    assert url in message
+    assert "some.conf" in message
 
 
 MEDUSA = b"Server: Medusa/1.12\r\nContent-Type: text/xml\r\n"
@@ -191,16 +192,15 @@ def test_a_broken_answer_of_a_supervisord_is_not_blamed_on_the_url(
     answer: bytes, words: str
 ) -> None:
     with listening(answer) as url:
-        said = why(url)
-    assert f"supervisord at {url}" in said
-    assert words in said
-    assert "serverurl" not in said
-    assert "not a supervisord" not in said
+        message = why(url)
+    assert f"supervisord at {url}" in message
+    assert words in message
+    assert "serverurl" not in message
+    assert "not a supervisord" not in message
 
 
 @pytest.mark.parametrize("name", ["a\x1bb", "\x00", "\udce9t\udce9"])
-def test_a_name_that_cannot_be_sent(name: str) -> None:
-    """Nobody is asked, and nobody is blamed."""
+def test_a_name_with_invalid_characters_is_rejected_before_connecting(name: str) -> None:
     server = Server("unix:///nobody.sock", None, None, "some.conf")
     with pytest.raises(CommandError, match=r"control character or invalid Unicode\. Hint: remove"):
         ask(server, "why", name)
@@ -223,7 +223,7 @@ def test_a_name_that_cannot_be_sent(name: str) -> None:
         ["site", "shutdown", "--yes"],
     ],
 )
-def test_every_command_tells_in_one_line_that_there_is_no_supervisord(
+def test_every_command_reports_a_missing_supervisord_in_one_line(
     command: list[str], tmp_path: Path
 ) -> None:
     conf = write(tmp_path, BASE)

@@ -1,4 +1,4 @@
-"""Several names: each is done, and each is told of."""
+"""Commands that accept several names run once per name and report each result."""
 
 from __future__ import annotations
 
@@ -7,17 +7,19 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.application import app
-from supvisors.cli.command_table import command_of
-from supvisors.cli.errors import CommandError
+from supvisors.cli.command_table import import_command
+from supvisors.client.errors import CommandError
 from tests.cli.stub import Stub, refused, serving
 
 
 def call(*words: str) -> object:
-    """Run a command as the command line does, in this very process."""
+    """Run a command line in this process."""
     return app(list(words), prog_name="supvisors", standalone_mode=False)
 
 
-def test_each_is_done_and_told_of(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_each_distinct_name_is_processed_and_reported(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     stub = Stub()
     with serving(stub, tmp_path) as conf:
         assert call("stop", "web", "shop:db", "web", "-c", conf) == 0
@@ -25,7 +27,7 @@ def test_each_is_done_and_told_of(tmp_path: Path, capsys: pytest.CaptureFixture[
     assert capsys.readouterr().out == "web is stopped\nshop:db is stopped\n"
 
 
-def test_one_that_fails_keeps_no_other_from_it(
+def test_a_failure_for_one_name_does_not_stop_the_others(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def disable(name: str) -> bool:
@@ -36,15 +38,17 @@ def test_one_that_fails_keeps_no_other_from_it(
     stub = Stub(disable=disable)
     with serving(stub, tmp_path) as conf:
         assert call("disable", "x:x", "web:db", "-c", conf) == 1
-    said = capsys.readouterr()
-    assert said.out.startswith("web:db is disabled")
+    output = capsys.readouterr()
+    assert output.out.startswith("web:db is disabled")
     assert (
-        said.err
+        output.err
         == "supvisors: no program or application is named 'x:x'; known: web:db, web:front\n"
     )
 
 
-def test_whose_output_it_is(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_tail_labels_the_output_when_there_are_several_names(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(tail_process=lambda name, *_: f"I am {name}"), tmp_path) as conf:
         assert call("tail", "web:a", "web:b", "-c", conf) == 0
         assert capsys.readouterr().out == "==> web:a <==\nI am web:a\n==> web:b <==\nI am web:b\n"
@@ -54,13 +58,13 @@ def test_whose_output_it_is(tmp_path: Path, capsys: pytest.CaptureFixture[str]) 
     assert len(capsys.readouterr().out.splitlines()) == 2
 
 
-def test_one_alone_fails_as_ever(tmp_path: Path) -> None:
+def test_a_failure_for_a_single_name_raises_the_error(tmp_path: Path) -> None:
     stub = Stub(drain=refused("FAILED", "no master"))
     with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="no master"):
         call("drain", "beta", "-c", conf)
 
 
-def test_who_waits_no_longer_wants_no_others() -> None:
+def test_ctrl_c_skips_the_remaining_names() -> None:
     def interrupted(name: str) -> None:
         done.append(name)
         try:
@@ -78,12 +82,16 @@ def test_who_waits_no_longer_wants_no_others() -> None:
     assert done == ["a"]
 
 
-VERBS = "start stop restart why facts tail enable disable drain undrain fence unfence absent"
+COMMAND_NAMES = (
+    "start stop restart why facts tail enable disable drain undrain fence unfence absent"
+)
 
 
-@pytest.mark.parametrize("verb", VERBS.split())
-def test_who_takes_several(verb: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert command_of(verb).__name__ == verb  # type: ignore[union-attr]
-    call(verb, "--help")
+@pytest.mark.parametrize("command_name", COMMAND_NAMES.split())
+def test_usage_shows_that_the_command_accepts_several_names(
+    command_name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert import_command(command_name).__name__ == command_name  # type: ignore[union-attr]
+    call(command_name, "--help")
     usage = capsys.readouterr().out.partition("\n\n")[0]
     assert "..." in usage, usage

@@ -1,4 +1,4 @@
-"""How an event reads."""
+"""Formatting events as lines of text."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ LINES: list[tuple[Body, str]] = [
 
 
 @pytest.mark.parametrize(("body", "text"), LINES)
-def test_a_body_is_a_line(body: Body, text: str) -> None:
+def test_each_message_body_is_formatted_as_one_line(body: Body, text: str) -> None:
     assert line(body, "12:00:00").plain == text
 
 
@@ -86,7 +86,7 @@ def style_of(body: Body) -> str:
         (ProcessEvent("web", "nginx", ProcessState.EXITED, False, 1, 0, "alpha"), BAD),
     ],
 )
-def test_colours_tell_good_from_bad(body: Body, style: str) -> None:
+def test_states_are_coloured_by_severity(body: Body, style: str) -> None:
     assert style_of(body) == style
 
 
@@ -106,11 +106,11 @@ def test_a_message_is_shown_as_its_line() -> None:
     assert shown(*encode(body)).partition(" ")[2] == f"{text.partition(' ')[2]}\n"
 
 
-def test_a_malformed_message_is_shown_as_such() -> None:
+def test_a_malformed_message_is_labelled_as_malformed() -> None:
     assert shown(b"event", b"{").startswith("malformed message: bad_json")
 
 
-def test_a_name_cannot_steer_the_terminal() -> None:
+def test_control_characters_in_a_name_are_escaped() -> None:
     body = ProcessStatus("web", "\x1b[2J[red]nginx\n", ProcessState.RUNNING)
     assert "web:\N{SYMBOL FOR ESCAPE}[2J[red]nginx\N{SYMBOL FOR LINE FEED}" in shown(*encode(body))
     assert "\x1b" not in shown(b"\x1b[2J", b"")

@@ -1,4 +1,4 @@
-"""How a status reads: state and master, the tables, and the warnings at the end."""
+"""The output of `supvisors status`: state, master, tables and warnings."""
 
 from __future__ import annotations
 
@@ -123,7 +123,7 @@ def changed(**values: Any) -> dict[str, Any]:
     return {**copy.deepcopy(STATUS), **values}
 
 
-def test_the_whole_of_it() -> None:
+def test_a_full_status_shows_all_tables_and_warnings() -> None:
     assert shown(STATUS) == [
         "Supvisors  OPERATION  master alpha",
         "",
@@ -150,7 +150,7 @@ def test_the_whole_of_it() -> None:
     ]
 
 
-def test_the_rules_of_each_address_stand_beside_it() -> None:
+def test_differing_rules_digests_are_shown_per_host() -> None:
     rules = {"alpha": "3f2a9c0d11aa", "gamma": ""}
     assert shown(changed(rules=rules))[2:6] == [
         "HOST   STATE    LOADING  LAST SEEN  RULES",
@@ -158,7 +158,7 @@ def test_the_rules_of_each_address_stand_beside_it() -> None:
         "beta   SILENT       0 %  42 s ago                 drained",
         "gamma  UNKNOWN      0 %  never      none",
     ]
-    assert shown(changed(rules={"alpha": ""})) == shown(STATUS)  # nobody has any
+    assert shown(changed(rules={"alpha": ""})) == shown(STATUS)  # no host has rules
 
 
 def test_equal_rules_are_shown_only_on_request() -> None:
@@ -191,7 +191,7 @@ def test_a_copy_that_an_operator_stopped_is_marked() -> None:
     assert shown(changed(intents=intents))[12].endswith("  stopped by an operator on alpha, gamma")
 
 
-def test_nothing_but_a_state_yet() -> None:
+def test_an_empty_status_shows_only_the_state_line() -> None:
     nothing = changed(
         supvisors={"statecode": 0, "statename": "INITIALIZATION"},
         master="",
@@ -206,7 +206,7 @@ def test_nothing_but_a_state_yet() -> None:
 
 
 @pytest.mark.parametrize(
-    ("age_ms", "told"),
+    ("age_ms", "expected_text"),
     [
         (-50, "0.0 s ago"),
         (9_949, "9.9 s ago"),
@@ -216,19 +216,19 @@ def test_nothing_but_a_state_yet() -> None:
         (7_200_000, "2 h ago"),
     ],
 )
-def test_the_age_of_a_tick(age_ms: int, told: str) -> None:
+def test_last_seen_shows_the_age_of_the_latest_tick(age_ms: int, expected_text: str) -> None:
     status = changed()
     status["addresses"][0]["local_time"] = NOW_MS - age_ms
-    assert told in shown(status)[3]
+    assert expected_text in shown(status)[3]
 
 
-def test_one_failure_is_named_alone() -> None:
+def test_a_minor_failure_is_shown_without_a_major_one() -> None:
     status = changed()
     status["applications"][0]["major_failure"] = False
     assert shown(status)[8] == "station      RUNNING  minor"
 
 
-def test_a_name_does_not_steer_the_terminal() -> None:
+def test_control_characters_and_markup_in_names_are_shown_literally() -> None:
     status = changed(warnings=["\x1b[2J"])
     status["addresses"][1]["address_name"] = "[bold]x\x1b"
     lines = shown(status)
@@ -236,13 +236,13 @@ def test_a_name_does_not_steer_the_terminal() -> None:
     assert lines[4].startswith("[bold]x\N{SYMBOL FOR ESCAPE} ")
 
 
-def test_what_is_wrong_is_coloured_on_a_terminal() -> None:
+def test_problems_are_coloured_on_a_terminal() -> None:
     text = "\n".join(shown(STATUS, force_terminal=True, color_system="standard"))
     assert "\x1b[1;31mSILENT\x1b[0m" in text
     assert "\x1b[1;33mwarning: \x1b[0m" in text
 
 
-def test_a_narrow_terminal_folds_and_loses_nothing() -> None:
+def test_a_narrow_terminal_wraps_names_without_truncating() -> None:
     name = "a" * 60
     status = changed()
     status["addresses"][0]["address_name"] = name
@@ -251,7 +251,7 @@ def test_a_narrow_terminal_folds_and_loses_nothing() -> None:
     assert "\N{HORIZONTAL ELLIPSIS}" not in text
 
 
-def test_a_running_host_is_not_shown_as_switched_off() -> None:
+def test_a_running_host_is_not_shown_as_absent() -> None:
     alpha, beta = shown(changed(absent=["alpha", "beta"]))[3:5]
     assert "absent" not in alpha
     assert "absent" in beta

@@ -1,4 +1,4 @@
-"""Where a supervisord.conf is looked for, and how it is read."""
+"""Finding and reading supervisord.conf."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 from supervisor.options import Options
 
-from supvisors.cli.conf.conf_file import find, search_paths
 from supvisors.cli.conf.supervisor_conf import read
-from supvisors.cli.errors import CommandError
+from supvisors.client.conf_file import find, search_paths
+from supvisors.client.errors import CommandError
 from tests.cli.harness import BASE, RPC, SERVER, SUPERVISORD, run, write
 
 
-def test_it_looks_where_supervisorctl_looks() -> None:
+def test_search_paths_match_those_of_supervisorctl() -> None:
     assert search_paths() == Options(require_configfile=False).searchpaths
     assert "/etc/supervisord.conf" in search_paths()
 
@@ -27,13 +27,13 @@ def test_a_file_in_the_working_directory_is_found(command: list[str], tmp_path: 
     assert "event_port = 'none'" in done.stdout + done.stderr
 
 
-def test_the_nearer_file_goes_first(tmp_path: Path) -> None:
+def test_the_first_file_in_the_search_path_wins(tmp_path: Path) -> None:
     write(tmp_path, BASE)
     write(tmp_path, "no configuration", "etc/supervisord.conf")
     assert run("check", cwd=tmp_path).stdout.startswith("OK: supervisord.conf: ")
 
 
-def test_no_file_at_all_is_told_with_all_places(tmp_path: Path) -> None:
+def test_a_missing_file_error_lists_all_searched_paths(tmp_path: Path) -> None:
     places = [str(tmp_path / "a"), str(tmp_path / "b")]
     with pytest.raises(CommandError) as caught:
         find(None, places)
@@ -43,14 +43,14 @@ def test_no_file_at_all_is_told_with_all_places(tmp_path: Path) -> None:
     )
 
 
-def test_a_file_that_is_named_must_be_there(tmp_path: Path) -> None:
+def test_an_explicitly_given_file_must_exist(tmp_path: Path) -> None:
     with pytest.raises(
         CommandError, match=r"nowhere is not a file. Hint: select a supervisord\.conf"
     ):
         find(str(tmp_path / "nowhere"))
 
 
-def test_all_that_was_read_is_kept(tmp_path: Path) -> None:
+def test_reading_collects_options_and_processes_from_all_included_files(tmp_path: Path) -> None:
     conf = write(
         tmp_path,
         f"{BASE}[include]\nfiles = conf.d/*.conf\n"
@@ -71,18 +71,18 @@ def test_all_that_was_read_is_kept(tmp_path: Path) -> None:
     assert reading.processes == {"shop": ("db",), "web": ("web_0", "web_1")}
     assert reading.server_count == 1
     assert not reading.has_own_program
-    assert reading.complaints == ()
+    assert reading.errors == ()
     assert reading.warnings == ()
 
 
-def test_an_own_program_of_the_user_is_seen(tmp_path: Path) -> None:
+def test_a_user_defined_supvisors_program_is_detected(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[program:supvisors]\ncommand = sleep 1\n")
     reading = read(str(conf))
     assert reading.has_own_program
     assert reading.processes == {}
 
 
-def test_reading_goes_on_behind_every_fault(tmp_path: Path) -> None:
+def test_reading_continues_after_each_error(tmp_path: Path) -> None:
     conf = write(
         tmp_path,
         f"{SERVER}port = 1\nusername = x\n{SUPERVISORD}minfds = many\n{RPC}x = 1\n"
@@ -95,7 +95,7 @@ def test_reading_goes_on_behind_every_fault(tmp_path: Path) -> None:
     write(tmp_path, "[program:c]\ncommand = %(nowhere)s\n", "more/c.inc")
     write(tmp_path, "[supvisors]\nstate_dir = %(here)s\n", "more/d.inc")
     reading = read(str(conf))
-    words = [str(complaint.error) for complaint in reading.complaints]
+    words = [str(error.error) for error in reading.errors]
     assert len(words) == 5
     for word in ("'many'", "no.such:thing", "'soon'", "nowhere", "incomplete authentication"):
         assert any(word in line for line in words)
@@ -108,5 +108,5 @@ def test_reading_goes_on_behind_every_fault(tmp_path: Path) -> None:
 
 def test_reading_starts_nothing(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[program:touch]\ncommand = touch %(here)s/touched\n")
-    assert read(str(conf)).complaints == ()
+    assert read(str(conf)).errors == ()
     assert list(tmp_path.iterdir()) == [conf]

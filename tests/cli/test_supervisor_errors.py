@@ -1,4 +1,4 @@
-"""Supervisor's complaints, each in one line with file, line, option, value and cure."""
+"""Supervisor's own errors, rewritten as one line with file, line, option, value and fix."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.conf.supervisor_conf import read
-from supvisors.cli.conf.supervisor_errors import CURES, as_problems
+from supvisors.cli.conf.supervisor_errors import HINTS, as_problems
 from tests.cli.harness import write
 
 D = "[supervisord]\n"
 P = f"{D}[program:a]\ncommand = sleep\n"
 
 
-#: configuration -> what the line says behind the name of the file, its end left out
+#: Each configuration, with the start of the message that follows the file name.
 COMPLAINTS = {
     f"{D}minfds = many\n": (
         ":2: [supervisord] minfds = 'many': invalid literal for int() with base 10: 'many'. Use "
@@ -134,29 +134,27 @@ COMPLAINTS = {
 
 def lines(conf: Path) -> list[str]:
     reading = read(str(conf))
-    return [
-        str(mistake)
-        for complaint in reading.complaints
-        for mistake in as_problems(complaint, reading)
-    ]
+    return [str(problem) for error in reading.errors for problem in as_problems(error, reading)]
 
 
-@pytest.mark.parametrize(("text", "said"), COMPLAINTS.items())
-def test_a_complaint_is_one_line(text: str, said: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("text", "message"), COMPLAINTS.items())
+def test_a_supervisor_error_is_rewritten_as_one_line(
+    text: str, message: str, tmp_path: Path
+) -> None:
     conf = write(tmp_path, text)
     (line,) = lines(conf)
-    assert line.startswith(f"{conf}{said}")
+    assert line.startswith(f"{conf}{message}")
     assert "\n" not in line
 
 
-def test_the_file_that_has_the_option_is_named(tmp_path: Path) -> None:
+def test_an_error_names_the_included_file_that_sets_the_option(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{D}[include]\nfiles = a.inc\n")
     included = write(tmp_path, "\n[program:a]\ncommand = sleep\nstartsecs = soon\n", "a.inc")
     (line,) = lines(conf)
     assert line.startswith(f"{included}:4: [program:a] startsecs = 'soon'")
 
 
-def test_each_program_is_blamed_for_its_own_value(tmp_path: Path) -> None:
+def test_the_same_error_in_two_programs_is_located_separately(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{P}startsecs = soon\n[program:b]\ncommand = b\nstopwaitsecs = soon\n")
     assert [line.split(":")[1:3] for line in lines(conf)] == [
         ["4", " [program"],
@@ -164,7 +162,7 @@ def test_each_program_is_blamed_for_its_own_value(tmp_path: Path) -> None:
     ]
 
 
-def test_a_line_that_cannot_be_read_is_found_in_its_file(tmp_path: Path) -> None:
+def test_a_syntax_error_is_located_in_its_included_file(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{D}[include]\nfiles = a.inc\n")
     included = write(tmp_path, "[program:a]\nfoo\ncommand = sleep\nbar baz\n", "a.inc")
     assert [line.split(" is ")[0] for line in lines(conf)] == [
@@ -173,22 +171,22 @@ def test_a_line_that_cannot_be_read_is_found_in_its_file(tmp_path: Path) -> None
     ]
 
 
-def test_a_file_in_another_encoding_is_told(tmp_path: Path) -> None:
+def test_a_file_that_is_not_utf_8_is_reported(tmp_path: Path) -> None:
     conf = tmp_path / "supervisord.conf"
     conf.write_bytes(b"[supervisord]\nidentifier = \xe9\n")
     (line,) = lines(conf)
     assert line.endswith("Save the file as UTF-8.")
 
 
-def test_a_plugin_that_fails_is_told_and_not_fatal(tmp_path: Path) -> None:
-    """What an import raises can be anything; here it is no ImportError."""
+def test_a_plugin_import_failure_is_reported_as_a_configuration_error(tmp_path: Path) -> None:
+    """An import can raise any exception. This one is not an ImportError."""
     conf = write(tmp_path, f"{D}[rpcinterface:x]\nsupervisor.rpcinterface_factory = this..is:odd\n")
     (line,) = lines(conf)
     assert ":3: [rpcinterface:x] supervisor.rpcinterface_factory = 'this..is:odd'" in line
 
 
-def test_only_the_first_cure_that_fits_is_used_and_each_is_a_pattern() -> None:
-    for hint in CURES:
-        re.compile(hint.words)
+def test_hints_have_valid_patterns_and_end_with_a_catch_all() -> None:
+    for hint in HINTS:
+        re.compile(hint.pattern)
         assert not hint.text.endswith(".")
-    assert CURES[-1].words == ""
+    assert HINTS[-1].pattern == ""

@@ -1,6 +1,7 @@
-"""The commands in supervisorctl: the words that each takes become the parameters of its method,
-what it does not take is said with its usage, a fault is printed with its reason, and what comes
-back is readable. Supervisor's real Controller runs them; what it calls is recorded."""
+"""The supervisorctl plugin: argument parsing, usage errors, faults and result formatting.
+
+The commands run in Supervisor's real Controller, and their RPC calls are recorded.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +24,7 @@ from supvisors.supervisorctl.rendering import table, tree
 
 
 class Server:
-    """What stands for supervisord: it knows the answers and records the calls."""
+    """A fake supervisord that returns canned responses and records the calls."""
 
     def __init__(self) -> None:
         self.answers: dict[str, Any] = {}
@@ -136,7 +137,7 @@ def test_a_command_calls_its_method(
         ),
     ],
 )
-def test_a_tail_is_printed_as_it_is(server: Server, line: str, call: tuple[Any, ...]) -> None:
+def test_tail_output_is_printed_unchanged(server: Server, line: str, call: tuple[Any, ...]) -> None:
     server.answers["tail_process"] = "one\n  two\n"
     assert run(server, line) == ("one\n  two\n", LSBInitExitStatuses.SUCCESS)
     assert server.calls == [call]
@@ -155,7 +156,7 @@ def test_a_tail_is_printed_as_it_is(server: Server, line: str, call: tuple[Any, 
         ("srolling_restart --at-a-time=two n", "--at-a-time=two: invalid literal"),
     ],
 )
-def test_other_words_are_refused_with_the_usage(server: Server, line: str, why: str) -> None:
+def test_invalid_arguments_are_rejected_with_the_usage(server: Server, line: str, why: str) -> None:
     name = line.split()[0]
     printed, status = run(server, line)
     assert f"Error: {name}: {why}" in printed
@@ -164,21 +165,30 @@ def test_other_words_are_refused_with_the_usage(server: Server, line: str, why: 
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_a_command_fits_its_method_and_explains_itself(server: Server, name: str) -> None:
+def test_each_command_matches_its_method_signature_and_has_help(server: Server, name: str) -> None:
     command = COMMANDS[name]
     method = inspect.signature(getattr(SupvisorsRPCInterface, command.method))
     assert len(command.params.split()) == len(method.parameters) - 1
-    if command.one:
-        assert len(inspect.signature(getattr(SupvisorsRPCInterface, command.one)).parameters) == 2
+    if command.method_for_name:
+        assert (
+            len(
+                inspect.signature(
+                    getattr(SupvisorsRPCInterface, command.method_for_name)
+                ).parameters
+            )
+            == 2
+        )
     printed, _ = run(server, f"help {name}")
     assert printed.splitlines()[-1].startswith(name)
     assert command.text in printed
 
 
-def test_every_method_has_a_command_and_no_name_is_supervisors_own(server: Server) -> None:
+def test_every_method_has_a_command_that_does_not_shadow_a_builtin(server: Server) -> None:
     methods = {name for name in vars(SupvisorsRPCInterface) if not name.startswith("_")}
     commands = COMMANDS.values()
-    assert {c.method for c in commands} | {c.one for c in commands if c.one} == methods
+    assert {c.method for c in commands} | {
+        c.method_for_name for c in commands if c.method_for_name
+    } == methods
     own = {name[3:] for name in dir(DefaultControllerPlugin) if name.startswith("do_")}
     assert own.isdisjoint(COMMANDS)
     assert "No help" not in run(server, "help status")[0]
@@ -189,7 +199,7 @@ def test_every_method_has_a_command_and_no_name_is_supervisors_own(server: Serve
 
 @pytest.mark.parametrize(("answer", "asked"), [("y", 1), ("yes", 1), ("n", 0), ("", 0)])
 @pytest.mark.parametrize("name", ["srestart", "sshutdown"])
-def test_what_ends_everything_is_confirmed_interactively(
+def test_cluster_restart_and_shutdown_need_confirmation_when_interactive(
     server: Server, monkeypatch: pytest.MonkeyPatch, name: str, answer: str, asked: int
 ) -> None:
     monkeypatch.setattr("builtins.input", lambda _question: answer)
@@ -215,14 +225,14 @@ def test_a_fault_is_printed_with_its_reason(server: Server, fault: str, status: 
     assert run(server, "sstop_process g:n") == (f"g:n: ERROR ({fault}: a reason)\n", status)
 
 
-def test_a_supervisord_without_the_plugin_is_named(server: Server) -> None:
+def test_a_supervisord_without_the_plugin_is_reported_with_a_hint(server: Server) -> None:
     server.answers["get_plans"] = Fault(Faults.UNKNOWN_METHOD, "UNKNOWN_METHOD")
     printed, status = run(server, "splans")
     assert "has no method supvisors.get_plans. Hint: add [rpcinterface:supvisors]" in printed
     assert status == LSBInitExitStatuses.UNIMPLEMENTED_FEATURE
 
 
-def test_an_unknown_option_is_told() -> None:
+def test_an_unknown_plugin_option_is_reported() -> None:
     printed: list[str] = []
     controller = SimpleNamespace(output=printed.append, options=SimpleNamespace(plugins=[]))
     make_supvisors_controller_plugin(controller, colour="red")
@@ -246,7 +256,7 @@ PROCESS = {
 }
 
 
-def test_statuses_are_tables(server: Server) -> None:
+def test_statuses_are_printed_as_tables(server: Server) -> None:
     server.answers = {
         "get_all_addresses_info": [ADDRESS, {**ADDRESS, "address_name": "b", "loading": 0}],
         "get_address_info": ADDRESS,
@@ -264,7 +274,7 @@ def test_statuses_are_tables(server: Server) -> None:
     assert run(server, "sprocesses")[0] == "none\n"
 
 
-def test_the_whole_status(server: Server) -> None:
+def test_sstatus_prints_state_processes_and_warnings(server: Server) -> None:
     server.answers["get_status"] = {
         "supvisors": {"statename": "OPERATION"},
         "master": "",
@@ -279,7 +289,7 @@ def test_the_whole_status(server: Server) -> None:
         assert line in printed.splitlines()
 
 
-def test_any_value_is_readable() -> None:
+def test_nested_values_are_printed_as_an_indented_tree() -> None:
     value = {
         "rule": {"addresses": ["a", "b"], "required": False, "none": []},
         "last": [{"state": "FATAL", "why": "two\nlines"}, {"state": "STOPPED", "refused": {}}],

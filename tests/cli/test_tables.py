@@ -1,4 +1,4 @@
-"""How tables read: nothing is lost, and a name does not steer the terminal."""
+"""Table output: alignment, wrapping, and escaping of control characters."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ def printed(*rows: tuple[str | Text, ...], is_first: bool = True) -> list[str]:
     return [line.rstrip() for line in out.getvalue().splitlines()]
 
 
-def test_numbers_stand_right() -> None:
+def test_numbers_are_right_aligned() -> None:
     assert printed(("alpha", "7"), ("b", "123")) == ["NAME   PID", "alpha    7", "b      123"]
 
 
-def test_a_table_that_fits_stands_as_one_that_is_folded() -> None:
+def test_plain_and_wrapped_tables_have_the_same_alignment() -> None:
     rows: list[tuple[str | Text, str]] = [
         ("\N{CJK UNIFIED IDEOGRAPH-65E5}", "7"),
         ("", "12"),
@@ -43,21 +43,21 @@ def test_a_table_that_fits_stands_as_one_that_is_folded() -> None:
     assert printed(*rows, (Text("c\nd"), ""))[:-2] == aligned
 
 
-def test_what_does_not_fit_is_folded_and_not_cut() -> None:
+def test_a_long_cell_is_wrapped_and_not_truncated() -> None:
     lines = printed(("x" * 50, "7"))
     assert max(map(len, lines)) == 40
     assert "".join(lines).count("x") == 50
 
 
-def test_what_stands_before_is_parted_by_an_empty_line() -> None:
+def test_a_later_table_is_preceded_by_an_empty_line() -> None:
     assert printed(("a", "7"), is_first=False)[0] == ""
 
 
-def test_without_a_row_there_is_nothing() -> None:
+def test_a_table_without_rows_prints_nothing() -> None:
     assert printed(is_first=False) == []
 
 
-def test_a_text_of_others_is_printed_as_it_is_but_for_what_steers() -> None:
+def test_markup_is_literal_and_control_characters_are_escaped() -> None:
     lines = printed(("[bold]\x1b[2J", "7"), (Text("[dim]"), ""))
     assert lines[1].startswith("[bold]\N{SYMBOL FOR ESCAPE}[2J")
     assert lines[2] == "[dim]"
@@ -71,7 +71,7 @@ def test_a_state_is_coloured(name: str, is_bad: bool, style: str) -> None:
     assert state_text({"statename": name}, is_bad) == Text(name, style)
 
 
-def test_a_date_names_the_time_zone_of_this_host(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_timestamps_include_the_local_utc_offset(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TZ", "UTC-2")
     time.tzset()
     try:
@@ -85,5 +85,5 @@ def test_a_date_names_the_time_zone_of_this_host(monkeypatch: pytest.MonkeyPatch
         time.tzset()
 
 
-def test_a_file_has_lines_of_any_length() -> None:
+def test_output_to_a_file_has_no_width_limit() -> None:
     assert open_console().width == UNBOUNDED_WIDTH

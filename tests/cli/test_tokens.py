@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.api.roles import Role
 from supvisors.cli.commands.tokens import add, list_tokens, remove, show
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from supvisors.storage.tokens import TokenStore
 from tests.cli.harness import BASE, write
 from tests.intruder import NOBODY, common_directory
@@ -18,7 +18,7 @@ from tests.intruder import NOBODY, common_directory
 CONF = f"{BASE}[supvisors]\nstate_dir = %(here)s/state\n"
 
 
-def test_a_token_is_kept_as_a_hash_that_other_hosts_take(
+def test_a_token_is_stored_as_a_hash_that_other_hosts_can_import(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     here, there = (str(write(tmp_path / name, CONF)) for name in "ab")
@@ -36,7 +36,7 @@ def test_a_token_is_kept_as_a_hash_that_other_hosts_take(
     assert [bool(TokenStore(f"{tmp_path}/{n}/state").verify(token)) for n in "ab"] == [False, True]
 
 
-def test_refusals(tmp_path: Path) -> None:
+def test_invalid_token_operations_are_rejected_with_a_hint(tmp_path: Path) -> None:
     conf = str(write(tmp_path, CONF))
     add("bot", conf=conf)
     for name, words in (("bot", "tokens remove bot"), ("../keys", "letters, digits")):

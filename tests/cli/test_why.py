@@ -1,4 +1,4 @@
-"""How reasons and facts read."""
+"""The output of `supvisors why` and `supvisors facts`."""
 
 from __future__ import annotations
 
@@ -115,7 +115,9 @@ def lines(text: str) -> list[str]:
     return [" ".join(line.split()) for line in text.splitlines()]
 
 
-def test_why_a_process_is_as_it_is(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_why_shows_rule_placement_and_transitions(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(why=WHY), tmp_path) as conf:
         why("web:db", conf=conf)
     assert lines(capsys.readouterr().out) == [
@@ -153,10 +155,10 @@ def test_why_shows_each_slot_with_its_hint(
     ]
 
 
-def test_what_an_operator_wants_and_what_no_rule_names(
+def test_why_shows_an_operator_stop_of_an_unmanaged_process(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    told = {
+    result = {
         **WHY,
         "addresses": ["alpha", "beta"],
         "managed": False,
@@ -166,7 +168,7 @@ def test_what_an_operator_wants_and_what_no_rule_names(
         "decided": "",
         "transitions": [],
     }
-    with serving(Stub(why=told), tmp_path) as conf:
+    with serving(Stub(why=result), tmp_path) as conf:
         why("web:db", conf=conf)
     assert lines(capsys.readouterr().out)[:4] == [
         "web:db FATAL on alpha, beta",
@@ -176,7 +178,7 @@ def test_what_an_operator_wants_and_what_no_rule_names(
     ]
 
 
-def test_where_no_rule_and_no_operator_decides(
+def test_why_omits_the_desired_state_without_a_rule_or_an_intent(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(why={**WHY, "managed": False}), tmp_path) as conf:
@@ -184,17 +186,17 @@ def test_where_no_rule_and_no_operator_decides(
     assert "wanted" not in capsys.readouterr().out
 
 
-def test_what_is_disabled_and_extra_arguments(
+def test_why_shows_a_disabled_process_and_its_extra_arguments(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(why={**WHY, "wanted": "disabled", "arguments": "-v"}), tmp_path) as conf:
         why("web:db", conf=conf)
-    told = lines(capsys.readouterr().out)
-    assert told[1:3] == ["wanted disabled, and cannot be started", "args -v"]
-    assert "beta yes, once it is enabled" in told
+    result = lines(capsys.readouterr().out)
+    assert result[1:3] == ["wanted disabled, and cannot be started", "args -v"]
+    assert "beta yes, once it is enabled" in result
 
 
-def test_facts_of_each_address(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_facts_has_one_row_per_host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with serving(Stub(get_process_facts=FACTS), tmp_path) as conf:
         facts("web:db", conf=conf)
     assert lines(capsys.readouterr().out) == [
@@ -204,7 +206,7 @@ def test_facts_of_each_address(tmp_path: Path, capsys: pytest.CaptureFixture[str
     ]
 
 
-def test_facts_that_hold_on_all_addresses(
+def test_facts_common_to_all_hosts_are_printed_once(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     more = {"decided": "no address fits", "wanted": "disabled"}
@@ -225,7 +227,7 @@ def test_facts_that_hold_on_all_addresses(
         ({"exit_code": "", "spawn_error": "can't find command"}, "can't find command"),
     ],
 )
-def test_how_a_run_ended(
+def test_facts_shows_how_the_last_run_exited(
     changes: dict[str, Any], words: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(get_process_facts=[{**FACTS[0], **changes}]), tmp_path) as conf:
@@ -233,13 +235,17 @@ def test_how_a_run_ended(
     assert words in lines(capsys.readouterr().out)[1]
 
 
-def test_nobody_knows_facts(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_facts_prints_a_message_when_no_host_has_reported(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(get_process_facts=[]), tmp_path) as conf:
         facts("web:db", conf=conf)
     assert capsys.readouterr().out == "no host has reported the state of web:db\n"
 
 
-def test_as_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_why_and_facts_support_json_output(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(why=WHY, get_process_facts=FACTS), tmp_path) as conf:
         why("web:db", conf=conf, as_json=True)
         assert json.loads(capsys.readouterr().out) == WHY

@@ -1,4 +1,4 @@
-"""Fixtures of the client's tests: a context, a publisher, listeners; all ended afterwards."""
+"""Fixtures for the client tests: a context, a publisher and listeners, with cleanup."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 import zmq
 
+from tests.client.agent_publisher import AgentPublisher
 from tests.client.harness import TIMEOUT_S, Publisher, Recorder
-from tests.client.site import Site
 from tests.ports import free_port
 
 
@@ -53,14 +53,14 @@ def listen(context: zmq.Context[Any]) -> Iterator[Listen]:
 
 
 @pytest.fixture
-def make_site(tmp_path: Path) -> Iterator[Callable[..., Site]]:
-    """Make the event interface of an agent: `make_site(journal=True)`."""
-    sites = []
+def make_agent(tmp_path: Path) -> Iterator[Callable[..., AgentPublisher]]:
+    """Make the event interface of an agent: `make_agent(journal=True)`."""
+    agents = []
 
-    def make(*, journal: bool = True) -> Site:
-        sites.append(Site(free_port(), tmp_path / "state" if journal else None))
-        return sites[-1]
+    def make(*, journal: bool = True) -> AgentPublisher:
+        agents.append(AgentPublisher(free_port(), tmp_path / "state" if journal else None))
+        return agents[-1]
 
     yield make
-    for site in sites:
-        site.stop()
+    for agent in agents:
+        agent.stop()

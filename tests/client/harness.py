@@ -28,7 +28,7 @@ from supvisors.wire.dialect2 import VERSION, Positions, encode_snapshot, encode_
 from supvisors.wire.requests import SEQUENCED, TOPICS, SnapshotRequest, parse
 from tests.ports import free_port
 
-#: Until when something must have happened: far above what is needed, on a busy machine too.
+#: The time limit for any wait. It is generous, to allow for a busy machine.
 TIMEOUT_S: Final = 120.0
 
 #: One body of each kind, by header.
@@ -49,7 +49,7 @@ class Publisher:
         self._socket = self._context.socket(zmq.XPUB)
         self._socket.linger = 0
         self._socket.rcvtimeo = int(TIMEOUT_S * 1000)
-        # It waits for a subscriber that does not take more, where a real one would drop.
+        # Block on a slow subscriber, where the real publisher would drop messages.
         self._socket.setsockopt(zmq.XPUB_NODROP, 1)
         self._socket.sndhwm = 10
         self._socket.sndtimeo = int(TIMEOUT_S * 1000)
@@ -57,7 +57,7 @@ class Publisher:
         self._socket.bind(f"tcp://127.0.0.1:{self.port}")
 
     def next_subscription(self) -> bytes:
-        """What a subscriber asked for next: 0x01 or 0x00, and the prefix."""
+        """Return the next subscription message: 0x01 or 0x00, followed by the prefix."""
         return self._socket.recv()
 
     def publish(self, body: Body) -> None:
@@ -67,13 +67,13 @@ class Publisher:
         self._socket.send_multipart(frames)
 
     def close(self) -> None:
-        """Returns when the port is free again."""
+        """Close the socket and wait until the port is free."""
         self._socket.close()
         self._context.term()
 
 
 def answer_second_snapshot(publisher: Publisher) -> None:
-    """Let a client ask for a snapshot twice, and answer the second time."""
+    """Ignore a client's first snapshot request and respond to the second."""
     topics: list[bytes] = []
     while len(topics) < 2:
         subscription = publisher.next_subscription()
@@ -85,10 +85,10 @@ def answer_second_snapshot(publisher: Publisher) -> None:
     publisher.send(*encode_snapshot(topics[1], stand, statuses))
 
 
-def asked_anew(publisher: Publisher) -> list[SnapshotRequest]:
-    """Let another publisher take the place of one; return which snapshots a client asks for then.
+def snapshots_requested_after_restart(publisher: Publisher) -> list[SnapshotRequest]:
+    """Replace the publisher and return the snapshot requests that the client then sends.
 
-    A socket that comes back subscribes to what it holds, in the order of the bytes.
+    A reconnecting socket resends its subscriptions in byte order.
     """
     publisher.close()
     with closing(Publisher(publisher.port)) as successor:
@@ -98,7 +98,7 @@ def asked_anew(publisher: Publisher) -> list[SnapshotRequest]:
 
 
 class Recorder(SupvisorsEventInterface):
-    """Keeps the calls of its `on_…` methods and the records of its logger."""
+    """Records the calls of its `on_…` methods and the output of its logger."""
 
     def __init__(self, context: zmq.Context[Any], port: int) -> None:
         super().__init__(context, port, logging.Logger("test"))

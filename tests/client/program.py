@@ -46,8 +46,8 @@ class Program:
     def wait_until_idle(self) -> None:
         """Wait until all threads sleep.
 
-        Python misses a signal that comes between its last look and the wait of its main thread.
-        No hand is quick enough for that, but a test on a busy machine is.
+        Python misses a signal that arrives between its last check and the moment that the main
+        thread blocks. A person cannot hit that window, but a test on a busy machine can.
         """
         threads = Path(f"/proc/{self._process.pid}/task")
 
@@ -82,7 +82,7 @@ class Program:
 @contextmanager
 def running(*command: str) -> Iterator[Program]:
     """Start a program with pipes for its output, and kill it afterwards if it is still there."""
-    # Buffered like anywhere else: whoever wants each line at once has to flush it.
+    # Use normal buffering, so that a missing flush is detected.
     environment = {k: v for k, v in os.environ.items() if k != "PYTHONUNBUFFERED"}
     process = subprocess.Popen(
         command,

@@ -1,4 +1,4 @@
-"""A reader that takes nothing until it is told to: `slow_program.py client|bus PORT`."""
+"""A subscriber that reads nothing until signalled: `slow_program.py client|bus PORT`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import sys
 
 import zmq
 
-from supvisors.bus.zmq.sockets import made
+from supvisors.bus.zmq.sockets import create_socket
 from supvisors.client.eventsocket import connected
 
 
@@ -16,7 +16,7 @@ def main(kind: str, port: str) -> None:
     if kind == "client":
         socket = connected(context, endpoint)
     else:
-        socket = made(context, zmq.SUB, 100, 1_000)
+        socket = create_socket(context, zmq.SUB, 100, 1_000)
         socket.connect(endpoint)
     socket.setsockopt(zmq.SUBSCRIBE, b"")
     print("asleep", flush=True)

@@ -1,4 +1,7 @@
-"""Clients with keys, at the door for other hosts, on 127.0.0.1: to ZeroMQ a host like any other."""
+"""Clients with CURVE keys on the port for remote clients.
+
+The tests use 127.0.0.1, which ZeroMQ treats like any other host.
+"""
 
 from __future__ import annotations
 
@@ -30,17 +33,19 @@ class Quiet(SupvisorsEventInterface):
         pass
 
 
-def test_who_has_a_key_comes_in_and_nobody_else(tmp_path: Path, context: zmq.Context[Any]) -> None:
+def test_only_clients_with_an_authorized_key_can_connect(
+    tmp_path: Path, context: zmq.Context[Any]
+) -> None:
     state_dir = tmp_path / "state"
     file = tmp_path / "secret"
     store = KeyStore(str(state_dir))
     server_key = store.init()
     store.add("laptop", make_pair_file(str(file)), KeyKind.CLIENT)
     curve = Curve.load(server_key, str(file))
-    stranger = Curve(server_key, zmq.curve_keypair()[1].decode())
+    unauthorized = Curve(server_key, zmq.curve_keypair()[1].decode())
     port = free_port()
 
-    async def story() -> None:
+    async def scenario() -> None:
         log = Log()
         door = ClientAuth(str(state_dir), store.load(), "alpha", log)
         events = EventService([CurvePort(HOST, port, door)], None, door, log)
@@ -48,7 +53,7 @@ def test_who_has_a_key_comes_in_and_nobody_else(tmp_path: Path, context: zmq.Con
             events.publish(Publish(BODIES["supvisors"]))
             async with connect(port=port, curve=curve) as stream:
                 assert stream.cluster.supvisors == BODIES["supvisors"]
-            for keys in (stranger, None):
+            for keys in (unauthorized, None):
                 with pytest.raises(TimeoutError):
                     async with asyncio.timeout(0.5), connect(port=port, curve=keys):
                         pass
@@ -60,10 +65,10 @@ def test_who_has_a_key_comes_in_and_nobody_else(tmp_path: Path, context: zmq.Con
         finally:
             events.close()
 
-    asyncio.run(asyncio.wait_for(story(), TIMEOUT_S))
+    asyncio.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
-def test_a_file_that_is_no_key_is_refused(tmp_path: Path) -> None:
+def test_a_missing_or_invalid_key_file_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "secret"
     with pytest.raises(FileNotFoundError):
         Curve.load(40 * "a", str(file))
@@ -72,7 +77,7 @@ def test_a_file_that_is_no_key_is_refused(tmp_path: Path) -> None:
         Curve.load(40 * "a", str(file))
 
 
-def test_a_key_that_others_may_read_is_refused(tmp_path: Path) -> None:
+def test_a_key_file_accessible_to_other_users_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "secret"
     make_pair_file(str(file))
     Curve.load(40 * "a", str(file))
@@ -83,7 +88,7 @@ def test_a_key_that_others_may_read_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.needs("root")
-def test_who_gives_us_a_key_may_give_it_to_our_group(tmp_path: Path) -> None:
+def test_a_key_file_owned_by_another_user_may_be_group_readable(tmp_path: Path) -> None:
     file = tmp_path / "secret"
     make_pair_file(str(file))
     os.chown(file, NOBODY.pw_uid, -1)

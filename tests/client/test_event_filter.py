@@ -1,4 +1,4 @@
-"""What passes which choice."""
+"""Which notifications an `EventFilter` matches."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from tests.client.harness import BODIES
 
 EVENT = BODIES["event"]
 assert isinstance(EVENT, ProcessEvent)
-HAPPENINGS: dict[str, Notification] = {
+NOTIFICATIONS: dict[str, Notification] = {
     **{name: Status(body, None, 1) for name, body in BODIES.items() if name != "event"},
     "event": Event(EVENT, ("alpha", "b", 1), None, 1),
     "removed process": Vanished("web", "nginx"),
     "removed application": Vanished("web", ""),
 }
-ALL = set(HAPPENINGS)
+ALL = set(NOTIFICATIONS)
 OF_WEB = {"application", "process", "event", "removed process", "removed application"}
 
 
@@ -47,30 +47,32 @@ OF_WEB = {"application", "process", "event", "removed process", "removed applica
         (EventFilter(frozenset({"event"}), addresses=frozenset({"alpha"})), {"event"}),
     ],
 )
-def test_what_passes(event_filter: EventFilter, passing: set[str]) -> None:
+def test_a_filter_matches_the_expected_notifications(
+    event_filter: EventFilter, passing: set[str]
+) -> None:
     assert {
-        name for name, notification in HAPPENINGS.items() if event_filter.takes(notification)
+        name for name, notification in NOTIFICATIONS.items() if event_filter.matches(notification)
     } == passing
 
 
-def test_gaps_pass_where_something_may_be_missed() -> None:
+def test_gaps_match_only_for_the_selected_headers() -> None:
     event_filter = EventFilter(frozenset({"process"}), applications=frozenset({"web"}))
-    assert event_filter.takes(Joined())
-    assert event_filter.takes(Gap("process", 1, 2))
-    assert event_filter.takes(Gap("removed", 1, 2))
-    assert not event_filter.takes(Gap("event", 1, 2))
+    assert event_filter.matches(Joined())
+    assert event_filter.matches(Gap("process", 1, 2))
+    assert event_filter.matches(Gap("removed", 1, 2))
+    assert not event_filter.matches(Gap("event", 1, 2))
 
 
-def test_missed_events_pass_where_theirs_might() -> None:
+def test_missed_events_match_when_the_events_themselves_could() -> None:
     missed = Missed("alpha", "b1", 1, 2)
-    assert EventFilter(applications=frozenset({"web"}), addresses=frozenset({"alpha"})).takes(
+    assert EventFilter(applications=frozenset({"web"}), addresses=frozenset({"alpha"})).matches(
         missed
     )
-    assert not EventFilter(addresses=frozenset({"beta"})).takes(missed)
-    assert not EventFilter(frozenset({"process"})).takes(missed)
+    assert not EventFilter(addresses=frozenset({"beta"})).matches(missed)
+    assert not EventFilter(frozenset({"process"})).matches(missed)
 
 
-def test_one_name_or_several() -> None:
+def test_as_set_accepts_none_one_name_or_several() -> None:
     assert as_set(None) is None
     assert as_set("web") == frozenset({"web"})
     assert as_set(["web", "db"]) == frozenset({"web", "db"})

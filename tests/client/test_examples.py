@@ -1,4 +1,4 @@
-"""The examples run, and receive."""
+"""The example clients run and receive events."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ import pytest
 
 from supvisors import wire
 from supvisors.model import ProcessState
+from tests.client.agent_publisher import AgentPublisher
 from tests.client.harness import BODIES, Publisher
 from tests.client.program import Program, running
-from tests.client.site import Site
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 
@@ -29,7 +29,7 @@ def python(script: str, port: int) -> list[str]:
     return [sys.executable, "-X", "utf8", "-c", RUN, str(EXAMPLES / script), str(port)]
 
 
-def hears_everything_on_plain_lines(publisher: Publisher, program: Program) -> None:
+def check_prints_every_message(publisher: Publisher, program: Program) -> None:
     assert publisher.next_subscription() == b"\x01"
     for body in BODIES.values():
         publisher.publish(body)
@@ -39,12 +39,12 @@ def hears_everything_on_plain_lines(publisher: Publisher, program: Program) -> N
 
 
 @pytest.mark.parametrize("script", ["event_interface.py", "plain_sub.py"])
-def test_python(publisher: Publisher, script: str) -> None:
+def test_plain_python_examples_print_every_message(publisher: Publisher, script: str) -> None:
     with running(*python(script, publisher.port)) as program:
-        hears_everything_on_plain_lines(publisher, program)
+        check_prints_every_message(publisher, program)
 
 
-def test_print_events(publisher: Publisher) -> None:
+def test_print_events_example_prints_every_message_as_json(publisher: Publisher) -> None:
     with running(*python("print_events.py", publisher.port)) as program:
         assert publisher.next_subscription() == b"\x01"
         for header, body in BODIES.items():
@@ -55,8 +55,8 @@ def test_print_events(publisher: Publisher) -> None:
         assert program.errors == ""
 
 
-def told_of_nginx(program: Program) -> tuple[str, str]:
-    """Kind and state of the next line that is about the process."""
+def next_nginx_line(program: Program) -> tuple[str, str]:
+    """Return the kind and state from the next output line about the process."""
     while True:
         line = json.loads(program.next_line())
         if line.get("header") == "process":
@@ -68,40 +68,42 @@ def told_of_nginx(program: Program) -> tuple[str, str]:
             return "event", ProcessState(line["event"]["state"]).name
 
 
-def test_follow_cluster_goes_on_where_it_was(
-    make_site: Callable[..., Site], tmp_path: Path
+def test_follow_cluster_example_resumes_from_its_cursor(
+    make_agent: Callable[..., AgentPublisher], tmp_path: Path
 ) -> None:
-    site = make_site()
+    agent = make_agent()
     cursor = tmp_path / "cursor"
-    command = [*python("follow_cluster.py", site.port), str(cursor)]
-    site.change(ProcessState.RUNNING)
+    command = [*python("follow_cluster.py", agent.port), str(cursor)]
+    agent.change(ProcessState.RUNNING)
     with running(*command) as program:
-        assert told_of_nginx(program) == ("is", "RUNNING")
-        site.change(ProcessState.STOPPED)
-        assert {told_of_nginx(program) for _ in range(2)} == {
+        assert next_nginx_line(program) == ("is", "RUNNING")
+        agent.change(ProcessState.STOPPED)
+        assert {next_nginx_line(program) for _ in range(2)} == {
             ("event", "STOPPED"),
             ("status", "STOPPED"),
         }
         assert program.interrupt() == 0
         assert program.errors == ""
-    site.change(ProcessState.RUNNING)
-    site.change(ProcessState.STOPPED)
+    agent.change(ProcessState.RUNNING)
+    agent.change(ProcessState.STOPPED)
     with running(*command) as program:
-        assert told_of_nginx(program) == ("is", "STOPPED")
-        assert told_of_nginx(program) == ("event", "RUNNING")
-        assert told_of_nginx(program) == ("event", "STOPPED")
+        assert next_nginx_line(program) == ("is", "STOPPED")
+        assert next_nginx_line(program) == ("event", "RUNNING")
+        assert next_nginx_line(program) == ("event", "STOPPED")
 
 
 @pytest.mark.slow
 @pytest.mark.needs("cpp")
-def test_cpp_as_its_own_first_lines_say(publisher: Publisher, tmp_path: Path) -> None:
+def test_cpp_example_builds_with_its_documented_command_and_receives(
+    publisher: Publisher, tmp_path: Path
+) -> None:
     source = EXAMPLES / "cpp" / "plain_sub.cpp"
     build = re.search(r"^// Build: (.+)$", source.read_text(), re.M)
     assert build
     command = build[1].replace("plain_sub.cpp", str(source))
     subprocess.run(shlex.split(command), cwd=tmp_path, check=True)
     with running(str(tmp_path / "plain_sub"), str(publisher.port)) as program:
-        hears_everything_on_plain_lines(publisher, program)
+        check_prints_every_message(publisher, program)
     with running(str(tmp_path / "plain_sub")) as program:
         assert program.wait() == 2
         assert program.errors == "usage: plain_sub PORT\n"

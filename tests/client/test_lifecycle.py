@@ -1,4 +1,4 @@
-"""How an interface starts, ends, connects again, and that it leaves nothing behind."""
+"""Starting, stopping and reconnecting an event interface, without leaking resources."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def ends(interface: Recorder) -> bool:
 
 @contextmanager
 def ctrl_c_heeded() -> Iterator[None]:
-    """A shell that starts tests in the background leaves Ctrl-C ignored."""
+    """Enable SIGINT, which a shell disables when it runs the tests in the background."""
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         yield
@@ -50,14 +50,16 @@ def test_stop_wakes_and_joins(listen: Listen, publisher: Publisher) -> None:
 
 
 def test_the_socket_is_closed_when_stop_returns(listen: Listen, publisher: Publisher) -> None:
-    """The publisher hears that the last subscriber has left."""
+    """The publisher receives an unsubscription when the last subscriber disconnects."""
     interface = listen(publisher.port, "event")
     assert publisher.next_subscription() == b"\x01event"
     interface.stop()
     assert publisher.next_subscription() == b"\x00event"
 
 
-def test_stop_twice_and_from_several_threads(listen: Listen, publisher: Publisher) -> None:
+def test_stop_can_be_called_repeatedly_and_from_several_threads(
+    listen: Listen, publisher: Publisher
+) -> None:
     interface = listen(publisher.port, "")
     publisher.next_subscription()
     threads = [threading.Thread(target=interface.stop) for _ in range(4)]
@@ -70,7 +72,7 @@ def test_stop_twice_and_from_several_threads(listen: Listen, publisher: Publishe
     assert not interface.is_alive()
 
 
-def test_stop_from_a_callback(listen: Listen, publisher: Publisher) -> None:
+def test_stop_can_be_called_from_a_callback(listen: Listen, publisher: Publisher) -> None:
     class Leaver(Recorder):
         def on_process_event(self, data: dict[str, Any]) -> None:
             self.stop()
@@ -115,17 +117,17 @@ def test_stop_waits_even_after_ctrl_c_has_broken_a_join(
     assert finished.is_set()
 
 
-def test_join_sees_a_ctrl_c_that_did_not_break_its_wait(
+def test_join_notices_a_ctrl_c_that_did_not_interrupt_its_wait(
     listen: Listen, publisher: Publisher
 ) -> None:
-    """So it is with a signal that comes just before the wait, or to another thread, as here."""
+    """This happens when the signal arrives just before the wait or, as here, in another thread."""
     interface = listen(publisher.port, "")
     publisher.next_subscription()
 
     def interrupt_this_thread() -> None:
         signal.pthread_kill(threading.get_ident(), signal.SIGINT)
 
-    # later than `join` needs to fall asleep; if it is not, the test passes for no reason
+    # The delay lets `join` start waiting. If it is too short, the test passes trivially.
     ctrl_c = threading.Timer(0.2, interrupt_this_thread)
     rescue = threading.Timer(TIMEOUT_S, interface.stop_event.set)
 
@@ -147,14 +149,14 @@ def test_stop_event_alone_ends_the_thread(listen: Listen, publisher: Publisher) 
     assert ends(interface)
 
 
-def test_stop_before_the_start(context: zmq.Context[Any]) -> None:
+def test_a_thread_stopped_before_its_start_exits_immediately(context: zmq.Context[Any]) -> None:
     interface = Recorder(context, 60002)
     interface.stop()
     interface.start()
     assert ends(interface)
 
 
-def test_subscribing_after_the_end_is_harmless(listen: Listen, publisher: Publisher) -> None:
+def test_subscribing_after_stop_is_harmless(listen: Listen, publisher: Publisher) -> None:
     interface = listen(publisher.port, "")
     publisher.next_subscription()
     interface.stop()
@@ -186,7 +188,7 @@ def test_a_terminated_context_ends_the_thread(publisher: Publisher) -> None:
     assert "ZeroMQ context was terminated" in line
 
 
-def test_it_connects_again_when_the_publisher_restarts(listen: Listen) -> None:
+def test_client_reconnects_when_the_publisher_restarts(listen: Listen) -> None:
     first = Publisher()
     interface = listen(first.port, "process", "event")
     subscriptions = {b"\x01process", b"\x01event"}
@@ -203,7 +205,7 @@ def test_it_connects_again_when_the_publisher_restarts(listen: Listen) -> None:
         second.close()
 
 
-def test_it_may_start_before_the_publisher(listen: Listen) -> None:
+def test_client_may_start_before_the_publisher(listen: Listen) -> None:
     absent = Publisher()
     absent.close()
     interface = listen(absent.port, "event")
@@ -216,7 +218,7 @@ def test_it_may_start_before_the_publisher(listen: Listen) -> None:
         late.close()
 
 
-def test_no_thread_and_no_descriptor_is_left(publisher: Publisher) -> None:
+def test_stop_leaks_no_thread_or_file_descriptor(publisher: Publisher) -> None:
     before = set(threading.enumerate()), sorted(os.listdir("/dev/fd"))
     for _ in range(5):
         context: zmq.Context[Any] = zmq.Context()
@@ -231,7 +233,7 @@ def test_no_thread_and_no_descriptor_is_left(publisher: Publisher) -> None:
     assert after == before
 
 
-def test_it_can_be_forgotten_after_its_end(publisher: Publisher) -> None:
+def test_a_stopped_interface_can_be_garbage_collected(publisher: Publisher) -> None:
     with zmq.Context() as context:
         interface = Recorder(context, publisher.port)
         interface.start()
@@ -242,7 +244,7 @@ def test_it_can_be_forgotten_after_its_end(publisher: Publisher) -> None:
         assert trace() is None
 
 
-def test_it_ends_at_once_without_a_publisher() -> None:
+def test_stop_returns_immediately_without_a_publisher() -> None:
     absent = Publisher()
     absent.close()
     context: zmq.Context[Any] = zmq.Context()
@@ -272,8 +274,8 @@ def test_waking_a_busy_thread_never_blocks(listen: Listen, publisher: Publisher)
     assert publisher.next_subscription() == b"\x01event"
 
 
-def test_a_wake_up_is_heard_once(listen: Listen, publisher: Publisher) -> None:
-    """A bell that went on ringing would keep the thread spinning."""
+def test_a_wake_up_is_consumed_once(listen: Listen, publisher: Publisher) -> None:
+    """A wake-up that stayed pending would keep the thread spinning."""
     spins = threading.Event()
 
     class CountingEvent(threading.Event):
@@ -297,7 +299,7 @@ def test_a_wake_up_is_heard_once(listen: Listen, publisher: Publisher) -> None:
     assert not spins.wait(0.2)
 
 
-def test_a_burst_waits_while_a_callback_is_slow(listen: Listen, publisher: Publisher) -> None:
+def test_a_burst_is_buffered_while_a_callback_is_slow(listen: Listen, publisher: Publisher) -> None:
     """Far more than ZeroMQ's default of 1,000 messages, and more than TCP's buffers hold."""
     release = threading.Event()
 

@@ -1,4 +1,4 @@
-"""What arrives: callbacks for what is right, counters and log lines for what is wrong."""
+"""Valid messages invoke callbacks. Invalid messages are counted and logged."""
 
 from __future__ import annotations
 
@@ -38,8 +38,10 @@ def test_a_message_calls_its_method_with_the_json_object(
     assert interface.threads == {interface}
 
 
-def test_all_vectors_over_a_socket(listen: Listen, publisher: Publisher) -> None:
-    """Valid ones arrive in order; of the others each is counted, and none ends the thread."""
+def test_valid_vectors_are_delivered_and_invalid_ones_counted(
+    listen: Listen, publisher: Publisher
+) -> None:
+    """Valid messages arrive in order, and no invalid message stops the thread."""
     interface = listen(publisher.port, "")
     publisher.next_subscription()
     sendable = [case for case in CASES if case.frames]
@@ -82,7 +84,9 @@ def test_a_broken_message_is_counted_and_logged(
     )
 
 
-def test_the_log_stays_short_whatever_is_sent(listen: Listen, publisher: Publisher) -> None:
+def test_malformed_messages_are_logged_with_exponential_backoff(
+    listen: Listen, publisher: Publisher
+) -> None:
     interface = listen(publisher.port, "")
     publisher.next_subscription()
     for _ in range(100):
@@ -143,7 +147,7 @@ def test_by_default_a_message_is_printed_and_logged(
     assert caplog.messages == [f"got {header} {text}"], "by the logger of the program"
 
 
-def test_a_logger_of_ours_writes_each_line_once_and_leaves_others_alone(
+def test_create_logger_logs_each_line_once_and_does_not_propagate(
     capsys: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture
 ) -> None:
     create_logger()

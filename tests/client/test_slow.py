@@ -1,8 +1,8 @@
-"""Who is slow when a publisher ends lives on, and hears what had come.
+"""A slow reader survives the publisher's exit and still receives the buffered messages.
 
-With heartbeats of ZMTP, libzmq 4.3 aborts the whole process of such a reader at the second one
-after the end: "Assertion failed: !_io_error". They came every 5 s in clients, and every 2 s between
-agents. So this test has to last that long.
+With ZMTP heartbeats enabled, libzmq 4.3 aborts such a reader at the second heartbeat after the exit
+("Assertion failed: !_io_error"). Heartbeats were sent every 5 s by clients and every 2 s between
+agents, so the test must wait that long.
 """
 
 from __future__ import annotations
@@ -53,9 +53,9 @@ def test_no_reader_is_aborted_when_a_publisher_ends() -> None:
         until_s = time.monotonic() + HEARTBEATS_S
         while time.monotonic() < until_s and all(r.poll() is None for r in readers):
             time.sleep(0.1)
-        heard = [reader.communicate("\n", timeout=TIMEOUT_S)[0].split() for reader in readers]
+        received = [reader.communicate("\n", timeout=TIMEOUT_S)[0].split() for reader in readers]
         assert [reader.returncode for reader in readers] == [0, 0]
-        assert all(0 < int(words[-1]) < MESSAGES for words in heard), "nothing was held up"
+        assert all(0 < int(words[-1]) < MESSAGES for words in received), "nothing was held up"
     finally:
         for reader in readers:
             reader.kill()

@@ -26,7 +26,7 @@ subscriber.subscribe_all()
 subscriber.start()
 """
 
-#: Callbacks of `atexit` run in reverse order: this one sees what ours has left.
+#: `atexit` callbacks run in reverse order, so this one runs after the client's.
 LAST_WORD = """\
 import atexit, threading
 atexit.register(lambda: print("threads at the end:", threading.active_count()))
@@ -47,7 +47,7 @@ def snippet(publisher: Publisher) -> Iterator[Program]:
         yield program
 
 
-def test_it_shows_every_message_once_after_its_last_line_has_run(
+def test_snippet_prints_every_message_once_after_its_main_thread_ends(
     publisher: Publisher, snippet: Program
 ) -> None:
     for _ in range(2):
@@ -62,7 +62,7 @@ def test_it_shows_every_message_once_after_its_last_line_has_run(
 
 
 def ends_in_good_order(publisher: Publisher, program: Program) -> int:
-    """Ctrl-C; returns the exit status."""
+    """Send Ctrl-C, check for a clean shutdown, and return the exit status."""
     publisher.publish(BODIES["event"])
     program.next_line()
     program.wait_until_idle()
@@ -72,13 +72,13 @@ def ends_in_good_order(publisher: Publisher, program: Program) -> int:
     return status
 
 
-def test_ctrl_c_ends_it_in_good_order(publisher: Publisher, snippet: Program) -> None:
-    # The main thread is over: the version of Python decides on the status.
+def test_ctrl_c_stops_the_snippet_cleanly(publisher: Publisher, snippet: Program) -> None:
+    # The main thread has already ended, so the exit status depends on the Python version.
     assert ends_in_good_order(publisher, snippet) in (0, -signal.SIGINT)
 
 
-def test_ctrl_c_ends_it_when_the_main_thread_still_runs(publisher: Publisher) -> None:
-    """Once is enough, although it is the main thread alone that Python interrupts."""
+def test_ctrl_c_stops_the_snippet_while_its_main_thread_runs(publisher: Publisher) -> None:
+    """One Ctrl-C is enough, although Python interrupts only the main thread."""
     with running_snippet(publisher, "threading.Event().wait()\n") as program:
         assert ends_in_good_order(publisher, program) == -signal.SIGINT
 
@@ -90,10 +90,10 @@ raise KeyError
 """
 
 
-def test_another_error_of_the_main_thread_ends_nothing(publisher: Publisher) -> None:
+def test_an_exception_in_the_main_thread_does_not_stop_the_listener(publisher: Publisher) -> None:
     with running_snippet(publisher, DIES) as program:
         assert program.next_line() == "the main thread dies\n"
-        for _ in range(100):  # each asks the thread whether it is over
+        for _ in range(100):  # each message makes the thread check whether to stop
             publisher.publish(BODIES["event"])
             assert program.next_line().startswith("event ")
         ends_in_good_order(publisher, program)

@@ -14,181 +14,183 @@ from supvisors.client import Curve, Event, Gap, Missed, Status, connect
 from supvisors.client.stream import as_posix_ms
 from supvisors.model import ProcessState
 from supvisors.wire.sync.watermarks import Cursor
+from tests.client.agent_publisher import AgentPublisher
 from tests.client.harness import (
     BODIES,
     TIMEOUT_S,
     Publisher,
     answer_second_snapshot,
-    asked_anew,
+    snapshots_requested_after_restart,
 )
-from tests.client.site import Site
 
 RUNNING = ProcessState.RUNNING
 STOPPED = ProcessState.STOPPED
-MakeSite = Callable[..., Site]
+MakeSite = Callable[..., AgentPublisher]
 
 
-def run(story: Coroutine[Any, Any, None]) -> None:
-    asyncio.run(asyncio.wait_for(story, TIMEOUT_S))
+def run(scenario: Coroutine[Any, Any, None]) -> None:
+    asyncio.run(asyncio.wait_for(scenario, TIMEOUT_S))
 
 
-def test_first_the_state_then_every_change_in_order(make_site: MakeSite) -> None:
-    site = make_site()
-    site.change(RUNNING)
+def test_stream_gives_the_state_and_then_every_change_in_order(make_agent: MakeSite) -> None:
+    agent = make_agent()
+    agent.change(RUNNING)
 
-    async def story() -> None:
-        async with connect(port=site.port) as stream:
+    async def scenario() -> None:
+        async with connect(port=agent.port) as stream:
             assert stream.cluster.processes["web:nginx"].state is RUNNING
-            site.change(STOPPED)
-            told = [await anext(stream) for _ in range(3)]
-            assert [event.header for event in told] == ["event", "process", "application"]
-            assert isinstance(told[0], Event)
-            assert told[0].id == ("alpha", "b1", 2)
+            agent.change(STOPPED)
+            received = [await anext(stream) for _ in range(3)]
+            assert [event.header for event in received] == ["event", "process", "application"]
+            assert isinstance(received[0], Event)
+            assert received[0].id == ("alpha", "b1", 2)
             assert stream.cluster.processes["web:nginx"].state is STOPPED
             assert stream.refused == 0
         with pytest.raises(StopAsyncIteration):
             await anext(stream)
 
-    run(story())
+    run(scenario())
 
 
-def test_many_events_while_the_user_is_busy(make_site: MakeSite) -> None:
-    site = make_site()
+def test_no_event_is_lost_while_the_event_loop_is_blocked(make_agent: MakeSite) -> None:
+    agent = make_agent()
 
-    async def story() -> None:
-        async with connect(port=site.port, headers=["event"]) as stream:
+    async def scenario() -> None:
+        async with connect(port=agent.port, headers=["event"]) as stream:
             for _ in range(1_000):
-                site.change(RUNNING)  # this blocks the loop
+                agent.change(RUNNING)  # this blocks the loop
             seen = []
             async for event in stream:
                 assert isinstance(event, Event)
                 seen.append(event.id)
                 if len(seen) == 1_000:
                     break
-            assert seen == site.published
+            assert seen == agent.published
 
-    run(story())
+    run(scenario())
 
 
-def test_the_cluster_is_right_while_nobody_iterates(make_site: MakeSite) -> None:
-    site = make_site()
+def test_the_cluster_view_is_updated_without_iterating(make_agent: MakeSite) -> None:
+    agent = make_agent()
 
-    async def story() -> None:
-        async with connect(port=site.port) as stream:
+    async def scenario() -> None:
+        async with connect(port=agent.port) as stream:
             for _ in range(300):
-                site.change(RUNNING)
-            site.change(STOPPED)
+                agent.change(RUNNING)
+            agent.change(STOPPED)
             while "web:nginx" not in stream.cluster.processes or (
                 stream.cluster.processes["web:nginx"].state is RUNNING
             ):
                 await asyncio.sleep(0.001)
 
-    run(story())
+    run(scenario())
 
 
-def test_filters(make_site: MakeSite) -> None:
-    site = make_site()
+def test_stream_filters_by_application_process_and_host(make_agent: MakeSite) -> None:
+    agent = make_agent()
 
-    async def story() -> None:
+    async def scenario() -> None:
         async with (
-            connect(port=site.port, application="db") as by_application,
-            connect(port=site.port, process="web:*", headers=["process"]) as by_process,
-            connect(port=site.port, address=["beta", "alpha"]) as by_address,
+            connect(port=agent.port, application="db") as by_application,
+            connect(port=agent.port, process="web:*", headers=["process"]) as by_process,
+            connect(port=agent.port, address=["beta", "alpha"]) as by_address,
         ):
-            site.publish(BODIES["supvisors"])
-            site.change(RUNNING, "pg", "db")
-            site.change(RUNNING)
-            told = [await anext(by_application) for _ in range(3)]
-            assert [event.header for event in told] == ["event", "process", "application"]
+            agent.publish(BODIES["supvisors"])
+            agent.change(RUNNING, "pg", "db")
+            agent.change(RUNNING)
+            received = [await anext(by_application) for _ in range(3)]
+            assert [event.header for event in received] == ["event", "process", "application"]
             status = await anext(by_process)
             assert isinstance(status, Status)
             assert status.body == by_process.cluster.processes["web:nginx"]
-            told = [await anext(by_address) for _ in range(4)]
-            assert [event.header for event in told] == ["event", "process", "event", "process"]
+            received = [await anext(by_address) for _ in range(4)]
+            assert [event.header for event in received] == ["event", "process", "event", "process"]
 
-    run(story())
+    run(scenario())
 
 
-def test_what_is_missed_is_told_once_over_a_restart(make_site: MakeSite) -> None:
-    site = make_site()
-    site.change(RUNNING)
+def test_missed_events_are_reported_once_across_a_restart(make_agent: MakeSite) -> None:
+    agent = make_agent()
+    agent.change(RUNNING)
 
-    async def story() -> None:
-        async with connect(port=site.port, headers=["event"]) as stream:
-            site.lose(2)
-            site.change(RUNNING)
-            # The snapshot said how far alpha was, though this client heard no event of it.
+    async def scenario() -> None:
+        async with connect(port=agent.port, headers=["event"]) as stream:
+            agent.lose(2)
+            agent.change(RUNNING)
+            # The snapshot gave alpha's position, although this client received no event from it.
             assert await anext(stream) == Missed("alpha", "b1", 2, 3)
             cursor = stream.cursor
-        site.lose(1)
-        site.give_up()
-        async with connect(port=site.port, cursor=cursor, headers=["event"]) as stream:
-            told = [happening async for happening in stream.history()]
-            assert [event.id for event in told if isinstance(event, Event)] == [site.published[-1]]
-            assert told[1:] == [Missed("alpha", "b1", 5, 5)]
+        agent.lose(1)
+        agent.give_up()
+        async with connect(port=agent.port, cursor=cursor, headers=["event"]) as stream:
+            received = [notification async for notification in stream.history()]
+            assert [event.id for event in received if isinstance(event, Event)] == [
+                agent.published[-1]
+            ]
+            assert received[1:] == [Missed("alpha", "b1", 5, 5)]
 
-    run(story())
+    run(scenario())
 
 
-def test_since_and_cursor_over_a_restart(make_site: MakeSite) -> None:
-    site = make_site()
-    site.change(RUNNING)
-    site.change(STOPPED)
+def test_a_cursor_resumes_the_stream_after_a_restart(make_agent: MakeSite) -> None:
+    agent = make_agent()
+    agent.change(RUNNING)
+    agent.change(STOPPED)
 
-    async def story() -> None:
-        async with connect(port=site.port, since=timedelta(hours=1), headers=["event"]) as stream:
+    async def scenario() -> None:
+        async with connect(port=agent.port, since=timedelta(hours=1), headers=["event"]) as stream:
             first = await anext(stream)
             cursor = stream.cursor
         assert isinstance(first, Event)
-        assert first.id == site.published[0]
+        assert first.id == agent.published[0]
         assert cursor is not None
-        await asyncio.to_thread(site.stop)
-        await asyncio.to_thread(site.start)
-        site.repeat(2)
-        site.change(RUNNING)
-        async with connect(port=site.port, cursor=cursor, headers=["event"]) as stream:
+        await asyncio.to_thread(agent.stop)
+        await asyncio.to_thread(agent.start)
+        agent.repeat(2)
+        agent.change(RUNNING)
+        async with connect(port=agent.port, cursor=cursor, headers=["event"]) as stream:
             seen = [await anext(stream) for _ in range(2)]
-        assert [event.id for event in seen if isinstance(event, Event)] == site.published[1:]
+        assert [event.id for event in seen if isinstance(event, Event)] == agent.published[1:]
 
-    run(story())
+    run(scenario())
 
 
-def test_without_a_journal_the_past_is_a_gap(make_site: MakeSite) -> None:
-    site = make_site(journal=False)
+def test_since_gives_a_gap_when_there_is_no_journal(make_agent: MakeSite) -> None:
+    agent = make_agent(journal=False)
 
-    async def story() -> None:
-        async with connect(port=site.port, since=0) as stream:
+    async def scenario() -> None:
+        async with connect(port=agent.port, since=0) as stream:
             assert await anext(stream) == Gap("event", 1, 0)
             assert stream.cursor is None
 
-    run(story())
+    run(scenario())
 
 
-def test_it_waits_for_a_publisher_and_can_be_given_up(make_site: MakeSite) -> None:
-    site = make_site()
-    site.stop()
+def test_connect_waits_for_a_publisher_and_can_be_cancelled(make_agent: MakeSite) -> None:
+    agent = make_agent()
+    agent.stop()
 
-    async def story() -> None:
+    async def scenario() -> None:
         with pytest.raises(TimeoutError):
-            async with asyncio.timeout(0.1), connect(port=site.port):
+            async with asyncio.timeout(0.1), connect(port=agent.port):
                 pass
-        waiting = asyncio.create_task(_joined(site.port))
+        waiting = asyncio.create_task(_joined(agent.port))
         await asyncio.sleep(0)
-        await asyncio.to_thread(site.start)
+        await asyncio.to_thread(agent.start)
         await waiting
 
-    run(story())
+    run(scenario())
 
 
-def test_a_snapshot_that_is_lost_is_asked_for_again_and_then_no_more(publisher: Publisher) -> None:
-    async def story() -> None:
+def test_a_lost_snapshot_is_requested_again_until_it_arrives(publisher: Publisher) -> None:
+    async def scenario() -> None:
         answer = asyncio.create_task(asyncio.to_thread(answer_second_snapshot, publisher))
         async with connect(port=publisher.port) as stream:
             assert stream.cluster.supvisors == BODIES["supvisors"]
             await answer
-            assert len(await asyncio.to_thread(asked_anew, publisher)) == 1
+            assert len(await asyncio.to_thread(snapshots_requested_after_restart, publisher)) == 1
 
-    run(story())
+    run(scenario())
 
 
 async def _joined(port: int) -> None:
@@ -196,7 +198,7 @@ async def _joined(port: int) -> None:
         pass
 
 
-def test_what_cannot_be_is_refused() -> None:
+def test_connect_rejects_invalid_arguments() -> None:
     cases: list[dict[str, Any]] = [
         {"headers": ["weather"]},
         {"headers": []},
@@ -210,13 +212,13 @@ def test_what_cannot_be_is_refused() -> None:
             connect(**arguments)
 
 
-def test_times() -> None:
+def test_as_posix_ms_converts_seconds_and_datetimes() -> None:
     assert as_posix_ms(12.5) == 12_500
     assert as_posix_ms(datetime(1970, 1, 2, tzinfo=UTC)) == 86_400_000
     assert as_posix_ms(datetime(1900, 1, 1, tzinfo=UTC)) == 0
 
 
-def test_keys() -> None:
+def test_curve_validates_keys_and_hides_the_secret() -> None:
     public, secret = (key.decode() for key in zmq.curve_keypair())
     assert secret not in repr(Curve(public, secret))
     with pytest.raises(ValueError, match="40 characters"):
@@ -224,43 +226,43 @@ def test_keys() -> None:
     with pytest.raises(ValueError, match="not the client's own"):
         Curve(secret, secret)
 
-    async def story() -> None:
+    async def scenario() -> None:
         with pytest.raises(ValueError, match="invalid CURVE key"):
             async with connect(port=1, curve=Curve(40 * "é", secret)):
                 pass
 
-    run(story())
+    run(scenario())
 
 
-def test_a_cursor_that_is_saved_at_once_misses_nothing(make_site: MakeSite) -> None:
-    """A client that is killed before its first event goes on from where it joined."""
-    site = make_site()
+def test_a_cursor_saved_before_the_first_event_misses_nothing(make_agent: MakeSite) -> None:
+    """A client that is killed before its first event resumes from where it connected."""
+    agent = make_agent()
 
-    async def story() -> None:
-        async with connect(port=site.port, headers=["event"]) as stream:
+    async def scenario() -> None:
+        async with connect(port=agent.port, headers=["event"]) as stream:
             cursor = stream.cursor
         assert cursor is not None
-        site.change(STOPPED)
-        async with connect(port=site.port, cursor=cursor, headers=["event"]) as stream:
+        agent.change(STOPPED)
+        async with connect(port=agent.port, cursor=cursor, headers=["event"]) as stream:
             event = await anext(stream)
             assert isinstance(event, Event)
-            assert event.id == site.published[0]
+            assert event.id == agent.published[0]
 
-    run(story())
+    run(scenario())
 
 
-def test_a_cursor_behind_the_last_of_many_is_behind_all(make_site: MakeSite) -> None:
-    """Nothing of what it holds is asked for again, or taken for lost."""
-    site = make_site()
+def test_the_cursor_advances_past_all_replayed_events(make_agent: MakeSite) -> None:
+    """Events that were already delivered are neither requested again nor reported as lost."""
+    agent = make_agent()
     for _ in range(5):
-        site.change(STOPPED)
+        agent.change(STOPPED)
 
-    async def story() -> None:
-        async with connect(port=site.port, since=timedelta(hours=1), headers=["event"]) as stream:
+    async def scenario() -> None:
+        async with connect(port=agent.port, since=timedelta(hours=1), headers=["event"]) as stream:
             for _ in range(5):
                 await anext(stream)
             cursor = stream.cursor
         assert cursor is not None
         assert Cursor.decode(cursor).seq == 5
 
-    run(story())
+    run(scenario())

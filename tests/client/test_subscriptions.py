@@ -25,7 +25,7 @@ both_holders = pytest.mark.parametrize("holder", ["interface", "subscriber"])
 
 
 class Patient(Recorder):
-    """Sleeps until it is woken: a request that waits for the next turn would wait for ever."""
+    """Sleeps until it is woken, so a request that does not wake it would never be applied."""
 
     _Poll_timeout = int(TIMEOUT_S * 10_000)
 
@@ -36,7 +36,7 @@ def call(interface: Recorder, holder: str, method: str) -> None:
 
 @each_kind
 @both_holders
-def test_before_the_start(
+def test_a_subscription_made_before_start_is_applied(
     context: zmq.Context[Any], publisher: Publisher, kind: str, holder: str
 ) -> None:
     interface = Recorder(context, publisher.port)
@@ -50,7 +50,7 @@ def test_before_the_start(
 
 @each_kind
 @both_holders
-def test_after_the_start_and_back(
+def test_subscribe_and_unsubscribe_apply_immediately_after_start(
     listen: Listen, publisher: Publisher, kind: str, holder: str
 ) -> None:
     interface = listen(publisher.port, "settled", kind=Patient)
@@ -62,7 +62,9 @@ def test_after_the_start_and_back(
 
 
 @pytest.mark.parametrize("kind", list(HEADERS)[1:])
-def test_only_what_is_subscribed_is_heard(listen: Listen, publisher: Publisher, kind: str) -> None:
+def test_only_subscribed_headers_are_received(
+    listen: Listen, publisher: Publisher, kind: str
+) -> None:
     header = HEADERS[kind].decode()
     interface = listen(publisher.port, header)
     publisher.next_subscription()
@@ -73,7 +75,7 @@ def test_only_what_is_subscribed_is_heard(listen: Listen, publisher: Publisher, 
     assert interface.received == 2
 
 
-def test_what_was_unsubscribed_is_heard_no_more(listen: Listen, publisher: Publisher) -> None:
+def test_unsubscribed_headers_are_no_longer_received(listen: Listen, publisher: Publisher) -> None:
     interface = listen(publisher.port, "event", "process")
     assert {publisher.next_subscription() for _ in range(2)} == {b"\x01event", b"\x01process"}
     interface.unsubscribe_process_event()
@@ -83,7 +85,7 @@ def test_what_was_unsubscribed_is_heard_no_more(listen: Listen, publisher: Publi
     assert interface.next_call()[0] == "process"
 
 
-def test_unsubscribe_all_takes_back_one_subscribe_all_and_nothing_else(
+def test_unsubscribe_all_cancels_one_subscribe_all_and_nothing_else(
     listen: Listen, publisher: Publisher
 ) -> None:
     interface = listen(publisher.port, "", "", "event")
@@ -98,7 +100,7 @@ def test_unsubscribe_all_takes_back_one_subscribe_all_and_nothing_else(
     assert interface.next_call()[0] == "event"
 
 
-def test_taking_back_what_was_not_subscribed_changes_nothing(
+def test_unsubscribing_without_a_subscription_changes_nothing(
     listen: Listen, publisher: Publisher
 ) -> None:
     interface = listen(publisher.port, "event")
@@ -109,7 +111,7 @@ def test_taking_back_what_was_not_subscribed_changes_nothing(
     assert interface.next_call()[0] == "event"
 
 
-def test_many_threads_at_once(listen: Listen, publisher: Publisher) -> None:
+def test_many_threads_can_subscribe_concurrently(listen: Listen, publisher: Publisher) -> None:
     interface = listen(publisher.port, kind=Patient)
     prefixes = [f"{thread}/{number}" for thread in range(8) for number in range(50)]
 
@@ -122,8 +124,8 @@ def test_many_threads_at_once(listen: Listen, publisher: Publisher) -> None:
         thread.start()
     for thread in threads:
         thread.join()
-    heard = {publisher.next_subscription() for _ in prefixes}
-    assert heard == {b"\x01" + prefix.encode() for prefix in prefixes}
+    received = {publisher.next_subscription() for _ in prefixes}
+    assert received == {b"\x01" + prefix.encode() for prefix in prefixes}
 
 
 def test_a_callback_may_subscribe(listen: Listen, publisher: Publisher) -> None:

@@ -1,4 +1,4 @@
-"""What the clients make of the transcripts: the same happenings, and a cursor behind each."""
+"""The client session produces the notifications and cursors that the transcripts specify."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ TOPICS = ("subscribe", "unsubscribe")
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_what_is_handed_out_is_what_the_transcript_says(
+def test_session_notifications_and_cursors_match_the_transcript(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     content = json.loads(path.read_text())
@@ -39,23 +39,25 @@ def test_what_is_handed_out_is_what_the_transcript_says(
         if index == 0:
             follower.start()
         else:
-            follower.look()
+            follower.wake()
         for message in step["in"]:
-            follower.take([frame(told) for told in message])
-        assert handed_out(follower) == [out for out in step["out"] if not set(out) & set(TOPICS)]
+            follower.handle([frame(items) for items in message])
+        assert pop_notifications(follower) == [
+            out for out in step["out"] if not set(out) & set(TOPICS)
+        ]
         if "cursor" in step:
             assert follower.cursor == (step["cursor"] and text_of(step["cursor"])), step["comment"]
 
 
-def handed_out(follower: SyncSession) -> list[dict[str, Any]]:
-    """Take all there is; the cursor never goes back in one journal."""
-    told = []
+def pop_notifications(follower: SyncSession) -> list[dict[str, Any]]:
+    """Return all pending notifications, and check that the cursor never moves backwards."""
+    items = []
     before = follower.cursor
-    while (happening := follower.hand_out()) is not None:
-        told.append(as_json(happening))
+    while (notification := follower.pop_notification()) is not None:
+        items.append(as_json(notification))
         assert not is_back(before, follower.cursor)
         before = follower.cursor
-    return told
+    return items
 
 
 def is_back(before: str | None, after: str | None) -> bool:

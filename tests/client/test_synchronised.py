@@ -17,17 +17,23 @@ from supvisors.client import eventsocket
 from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.model import ApplicationStatus, ProcessState, ProcessStatus
 from supvisors.wire.sync.cluster import Cluster
-from tests.client.harness import BODIES, TIMEOUT_S, Publisher, answer_second_snapshot, asked_anew
-from tests.client.site import Site
+from tests.client.agent_publisher import AgentPublisher
+from tests.client.harness import (
+    BODIES,
+    TIMEOUT_S,
+    Publisher,
+    answer_second_snapshot,
+    snapshots_requested_after_restart,
+)
 
 RUNNING = ProcessState.RUNNING
 STOPPED = ProcessState.STOPPED
 UNKNOWN = ProcessState.UNKNOWN
-MakeSite = Callable[..., Site]
+MakeSite = Callable[..., AgentPublisher]
 
 
 class Listener(SupvisorsEventInterface):
-    """Keeps what it is called with, and the cursor at that moment."""
+    """Records each callback and the cursor at that moment."""
 
     def __init__(self, context: zmq.Context[Any], port: int, **more: Any) -> None:
         self.calls: queue.SimpleQueue[tuple[str, Any]] = queue.SimpleQueue()
@@ -38,7 +44,7 @@ class Listener(SupvisorsEventInterface):
         return self.calls.get(timeout=TIMEOUT_S)
 
     def next_event(self) -> int:
-        """Number of the next event, whatever comes before."""
+        """Return the number of the next event, skipping other callbacks."""
         while True:
             name, data = self.next()
             assert name != "gap"
@@ -91,96 +97,108 @@ def listen(context: zmq.Context[Any]) -> Iterator[Listen]:
         listener.stop()
 
 
-def test_first_the_state_then_every_change_in_order(make_site: MakeSite, listen: Listen) -> None:
-    site = make_site()
+def test_client_gets_the_snapshot_and_then_every_change_in_order(
+    make_agent: MakeSite, listen: Listen
+) -> None:
+    agent = make_agent()
     for body in BODIES.values():
-        site.publish(body, ("alpha", "b0", 1) if body == BODIES["event"] else None)
-    listener = listen(site.port)
+        agent.publish(body, ("alpha", "b0", 1) if body == BODIES["event"] else None)
+    listener = listen(agent.port)
     assert listener.next() == ("snapshot", {"web:nginx": BODIES["process"]})
     assert listener.cluster.supvisors == BODIES["supvisors"]
     assert dict(listener.cluster.addresses) == {"alpha": BODIES["address"]}
     assert dict(listener.cluster.applications) == {"web": BODIES["application"]}
-    site.change(STOPPED)
+    agent.change(STOPPED)
     assert [listener.next()[0] for _ in range(3)] == ["event", "process", "application"]
     assert listener.cluster.processes["web:nginx"].state is STOPPED
     assert listener.received == 4
     assert listener.callback_errors == 0
 
 
-def test_what_is_removed_leaves_the_cluster(make_site: MakeSite, listen: Listen) -> None:
-    site = make_site()
-    site.change(RUNNING)
-    listener = listen(site.port)
+def test_removed_processes_and_applications_leave_the_cluster_view(
+    make_agent: MakeSite, listen: Listen
+) -> None:
+    agent = make_agent()
+    agent.change(RUNNING)
+    listener = listen(agent.port)
     assert listener.next()[0] == "snapshot"
-    site.publish(ProcessStatus("web", "nginx", UNKNOWN), gone=True)
+    agent.publish(ProcessStatus("web", "nginx", UNKNOWN), gone=True)
     assert listener.next() == ("process", "UNKNOWN")
     assert listener.next() == ("removed", ("web", "nginx"))
-    site.publish(ApplicationStatus("web", listener.cluster.applications["web"].state), gone=True)
+    agent.publish(ApplicationStatus("web", listener.cluster.applications["web"].state), gone=True)
     assert [listener.next()[0] for _ in range(2)] == ["application", "removed"]
     assert not listener.cluster.processes
     assert not listener.cluster.applications
 
 
-def test_events_that_no_agent_heard_are_told_as_missed(make_site: MakeSite, listen: Listen) -> None:
-    site = make_site()
-    listener = listen(site.port)
+def test_events_that_no_agent_received_are_reported_as_missed(
+    make_agent: MakeSite, listen: Listen
+) -> None:
+    agent = make_agent()
+    listener = listen(agent.port)
     assert listener.next()[0] == "snapshot"
-    site.change(RUNNING)
-    site.lose(2)
-    site.change(STOPPED)
-    told = [listener.next() for _ in range(7)]
-    assert [name for name, _ in told if name in ("event", "missed")] == ["event", "missed", "event"]
-    assert ("missed", ("alpha", "b1", 2, 3)) in told
-    site.lose(1)
-    site.give_up()
+    agent.change(RUNNING)
+    agent.lose(2)
+    agent.change(STOPPED)
+    received = [listener.next() for _ in range(7)]
+    assert [name for name, _ in received if name in ("event", "missed")] == [
+        "event",
+        "missed",
+        "event",
+    ]
+    assert ("missed", ("alpha", "b1", 2, 3)) in received
+    agent.lose(1)
+    agent.give_up()
     assert listener.next() == ("missed", ("alpha", "b1", 5, 5))
 
 
-def test_subscriptions_choose_what_is_told(make_site: MakeSite, listen: Listen) -> None:
-    site = make_site()
-    listener = listen(site.port)
+def test_subscriptions_select_which_callbacks_run(make_agent: MakeSite, listen: Listen) -> None:
+    agent = make_agent()
+    listener = listen(agent.port)
     assert listener.next()[0] == "snapshot"
 
-    def told() -> list[str]:
-        """What is told of one change. A status of another process is told in every case."""
-        site.change(RUNNING)
-        site.publish(ProcessStatus("fence", "fence", UNKNOWN))
+    def received() -> list[str]:
+        """Return the callbacks for one change. Another process marks the end."""
+        agent.change(RUNNING)
+        agent.publish(ProcessStatus("fence", "fence", UNKNOWN))
         names = []
         while (call := listener.next()) != ("process", "UNKNOWN"):
             names.append(call[0])
         return names
 
     listener.subscriber.subscribe_process_status()
-    assert told() == ["process"]
+    assert received() == ["process"]
     listener.subscribe_all()
     listener.unsubscribe_process_status()
-    assert told() == ["event", "process", "application"]
+    assert received() == ["event", "process", "application"]
     listener.subscribe_process_status()
     listener.subscribe_process_status()
     listener.subscribe_application_status()
     listener.unsubscribe_all()
     listener.unsubscribe_process_status()
-    assert told() == ["process", "application"]
+    assert received() == ["process", "application"]
     assert listener.cluster.processes["web:nginx"].state is RUNNING
 
 
 @pytest.mark.parametrize("journal", [True, False])
-def test_a_publisher_that_restarts(make_site: MakeSite, listen: Listen, journal: bool) -> None:
-    """It tells again what it told before; the client hears each event once."""
-    site = make_site(journal=journal)
-    listener = listen(site.port)
+def test_no_event_is_duplicated_when_the_publisher_restarts(
+    make_agent: MakeSite, listen: Listen, journal: bool
+) -> None:
+    """The restarted publisher repeats its last event, which the client must drop."""
+    agent = make_agent(journal=journal)
+    listener = listen(agent.port)
     assert listener.next()[0] == "snapshot"
-    site.change(RUNNING)
+    agent.change(RUNNING)
     assert [listener.next()[0] for _ in range(3)] == ["event", "process", "application"]
-    site.stop()
-    site.start()
-    site.repeat(1)
-    site.change(STOPPED)
-    told: list[tuple[str, Any]] = []
-    while not told or told[-1] != ("application", "STOPPED"):
-        told.append(listener.next())
-    events = [data["now"] for name, data in told if name == "event"]
-    gaps = [data for name, data in told if name == "gap"]
+    agent.stop()
+    agent.start()
+    agent.repeat(1)
+    agent.change(STOPPED)
+    received: list[tuple[str, Any]] = []
+    while not received or received[-1] != ("application", "STOPPED"):
+        received.append(listener.next())
+    events = [data["now"] for name, data in received if name == "event"]
+    gaps = [data for name, data in received if name == "gap"]
     if journal:
         assert (events, gaps) == ([2], []) or listener.next_event() == 2
     else:
@@ -188,50 +206,52 @@ def test_a_publisher_that_restarts(make_site: MakeSite, listen: Listen, journal:
     assert listener.cluster.processes["web:nginx"].state is STOPPED
 
 
-def test_a_client_goes_on_where_it_was(make_site: MakeSite, listen: Listen) -> None:
-    """Saved in a callback, a cursor is behind the event that was told, and not further."""
-    site = make_site()
-    first = listen(site.port)
+def test_a_client_resumes_from_a_cursor_saved_in_a_callback(
+    make_agent: MakeSite, listen: Listen
+) -> None:
+    """A cursor saved in a callback points just after the event being delivered."""
+    agent = make_agent()
+    first = listen(agent.port)
     assert first.next()[0] == "snapshot"
     for _ in range(5):
-        site.change(RUNNING)
-        site.change(STOPPED)
+        agent.change(RUNNING)
+        agent.change(STOPPED)
     assert [first.next_event() for _ in range(10)] == list(range(1, 11))
     first.stop()
-    site.stop()
-    site.start()
-    site.repeat(3)
-    site.change(RUNNING)
+    agent.stop()
+    agent.start()
+    agent.repeat(3)
+    agent.change(RUNNING)
     for number, cursor in first.cursors:
         assert cursor is not None
-        again = listen(site.port, cursor=cursor)
+        again = listen(agent.port, cursor=cursor)
         assert again.next()[0] == "snapshot"
-        told = [again.next_event() for _ in range(11 - number)]
-        assert told == list(range(number + 1, 12))
+        received = [again.next_event() for _ in range(11 - number)]
+        assert received == list(range(number + 1, 12))
         again.stop()
     final = first.cursor
     assert isinstance(final, str)
 
 
-def test_a_snapshot_that_is_lost_is_asked_for_again_and_then_no_more(
+def test_a_lost_snapshot_is_requested_again_until_it_arrives(
     publisher: Publisher, listen: Listen
 ) -> None:
     listener = listen(publisher.port)
     answer_second_snapshot(publisher)
     assert listener.next()[0] == "snapshot"
     assert listener.cluster.supvisors == BODIES["supvisors"]
-    assert len(asked_anew(publisher)) == 1
+    assert len(snapshots_requested_after_restart(publisher)) == 1
 
 
-def test_what_is_no_cursor_is_refused(context: zmq.Context[Any]) -> None:
+def test_an_invalid_or_unusable_cursor_is_rejected(context: zmq.Context[Any]) -> None:
     with pytest.raises(ValueError, match="invalid cursor"):
         Listener(context, 1, cursor="nonsense")
     with pytest.raises(ValueError, match="synchronised"):
         SupvisorsEventInterface(context, 1, logging.Logger("test"), cursor="x")
 
 
-class Said(io.StringIO):
-    """A standard output that can be waited for, whichever thread writes."""
+class CapturedOutput(io.StringIO):
+    """A thread-safe replacement for stdout whose output can be waited for."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -242,30 +262,32 @@ class Said(io.StringIO):
         return len(text)
 
     def rest(self) -> str:
-        """Return what is there and was not taken."""
+        """Return the output that has not been read yet."""
         found = []
         while not self.texts.empty():
             found.append(self.texts.get())
         return "".join(found)
 
 
-def test_without_overriding_it_prints(make_site: MakeSite, context: zmq.Context[Any]) -> None:
-    site = make_site()
-    site.change(RUNNING)
-    client = SupvisorsEventInterface(context, site.port, logging.Logger("test"), synchronised=True)
-    said = Said()
+def test_default_callbacks_print_each_notification(
+    make_agent: MakeSite, context: zmq.Context[Any]
+) -> None:
+    agent = make_agent()
+    agent.change(RUNNING)
+    client = SupvisorsEventInterface(context, agent.port, logging.Logger("test"), synchronised=True)
+    output = CapturedOutput()
     seen = ""
-    with contextlib.redirect_stdout(said):
+    with contextlib.redirect_stdout(output):
         client.start()
         while '"processes": 1' not in seen:
-            seen += said.texts.get(timeout=TIMEOUT_S)
+            seen += output.texts.get(timeout=TIMEOUT_S)
         client.stop()
         client.join(TIMEOUT_S)
-        said.rest()
+        output.rest()
         client.on_gap("event", 1, 2)
         client.on_removed("web", "")
         client.on_missed("alpha", "b1", 1, 2)
-    assert said.rest().splitlines() == [
+    assert output.rest().splitlines() == [
         'gap {"header": "event", "first": 1, "last": 2}',
         'removed {"application": "web", "process": ""}',
         'missed {"address": "alpha", "boot": "b1", "first": 1, "last": 2}',
@@ -277,7 +299,7 @@ PROCESSES = 500
 
 
 class Sleeper(Listener):
-    """Reads nothing until it is told to."""
+    """A listener that blocks until `awake` is set."""
 
     def __init__(self, context: zmq.Context[Any], port: int, **more: Any) -> None:
         self.awake = threading.Event()
@@ -290,21 +312,21 @@ class Sleeper(Listener):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("journal", [True, False])
-def test_a_flood_at_a_reader_that_sleeps(
-    make_site: MakeSite,
+def test_events_dropped_for_a_slow_reader_are_recovered_or_reported(
+    make_agent: MakeSite,
     context: zmq.Context[Any],
     monkeypatch: pytest.MonkeyPatch,
     journal: bool,
 ) -> None:
-    """With small buffers most of it is lost: all of it is mended, or told."""
+    """The buffers are small, so most of the flood is dropped."""
     monkeypatch.setitem(eventsocket.SOCKET_OPTIONS, zmq.RCVHWM, 100)
     monkeypatch.setattr("supvisors.publisher.port.MESSAGES_MAX", 100)
-    site = make_site(journal=journal)
-    sleeper = Sleeper(context, site.port)
+    agent = make_agent(journal=journal)
+    sleeper = Sleeper(context, agent.port)
     sleeper.start()
     try:
         assert sleeper.next()[0] == "snapshot"
-        site.flood(CHANGES, PROCESSES)
+        agent.flood(CHANGES, PROCESSES)
         sleeper.awake.set()
         held = 0
         reported = 0
@@ -316,9 +338,9 @@ def test_a_flood_at_a_reader_that_sleeps(
             if name == "gap" and data[0] == "event":
                 reported += data[2] - data[1] + 1
         assert held + reported == CHANGES
-        assert gaps > 0  # else nothing was lost, and nothing is shown
+        assert gaps > 0  # otherwise the test would prove nothing
         assert (reported == 0) is journal
-        expected = {f"web:{name}": status for name, status in site.statuses.items()}
+        expected = {f"web:{name}": status for name, status in agent.statuses.items()}
         while dict(sleeper.cluster.processes) != expected:
             sleeper.next()
         assert [now for now, _ in sleeper.cursors] == sorted({now for now, _ in sleeper.cursors})

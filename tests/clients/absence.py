@@ -1,4 +1,4 @@
-"""The story of an agent that is killed, and of a client that is away, for a client of any language."""
+"""A scenario for clients in any language: the agent is killed, and then the client is stopped."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from tests.client.program import Program, running
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 
 Line = dict[str, Any]
 
 
-def nothing_is_missed(site: Site, follow: Sequence[str], interrupted: int) -> None:
-    """Assert that a client hears what happens while the agent is dead, and while it is away.
+def nothing_is_missed(site: LiveHost, follow: Sequence[str], interrupted: int) -> None:
+    """Assert that a client receives the events from an agent outage and from its own downtime.
 
     Args:
-        follow: the command of the client, with its port and its file for the cursor.
-        interrupted: its exit status after Ctrl-C.
+        follow: the client's command line, including its port and its cursor file.
+        interrupted: the client's exit status after Ctrl-C.
     """
     supervisor = site.rpc().supervisor
     with running(*follow) as program:
@@ -30,7 +30,8 @@ def nothing_is_missed(site: Site, follow: Sequence[str], interrupted: int) -> No
         os.kill(site.agent_pid(), signal.SIGKILL)
         supervisor.stopProcess("camera")
         lines += _until(program, _camera_is("STOPPED"))
-        if 0 not in _events_of_camera(lines):  # a snapshot told the state, and the replay follows
+        # the state came from a snapshot, and the replay follows
+        if 0 not in _events_of_camera(lines):
             lines += _until(program, lambda line: _events_of_camera([line]) == [0])
         assert _events_of_camera(lines) == [10, 20, 40, 0], lines
         assert _gaps(lines) == []
@@ -49,7 +50,7 @@ def nothing_is_missed(site: Site, follow: Sequence[str], interrupted: int) -> No
 
 
 def _until(program: Program, is_last: Callable[[Line], bool]) -> list[Line]:
-    """Read lines up to the first for which this holds."""
+    """Read lines up to the first one that meets the condition."""
     lines: list[Line] = []
     while not lines or not is_last(lines[-1]):
         lines.append(json.loads(program.next_line()))

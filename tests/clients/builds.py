@@ -1,6 +1,6 @@
-"""What is built once for all tests, which run in several processes.
+"""Builds the C++ client once for all test processes.
 
-`make test` runs this module beside the first tests, so that the later ones find their programs.
+The test runner runs this module alongside the first tests, so that later tests need not wait.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ SOURCE = ROOT / "clients" / "cpp"
 
 @contextmanager
 def alone(name: str) -> Iterator[None]:
-    """Wait until nobody else builds this; then nobody else does."""
+    """Hold a lock, so that only one process runs this build at a time."""
     FOLDER.mkdir(exist_ok=True)
     with (FOLDER / f"{name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -42,7 +42,7 @@ def run(*command: str | Path, stdin: str | None = None) -> str:
 
 
 def build(name: str, *options: str) -> Path:
-    """Build the C++ client as we do, with warnings as errors, in a folder that is kept."""
+    """Build the C++ client with warnings as errors, in a folder that is reused between runs."""
     folder = FOLDER / name
     with alone(name):
         run("cmake", "-S", SOURCE, "-B", folder, "-DSUPVISORS_WERROR=ON", *options)
@@ -52,12 +52,12 @@ def build(name: str, *options: str) -> Path:
 
 @functools.cache
 def build_release() -> Path:
-    """Build the examples as they are used: optimised, by the compiler of this machine."""
+    """Build the optimised examples with this machine's default compiler."""
     return build("cpp-release", "-DCMAKE_BUILD_TYPE=Release")
 
 
 def build_sanitized() -> Path:
-    """Build all with the sanitizers, and with the other compiler where it is here."""
+    """Build everything with the sanitizers, using the alternative compiler if it is installed."""
     compiler = "clang++" if shutil.which("clang++") else "c++"
     return build(
         "cpp-sanitized",

@@ -1,4 +1,4 @@
-"""What the tests of several clients share."""
+"""Fixtures that the tests of several clients share."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.harness import Site, serving
+from tests.live.harness import LiveHost, serving
 
 
 @pytest.fixture
-def camera_site(tmp_path: Path) -> Iterator[Site]:
+def camera_site(tmp_path: Path) -> Iterator[LiveHost]:
     """A host with a program that runs when it is told to."""
     camera = "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\nautostart = false\n"
     with serving(tmp_path, camera) as site:

@@ -1,7 +1,7 @@
-"""Programs that follow a cluster, killed and started again, and what their lines tell.
+"""Runs, kills and restarts client programs that follow a cluster, and parses their output.
 
-An event is printed, then its cursor is saved: a kill between the two has that one event printed
-again by the next life, and nothing else.
+A client prints an event and then saves its cursor. If it is killed in between, its next run prints
+that one event again. No other event may be repeated.
 """
 
 from __future__ import annotations
@@ -32,17 +32,17 @@ _CHANGES_ALWAYS: Final = "address"
 
 
 @dataclass
-class Told:
-    """What a follower has printed in all of its lives.
+class FollowerLog:
+    """The parsed output of all runs of a follower.
 
     Attributes:
-        ids: of the events, in their order; one that a kill had printed twice is here once.
-        names: of the process of each of them.
-        codes: of its state, for each of them.
-        gaps: header, first and last number.
-        missed: ids of the events of which it was told that nobody will tell them.
-        state: header and names -> body: the last status of everything but the addresses.
-        joined: how many times it has joined.
+        ids: the event IDs in order. An event that was repeated after a kill appears once.
+        names: the process name of each event.
+        codes: the state code of each event.
+        gaps: the header, first number and last number of each gap.
+        missed: the IDs of the events that were reported as lost.
+        state: the body of the last status by header and names, except for address statuses.
+        joined: how many times the follower has joined.
     """
 
     ids: list[Id] = field(default_factory=list)
@@ -56,18 +56,18 @@ class Told:
 
     @property
     def numbers(self) -> list[int]:
-        """Of the events that are held."""
+        """The numbers of the received events."""
         return [number for _, _, number in self.ids]
 
     @property
     def last(self) -> int:
-        """The highest number that is held or reported."""
+        """The highest event number that was received or reported as lost."""
         ends = [last for header, _, last in self.gaps if header == PROCESS_EVENT_HEADER]
         return max([0, *ends[-1:], *(number for *_, number in self.ids[-1:])])
 
     @property
     def lost(self) -> list[int]:
-        """Numbers of the events that were reported."""
+        """The numbers of the events that were reported as lost."""
         return [
             number
             for header, first, last in self.gaps
@@ -84,7 +84,7 @@ class Told:
         }
 
     def take(self, line: Mapping[str, Any]) -> None:
-        """Take a line of any language. Dates of publication are not in those of Java."""
+        """Parse a line from any client. Java's lines lack the publication timestamps."""
         match line:
             case {"joined": True}:
                 self.joined += 1
@@ -119,17 +119,17 @@ def _key(header: str, body: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 class Follower:
-    """A program that can be killed, and started again with the cursor that it has saved.
+    """A client program that can be killed, and restarted with its saved cursor.
 
     Args:
-        name: what it is called in a failure.
-        command: its words; the event port and the file of the cursor are added.
-        directory: for its output.
+        name: identifies it in failure messages.
+        command: its command line, to which the event port and the cursor file are appended.
+        directory: receives its output.
     """
 
     def __init__(self, name: str, command: Sequence[str], port: int, directory: Path) -> None:
         self.name = name
-        self.told = Told()
+        self.received = FollowerLog()
         self._command = (*command, str(port), str(directory / f"{name}.cursor"))
         self._directory = directory
         self._process: subprocess.Popen[bytes] | None = None
@@ -138,7 +138,7 @@ class Follower:
         self._position = 0
 
     def start(self) -> None:
-        """Begin a life, with an output of its own: of a line that a kill tore nothing is left."""
+        """Start the program with a new output file, which drops any line truncated by a kill."""
         self._life += 1
         self._position = 0
         self._output = self._directory / f"{self.name}.{self._life}"
@@ -148,7 +148,7 @@ class Follower:
             )
 
     def send(self, number: signal.Signals) -> None:
-        """Send it a signal: it is stopped and goes on by two of them."""
+        """Send a signal to the program, for example SIGSTOP or SIGCONT."""
         assert self._process is not None
         os.kill(self._process.pid, number)
 
@@ -161,25 +161,25 @@ class Follower:
             self.read()
 
     def read(self) -> None:
-        """Take what was printed since the last time."""
+        """Parse the output since the last call."""
         with self._output.open("rb") as file:
             file.seek(self._position)
             data = file.read()
         whole = data[: data.rfind(b"\n") + 1]
         self._position += len(whole)
         for line in whole.split(b"\n")[:-1]:
-            self.told.take(json.loads(line))
+            self.received.take(json.loads(line))
 
     @property
-    def how_it_is(self) -> str:
-        """What the system says of its process: `S (sleeping)`, or `ended` with its status."""
+    def process_state(self) -> str:
+        """Return the process state, such as `S (sleeping)`, or `ended` with the exit status."""
         if self._process is None or self._process.poll() is not None:
             return f"ended with {self._process and self._process.returncode}"
         lines = Path(f"/proc/{self._process.pid}/status").read_text().splitlines()
         return next(line for line in lines if line.startswith("State:")).partition("\t")[2]
 
     def check_runs(self) -> None:
-        """Fail with what it said when it has ended."""
+        """Fail with the program's error output if it has exited."""
         assert self._process is not None
         assert self._process.poll() is None, f"{self.name} ended: {self._errors().read_text()}"
 
@@ -193,15 +193,18 @@ class Followers:
     def __init__(self, each: Iterable[Follower]) -> None:
         self.each = list(each)
 
-    def told(self) -> list[Told]:
-        return [follower.told for follower in self.each]
+    def received(self) -> list[FollowerLog]:
+        return [follower.received for follower in self.each]
 
     def start(self) -> None:
         """Start all; return when all have joined."""
-        joined = [told.joined for told in self.told()]
+        joined = [received.joined for received in self.received()]
         for follower in self.each:
             follower.start()
-        self.wait(lambda: [told.joined for told in self.told()] == [n + 1 for n in joined], "join")
+        self.wait(
+            lambda: [received.joined for received in self.received()] == [n + 1 for n in joined],
+            "join",
+        )
 
     def send(self, number: signal.Signals) -> None:
         for follower in self.each:
@@ -214,7 +217,7 @@ class Followers:
                 stack.callback(follower.kill)
 
     def wait(self, condition: Callable[[], object], what: str) -> None:
-        """Read until something is so."""
+        """Read the output until a condition holds."""
 
         def is_so() -> object:
             for follower in self.each:
@@ -225,9 +228,9 @@ class Followers:
         wait_for(is_so, lambda: f"{what}\n{self.summary()}", TIMEOUT_S, LOOK_S)
 
     def summary(self) -> str:
-        """What each was told, for a failure."""
+        """Describe what each follower has received, for a failure message."""
         return "\n".join(
-            f"{follower.name}: joined {told.joined} times, {len(told.ids)} held, "
-            f"last {told.ids[-1:]}, gaps {told.gaps[-5:]}"
-            for follower, told in zip(self.each, self.told(), strict=True)
+            f"{follower.name}: joined {received.joined} times, {len(received.ids)} held, "
+            f"last {received.ids[-1:]}, gaps {received.gaps[-5:]}"
+            for follower, received in zip(self.each, self.received(), strict=True)
         )

@@ -1,4 +1,4 @@
-"""Plays messages over a real socket to programs that print them, and keeps what they print.
+"""Sends messages over a real socket to client programs, and captures their output.
 
 `print_events` of every language prints what `supvisors events --json` prints: the same lines
 for the same messages, whatever the messages are. The publisher here sends frames as they are,
@@ -119,7 +119,7 @@ def play(
 def listening(
     programs: Sequence[Program], port: int, directory: Path
 ) -> Iterator[Callable[[], dict[str, list[str]]]]:
-    """Run programs beside a publisher of somebody else; give what each has printed so far."""
+    """Run programs against an existing publisher, and provide their output so far."""
     with _running(programs, port, directory) as running:
         outputs = {name: directory / f"{name}.out" for name in running}
         yield lambda: {name: _lines(path) for name, path in outputs.items()}

@@ -1,4 +1,4 @@
-"""The C++ client: its own tests, its example, its package, and the decoder beside ours."""
+"""Tests the C++ client: its unit tests, example and package, and its decoder against Python's."""
 
 from __future__ import annotations
 
@@ -51,11 +51,11 @@ def prints_all_vectors(publisher: Publisher, program: Program) -> None:
 
 
 @pytest.mark.needs("clang")
-def test_its_own_tests(sanitized: Path) -> None:
+def test_cpp_unit_tests_pass(sanitized: Path) -> None:
     assert "Status: SUCCESS" in run(sanitized / "tests" / "event_tests")
 
 
-def test_the_version_is_ours() -> None:
+def test_cpp_version_matches_the_package() -> None:
     written = re.search(
         r"project\(supvisors VERSION (\S+)", (SOURCE / "CMakeLists.txt").read_text()
     )
@@ -64,7 +64,9 @@ def test_the_version_is_ours() -> None:
 
 
 @pytest.mark.parametrize("kind", ["plain", "sanitized"])
-def test_print_events(publisher: Publisher, request: pytest.FixtureRequest, kind: str) -> None:
+def test_print_events_prints_all_vectors(
+    publisher: Publisher, request: pytest.FixtureRequest, kind: str
+) -> None:
     program_path = request.getfixturevalue(kind) / "examples" / "print_events"
     with running(str(program_path), str(publisher.port)) as program:
         prints_all_vectors(publisher, program)
@@ -72,7 +74,7 @@ def test_print_events(publisher: Publisher, request: pytest.FixtureRequest, kind
         assert program.errors == ""
 
 
-def test_print_events_goes_on_after_what_is_malformed(publisher: Publisher, plain: Path) -> None:
+def test_print_events_continues_after_malformed_messages(publisher: Publisher, plain: Path) -> None:
     with running(str(plain / "examples" / "print_events"), str(publisher.port)) as program:
         assert publisher.next_subscription() == b"\x01"
         for case in CASES:
@@ -95,7 +97,7 @@ def test_print_events_goes_on_after_what_is_malformed(publisher: Publisher, plai
         (("65002", "a b"), 1, "print_events: host must be a name or an address, not 'a b'\n"),
     ],
 )
-def test_print_events_refuses(
+def test_print_events_rejects_invalid_arguments(
     plain: Path, arguments: Sequence[str], status: int, error: str
 ) -> None:
     with running(str(plain / "examples" / "print_events"), *arguments) as program:
@@ -104,7 +106,7 @@ def test_print_events_refuses(
 
 
 @pytest.mark.needs("valgrind")
-def test_print_events_under_valgrind(publisher: Publisher, plain: Path) -> None:
+def test_print_events_has_no_valgrind_errors(publisher: Publisher, plain: Path) -> None:
     command = ["valgrind", "--quiet", "--leak-check=full", "--error-exitcode=9"]
     command += [str(plain / "examples" / "print_events"), str(publisher.port)]
     with running(*command) as program:
@@ -126,8 +128,8 @@ def test_cmake_finds_the_installed_package(plain: Path, tmp_path: Path) -> None:
     assert (prefix / "include/supvisors/event.hpp").exists()
 
 
-def bent(frames: Sequence[bytes], chance: random.Random) -> list[bytes]:
-    """Return frames with some bytes of the body changed, cut or put in."""
+def corrupted(frames: Sequence[bytes], chance: random.Random) -> list[bytes]:
+    """Return frames in which some bytes of the body are changed, removed or inserted."""
     raw = bytearray(frames[-1])
     for _ in range(chance.randint(1, 3)):
         at = chance.randrange(len(raw) + 1)
@@ -145,10 +147,10 @@ def bent(frames: Sequence[bytes], chance: random.Random) -> list[bytes]:
     return [*frames[:-1], bytes(raw)]
 
 
-def test_it_decodes_what_ours_decodes(sanitized: Path) -> None:
-    """Bent messages are valid for both or for neither, and then the same."""
+def test_cpp_and_python_decoders_agree_on_corrupted_messages(sanitized: Path) -> None:
+    """Both decoders reject a corrupted message, or both give the same result."""
     chance = random.Random(6)
-    messages = [bent(chance.choice(VALID).frames, chance) for _ in range(20_000)]
+    messages = [corrupted(chance.choice(VALID).frames, chance) for _ in range(20_000)]
     lines = [" ".join(frame.hex() or "-" for frame in frames) for frames in messages]
     answers = run(sanitized / "tests" / "decode_lines", stdin="\n".join(lines) + "\n").split("\n")
     assert answers.pop() == ""

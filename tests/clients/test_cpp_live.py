@@ -1,4 +1,4 @@
-"""The synchronised C++ client beside a real agent, that is killed, and itself ended."""
+"""The synchronised C++ client with a real agent, while each of them is restarted."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from tests.clients.absence import nothing_is_missed
 from tests.clients.builds import build_release
-from tests.live.harness import Site
+from tests.live.harness import LiveHost
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp")]
 
@@ -17,6 +17,6 @@ def follow() -> str:
     return str(folder / "examples" / "follow_cluster")
 
 
-def test_nothing_is_missed(camera_site: Site, follow: str) -> None:
+def test_cpp_client_misses_no_event_across_restarts(camera_site: LiveHost, follow: str) -> None:
     cursor = str(camera_site.directory / "cursor")
     nothing_is_missed(camera_site, (follow, str(camera_site.event_port), cursor), 0)

@@ -1,7 +1,8 @@
-"""Five hosts whose programs come and go, while each agent is killed or stopped in turn.
+"""Five hosts whose programs keep restarting, while each agent is killed or stopped in turn.
 
-What clients of every agent hear, and are told to have missed, is what the supervisords did, by
-source and number. A listener inside each supervisord writes down the truth; it knows nothing of us.
+The events that clients receive, together with those reported as lost, must match what the
+supervisords did, by source and number. An event listener in each supervisord records the reference
+independently of Supvisors.
 """
 
 from __future__ import annotations
@@ -18,8 +19,8 @@ from typing import Final
 import pytest
 
 from supvisors.model import ProcessState
-from tests.clients.followers import Follower, Followers, Told
-from tests.clients.test_three_live import commands_of_all, have_heard, pytestmark
+from tests.clients.followers import Follower, FollowerLog, Followers
+from tests.clients.test_three_live import commands_of_all, pytestmark, wait_for_events
 from tests.live import eventlog
 from tests.live.cluster import QUICK, Cluster, cluster
 from tests.live.harness import wait_for
@@ -31,7 +32,7 @@ NAMES: Final = ("alpha", "beta", "gamma", "delta", "epsilon")
 ROUNDS: Final = 50 if IS_LONG else 3
 #: Programs of each host that come and go; four of them make a flood of 200 events/s of all hosts.
 FLIPS: Final = 4 if IS_LONG else 2
-#: That each client hears between two troubles.
+#: The number of events that each client receives between two agent restarts.
 EVENTS: Final = 40
 
 PROGRAMS: Final = f"""
@@ -59,19 +60,19 @@ def hosts(tmp_path: Path) -> Iterator[Cluster]:
     with cluster(tmp_path, names=NAMES, options=options, programs=PROGRAMS) as hosts:
         hosts.start()
         yield hosts
-        for name, site in hosts.sites.items():  # pytest shows it after a failure
+        for name, site in hosts.by_name.items():  # pytest shows it after a failure
             print(f"--- {name}", site.info("supvisors"), site.agent_log()[-3000:], sep="\n")
 
 
 @pytest.fixture
 def followers(hosts: Cluster, tmp_path: Path) -> Iterator[Followers]:
-    """A client of each agent, each in another language than the one before."""
+    """One client for each agent, in alternating languages."""
     languages = itertools.cycle(commands_of_all().items())
     made = []
     for (language, command), name in zip(languages, NAMES, strict=False):
         directory = tmp_path / f"{name}-client"
         directory.mkdir()
-        port = hosts.sites[name].event_port
+        port = hosts.by_name[name].event_port
         made.append(Follower(f"{name}-{language}", command, port, directory))
     followers = Followers(made)
     try:
@@ -83,20 +84,22 @@ def followers(hosts: Cluster, tmp_path: Path) -> Iterator[Followers]:
 
 def happened(hosts: Cluster, name: str) -> list[tuple[str, str]]:
     """Return process and state of every event of the programs of a host, by its supervisord."""
-    lines = (hosts.sites[name].directory / "events").read_text().splitlines()
+    lines = (hosts.by_name[name].directory / "events").read_text().splitlines()
     events = (line.split() for line in lines)
     return [(f"{group}:{process}", state) for group, process, state in events if group == "flip"]
 
 
-def wrong(hosts: Cluster, told: Told) -> list[str]:
-    """Return what is wrong with what a client was told, for each host with a fault."""
+def wrong(hosts: Cluster, received: FollowerLog) -> list[str]:
+    """Return the errors in the events that a client received, by host."""
     held: dict[str, list[tuple[int, str, str]]] = defaultdict(list)
-    for (address, _, number), name, code in zip(told.ids, told.names, told.codes, strict=True):
+    for (address, _, number), name, code in zip(
+        received.ids, received.names, received.codes, strict=True
+    ):
         held[address].append((number, name, ProcessState(code).name))
     faults = []
     for address in NAMES:
         numbers = [number for number, *_ in held[address]]
-        missed = [number for name, _, number in told.missed if name == address]
+        missed = [number for name, _, number in received.missed if name == address]
         known = sorted(numbers + missed)
         contiguous = list(range(known[0], known[-1] + 1)) if known else []
         if known != contiguous or numbers != sorted(numbers):
@@ -110,9 +113,9 @@ def wrong(hosts: Cluster, told: Told) -> list[str]:
     return faults
 
 
-def trouble(hosts: Cluster, name: str, is_killed: bool) -> None:
-    """End an agent; another one takes its place."""
-    site = hosts.sites[name]
+def replace_agent(hosts: Cluster, name: str, is_killed: bool) -> None:
+    """Kill or stop an agent, which is then replaced."""
+    site = hosts.by_name[name]
     if is_killed:
         os.kill(wait_for(site.agent_pid, hosts.logs), signal.SIGKILL)
     else:
@@ -122,31 +125,33 @@ def trouble(hosts: Cluster, name: str, is_killed: bool) -> None:
 
 
 def is_still(hosts: Cluster) -> bool:
-    """Stop all; one that is just between two runs goes on, and is stopped the next time."""
-    for site in hosts.sites.values():
+    """Stop all programs. One that is between two runs continues, and the next call stops it."""
+    for site in hosts.by_name.values():
         site.ctl("stop", "flip:*")
-    states = [site.states() for site in hosts.sites.values()]
+    states = [site.states() for site in hosts.by_name.values()]
     return all(each[f"flip:{number}"] == "STOPPED" for each in states for number in range(FLIPS))
 
 
 @pytest.mark.timeout(ROUNDS * 200)
 @pytest.mark.long("soak")
-def test_what_clients_hear_and_miss_is_what_happened(hosts: Cluster, followers: Followers) -> None:
-    for site in hosts.sites.values():
+def test_received_and_lost_events_match_the_supervisords(
+    hosts: Cluster, followers: Followers
+) -> None:
+    for site in hosts.by_name.values():
         site.ctl("start", "flip:*")
     for number, name in itertools.product(range(ROUNDS), NAMES):
-        have_heard(followers, EVENTS)
-        trouble(hosts, name, is_killed=(number + NAMES.index(name)) % 2 == 0)
-    have_heard(followers, EVENTS)
+        wait_for_events(followers, EVENTS)
+        replace_agent(hosts, name, is_killed=(number + NAMES.index(name)) % 2 == 0)
+    wait_for_events(followers, EVENTS)
     wait_for(lambda: is_still(hosts), hosts.logs)
 
     def faults() -> str:
         return "\n".join(
             f"{follower.name}: {fault}"
             for follower in followers.each
-            for fault in wrong(hosts, follower.told)
+            for fault in wrong(hosts, follower.received)
         )
 
     followers.wait(lambda: not faults(), "each was told what happened, or missed it")
     print(followers.summary())
-    print({follower.name: len(follower.told.missed) for follower in followers.each}, "missed")
+    print({follower.name: len(follower.received.missed) for follower in followers.each}, "missed")

@@ -1,6 +1,6 @@
-"""The Java client: its jars, the sample of the specification, and its lines beside ours.
+"""Tests the Java client's jars and the specification's sample, and compares it with the CLI.
 
-The client's JUnit tests run from here too, through Maven.
+The client's JUnit tests also run from here, through Maven.
 """
 
 from __future__ import annotations
@@ -37,9 +37,9 @@ FOLLOW_CLUSTER = "org.supvisors.event.examples.FollowCluster"
 
 @functools.cache
 def build() -> None:
-    """Build the jars, where one is not there or older than what it is made of.
+    """Build the jars if one is missing or older than its sources.
 
-    `make` builds them before; this is for a run of these tests alone.
+    `make` builds them beforehand, so this only matters when these tests run on their own.
     """
     with alone("java"):
         _build()
@@ -111,14 +111,14 @@ def test_junit_tests_pass() -> None:
     run(*MAVEN, "surefire:test", "-DfailIfNoTests")
 
 
-def test_the_version_is_ours() -> None:
+def test_java_version_matches_the_package() -> None:
     pom = (ROOT / "clients" / "java" / "pom.xml").read_text("utf-8")
     written = re.search(r"<artifactId>supvisors-client</artifactId>.*?<version>(.*?)<", pom, re.S)
     assert written
     assert written[1] == __version__
 
 
-def test_the_jar_has_all_that_it_needs() -> None:
+def test_jar_bundles_its_dependencies() -> None:
     with zipfile.ZipFile(jar()) as archive:
         names = set(archive.namelist())
     assert "org/supvisors/event/SupvisorsEventSubscriber.class" in names
@@ -130,7 +130,7 @@ def test_the_jar_has_all_that_it_needs() -> None:
             assert not any(name.startswith("org/zeromq/") for name in archive.namelist())
 
 
-def test_the_sample_of_the_specification(
+def test_sample_from_the_specification_prints_events(
     publisher: Publisher, tmp_path: Path, class_path: str
 ) -> None:
     """The first block of the page, as it stands there, but for the port."""
@@ -147,11 +147,11 @@ def test_the_sample_of_the_specification(
 
 
 @pytest.mark.parametrize("number", range(1, len(blocks())))
-def test_the_other_blocks_compile(tmp_path: Path, number: int) -> None:
+def test_documented_java_examples_compile(tmp_path: Path, number: int) -> None:
     compiled(blocks()[number], 65002, tmp_path, str(jar()))
 
 
-def test_lines_are_those_of_the_command(tmp_path: Path, class_path: str) -> None:
+def test_java_output_matches_supvisors_events(tmp_path: Path, class_path: str) -> None:
     """All vectors, malformed ones too, to Java and to our own command at once."""
     programs = [
         Program("java", ("java", "-cp", class_path, PRINT_EVENTS)),
@@ -163,7 +163,7 @@ def test_lines_are_those_of_the_command(tmp_path: Path, class_path: str) -> None
     assert differences(play(messages, programs, tmp_path), wanted) == ""
 
 
-def test_a_missing_port_is_told() -> None:
+def test_missing_port_prints_the_usage() -> None:
     done = subprocess.run(
         ["java", "-cp", str(jar()), PRINT_EVENTS], capture_output=True, text=True, check=False
     )

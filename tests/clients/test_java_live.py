@@ -1,4 +1,4 @@
-"""The synchronised Java client beside a real agent, that is killed, and itself ended."""
+"""The synchronised Java client with a real agent, while each of them is restarted."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from tests.clients.absence import nothing_is_missed
 from tests.clients.test_java import FOLLOW_CLUSTER, jar
-from tests.live.harness import Site
+from tests.live.harness import LiveHost
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("java")]
 
@@ -18,11 +18,11 @@ HEED_CTRL_C = (
     "import os, signal, sys; signal.signal(signal.SIGINT, signal.SIG_DFL);"
     "os.execvp(sys.argv[1], sys.argv[1:])"
 )
-#: What a virtual machine gives back for Ctrl-C.
+#: The exit status of the JVM after Ctrl-C.
 INTERRUPTED = 128 + signal.SIGINT
 
 
-def test_nothing_is_missed(camera_site: Site) -> None:
+def test_java_client_misses_no_event_across_restarts(camera_site: LiveHost) -> None:
     port = str(camera_site.event_port)
     cursor = str(camera_site.directory / "cursor")
     java = ("java", "-cp", str(jar()), FOLLOW_CLUSTER, port, cursor)

@@ -17,7 +17,7 @@ import pytest
 from tests.clients.builds import build_release
 from tests.clients.lines import Program, differences, expected, listening, play, recorded, vectors
 from tests.clients.test_java import PRINT_EVENTS, jar
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("java", "cpp")]
 
@@ -35,12 +35,14 @@ def programs() -> list[Program]:
     ]
 
 
-def test_vectors(programs: Sequence[Program], tmp_path: Path) -> None:
+def test_all_clients_print_the_same_lines_for_the_vectors(
+    programs: Sequence[Program], tmp_path: Path
+) -> None:
     messages = vectors()
     assert differences(play(messages, programs, tmp_path), expected(messages)) == ""
 
 
-def test_a_recording(programs: Sequence[Program], tmp_path: Path) -> None:
+def test_all_clients_reproduce_a_recording(programs: Sequence[Program], tmp_path: Path) -> None:
     messages = recorded(RECORDING)
     wanted = RECORDING.read_text("utf-8").splitlines()
     assert expected(messages) == wanted
@@ -62,8 +64,10 @@ def changes(lines: Sequence[str], begin: int, end: int) -> list[str]:
     return [line for line in lines[first : last + 1] if not line.startswith('{"header": "address"')]
 
 
-def test_a_living_host(programs: Sequence[Program], camera_site: Site, tmp_path: Path) -> None:
-    """From a start that all have heard to the last of some more."""
+def test_all_clients_print_the_same_lines_for_a_real_host(
+    programs: Sequence[Program], camera_site: LiveHost, tmp_path: Path
+) -> None:
+    """Compares the lines from a start that all clients received to the last of several more."""
     supervisor = camera_site.rpc().supervisor
 
     def restarted() -> int:

@@ -1,8 +1,8 @@
-"""Synchronised clients of three languages at once, while everybody is killed.
+"""Synchronised clients in three languages at once, while clients and agents are killed.
 
-Beside a real agent, and in a flood. A supervisord cannot start processes so fast: the flood is
-that of `tests/soak/source.py`, the publisher and the journal of an agent in a process of their
-own, told of changes by a synthetic tap.
+They run against a real agent, and against a flood of events. A supervisord cannot start processes
+fast enough for a flood, so `tests/soak/source.py` provides it: an agent's publisher and journal in
+their own process, fed by a synthetic tap.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ import pytest
 
 from supvisors.utils import PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER
 from tests.clients.builds import build_release
-from tests.clients.followers import Follower, Followers, Told
+from tests.clients.followers import Follower, FollowerLog, Followers
 from tests.clients.test_java import FOLLOW_CLUSTER, jar
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 from tests.live.test_event_clients import PROGRAMS, is_stopped, section
 from tests.soak.processes import Source
 
@@ -45,7 +45,7 @@ Make = Callable[[int], Followers]
 
 
 def commands_of_all() -> dict[str, tuple[str, ...]]:
-    """Language -> words of the program that follows a cluster."""
+    """Return the command line of the follower program for each language."""
     return {
         "python": (sys.executable, str(EXAMPLES / "follow_cluster.py")),
         "java": ("java", "-cp", str(jar()), FOLLOW_CLUSTER),
@@ -73,27 +73,27 @@ def make(tmp_path: Path) -> Iterator[Make]:
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Iterator[Site]:
-    site = Site(tmp_path)
+def site(tmp_path: Path) -> Iterator[LiveHost]:
+    site = LiveHost(tmp_path)
     try:
         yield site
     finally:
         site.clean()
 
 
-def have_heard(followers: Followers, count: int) -> None:
-    """Wait until each has so many events more than it had."""
-    had = [len(told.ids) for told in followers.told()]
+def wait_for_events(followers: Followers, count: int) -> None:
+    """Wait until each follower has received this many more events."""
+    had = [len(received.ids) for received in followers.received()]
     followers.wait(
         lambda: all(
-            len(told.ids) >= before + count
-            for told, before in zip(followers.told(), had, strict=True)
+            len(received.ids) >= before + count
+            for received, before in zip(followers.received(), had, strict=True)
         ),
         f"{count} events more",
     )
 
 
-def journal(site: Site) -> list[tuple[str, str, int]]:
+def journal(site: LiveHost) -> list[tuple[str, str, int]]:
     """The events of `flip` that the agent has kept."""
     with closing(sqlite3.connect(site.directory / "state" / "journal" / "events.db")) as db:
         rows = db.execute("SELECT record FROM event ORDER BY seq").fetchall()
@@ -101,32 +101,36 @@ def journal(site: Site) -> list[tuple[str, str, int]]:
     return [tuple(record["id"]) for record in records if record["body"]["group"] == "flip"]
 
 
-def shown(site: Site) -> dict[str, str]:
-    """Namespec -> state name of every process, as the agent says it."""
+def shown(site: LiveHost) -> dict[str, str]:
+    """Return the state name of every process by namespec, according to the agent."""
     infos = site.rpc().supvisors.get_all_process_info()
     return {f"{i['application_name']}:{i['process_name']}": i["statename"] for i in infos}
 
 
-def test_beside_a_real_agent_that_is_killed(site: Site, make: Make) -> None:
+def test_clients_recover_all_events_when_the_agent_is_killed(site: LiveHost, make: Make) -> None:
     site.write(PROGRAMS, section(site))
     site.start()
     followers = make(site.event_port)
     followers.start()
     site.ctl("start", "flip:*")
-    have_heard(followers, 40)
+    wait_for_events(followers, 40)
     os.kill(wait_for(site.agent_pid, site.log), signal.SIGKILL)
-    have_heard(followers, 40)
+    wait_for_events(followers, 40)
     followers.kill()
     os.kill(wait_for(site.agent_pid, site.log), signal.SIGKILL)
     site.wait_ready()
     followers.start()
-    have_heard(followers, 40)
+    wait_for_events(followers, 40)
     wait_for(lambda: is_stopped(site), "an end of all")
 
     def flips() -> list[list[tuple[str, str, int]]]:
         return [
-            [source for source, name in zip(told.ids, told.names, strict=True) if "flip:" in name]
-            for told in followers.told()
+            [
+                source
+                for source, name in zip(received.ids, received.names, strict=True)
+                if "flip:" in name
+            ]
+            for received in followers.received()
         ]
 
     followers.wait(
@@ -135,27 +139,29 @@ def test_beside_a_real_agent_that_is_killed(site: Site, make: Make) -> None:
     )
     truth = {name: state for name, state in site.states().items() if name.startswith("flip:")}
     followers.wait(
-        lambda: all(truth.items() <= told.states().items() for told in followers.told()),
+        lambda: all(
+            truth.items() <= received.states().items() for received in followers.received()
+        ),
         "each agrees with supervisord",
     )
-    python, java, cpp = followers.told()
+    python, java, cpp = followers.received()
     followers.wait(lambda: python.state == java.state == cpp.state, "the same final state")
-    assert [told.gaps for told in followers.told()] == [[], [], []]
+    assert [received.gaps for received in followers.received()] == [[], [], []]
 
 
-def test_without_a_journal_all_tell_the_same_gaps(site: Site, make: Make) -> None:
+def test_clients_report_the_same_gaps_without_a_journal(site: LiveHost, make: Make) -> None:
     """The agent is killed while nothing happens; what happens then is lost for all of them."""
     site.write(PROGRAMS, section(site, "journal_max_mb = 0"))
     site.start()
     followers = make(site.event_port)
     followers.start()
     site.ctl("start", "flip:*")
-    have_heard(followers, 40)
+    wait_for_events(followers, 40)
     wait_for(lambda: is_stopped(site), "an end of all")
 
     def agree() -> bool:
         truth = {name: state for name, state in site.states().items() if "flip:" in name}
-        python, java, cpp = followers.told()
+        python, java, cpp = followers.received()
         return truth.items() <= python.states().items() and python.state == java.state == cpp.state
 
     followers.wait(agree, "the same state")
@@ -167,9 +173,9 @@ def test_without_a_journal_all_tell_the_same_gaps(site: Site, make: Make) -> Non
     site.wait_ready()
     wait_for(lambda: shown(site) == site.states(), "the agent has told all")
     followers.send(signal.SIGCONT)
-    followers.wait(lambda: all(told.lost for told in followers.told()), "gaps")
+    followers.wait(lambda: all(received.lost for received in followers.received()), "gaps")
     followers.wait(agree, "the same final state")
-    python, java, cpp = followers.told()
+    python, java, cpp = followers.received()
     assert python.gaps == java.gaps == cpp.gaps
 
 
@@ -192,20 +198,23 @@ def source(directory: Path) -> Iterator[Source]:
         source.kill()
 
 
-def check_all_is_told(source: Source, followers: Followers) -> None:
-    """Wait until all is held or reported; what is held and what is lost make what was published."""
+def check_all_accounted_for(source: Source, followers: Followers) -> None:
+    """Wait until every published event has been received or reported as lost."""
     last = source.number()
     followers.wait(
-        lambda: all(told.last == last for told in followers.told()), f"{last} is held or reported"
+        lambda: all(received.last == last for received in followers.received()),
+        f"{last} is held or reported",
     )
-    for told in followers.told():
-        assert told.numbers == sorted(set(told.numbers)), "each once, in order"
-        assert sorted(told.numbers + told.lost) == list(range(1, last + 1)), followers.summary()
+    for received in followers.received():
+        assert received.numbers == sorted(set(received.numbers)), "each once, in order"
+        assert sorted(received.numbers + received.lost) == list(range(1, last + 1)), (
+            followers.summary()
+        )
     followers.wait(
         lambda: all(
-            sorted(told.numbers + [number for *_, number in told.missed])
+            sorted(received.numbers + [number for *_, number in received.missed])
             == list(range(1, last + 1))
-            for told in followers.told()
+            for received in followers.received()
         ),
         "what was lost is missed, by its numbers at its source",
     )
@@ -213,15 +222,15 @@ def check_all_is_told(source: Source, followers: Followers) -> None:
 
 def check_state(source: Source, followers: Followers) -> None:
     followers.wait(
-        lambda: all(told.states() == source.states() for told in followers.told()),
+        lambda: all(received.states() == source.states() for received in followers.received()),
         "the state is the right one",
     )
-    python, java, cpp = followers.told()
+    python, java, cpp = followers.received()
     followers.wait(lambda: python.state == java.state == cpp.state, "the same dates, too")
 
 
 def wait_settled(source: Source, directory: Path) -> None:
-    """Wait until the journal has written everything, and forgotten what is too much."""
+    """Wait until the journal has written everything and evicted the excess."""
     with closing(sqlite3.connect(directory / "journal" / "events.db")) as db:
 
         def value_of(statement: str) -> int:
@@ -248,30 +257,31 @@ def flood_with_a_kill(source: Source) -> None:
 
 
 def new(lost_before: list[list[int]], followers: Followers) -> list[list[int]]:
-    """What each has lost since then."""
+    """Return the events that each follower has lost since an earlier point."""
     return [
-        told.lost[len(before) :] for told, before in zip(followers.told(), lost_before, strict=True)
+        received.lost[len(before) :]
+        for received, before in zip(followers.received(), lost_before, strict=True)
     ]
 
 
-def event_gaps(told: Told) -> list[tuple[str, int, int]]:
-    return [gap for gap in told.gaps if gap[0] == PROCESS_EVENT_HEADER]
+def event_gaps(received: FollowerLog) -> list[tuple[str, int, int]]:
+    return [gap for gap in received.gaps if gap[0] == PROCESS_EVENT_HEADER]
 
 
 def check_all(source: Source, followers: Followers) -> None:
-    check_all_is_told(source, followers)
+    check_all_accounted_for(source, followers)
     check_state(source, followers)
     print(f"{source.number()} published\n{followers.summary()}")
 
 
 def pause_in_a_flood(source: Source, directory: Path, followers: Followers) -> None:
-    """With a kill of the publisher. Where a loss begins is a matter of what sockets hold."""
+    """Pause the clients and kill the publisher. The socket buffers decide where a loss begins."""
     followers.send(signal.SIGSTOP)
     flood_with_a_kill(source)
     wait_settled(source, directory)
     followers.send(signal.SIGCONT)
     check_all(source, followers)
-    lost = [told.lost for told in followers.told()]
+    lost = [received.lost for received in followers.received()]
     assert all(each == list(range(each[0], each[-1] + 1)) for each in lost)
     assert len({each[-1] for each in lost}) == 1, "it ends where the journal begins"
 
@@ -285,30 +295,32 @@ def overflow_in_a_pause(source: Source, directory: Path, followers: Followers) -
         wait_settled(source, directory)
         followers.send(signal.SIGCONT)
         check_all(source, followers)
-        headers = [{header for header, *_ in told.gaps} for told in followers.told()]
+        headers = [{header for header, *_ in received.gaps} for received in followers.received()]
         if headers == expected:
             break
     assert headers == expected
 
 
 def wait_saved(source: Source, followers: Followers) -> None:
-    """Publish one change: who prints its status has saved the cursor behind its event."""
+    """Publish one change. A client that prints its status has saved the cursor after its event."""
     source.change(1)
     last = source.number()
 
-    def has_status(told: Told) -> bool:
-        return any(body.get("last_event_time") == last for body in told.state.values())
+    def has_status(received: FollowerLog) -> bool:
+        return any(body.get("last_event_time") == last for body in received.state.values())
 
     followers.wait(
-        lambda: all(told.last == last and has_status(told) for told in followers.told()),
+        lambda: all(
+            received.last == last and has_status(received) for received in followers.received()
+        ),
         f"event and status of change {last}",
     )
 
 
 def be_away_in_a_flood(source: Source, directory: Path, followers: Followers) -> None:
-    """All go at the same place, so all miss the same."""
+    """Stop all clients at the same event, so that all miss the same events."""
     wait_saved(source, followers)
-    lost = [told.lost for told in followers.told()]
+    lost = [received.lost for received in followers.received()]
     followers.kill()
     first = source.number() + 1
     source.change(FLOOD)
@@ -317,15 +329,15 @@ def be_away_in_a_flood(source: Source, directory: Path, followers: Followers) ->
     check_all(source, followers)
     python, java, cpp = new(lost, followers)
     assert python == java == cpp == list(range(first, python[-1] + 1))
-    python_gap, java_gap, cpp_gap = (event_gaps(told)[-1] for told in followers.told())
+    python_gap, java_gap, cpp_gap = (event_gaps(received)[-1] for received in followers.received())
     assert python_gap == java_gap == cpp_gap
 
 
 def be_killed_in_a_flow(source: Source, followers: Followers) -> None:
-    """The journal holds what they miss."""
-    lost = [told.lost for told in followers.told()]
+    """Kill clients while events flow. The journal has the events that they miss."""
+    lost = [received.lost for received in followers.received()]
     source.begin(2 * FLOW_PER_S, FLOW_PER_S)
-    have_heard(followers, FLOW_PER_S // 2)
+    wait_for_events(followers, FLOW_PER_S // 2)
     followers.kill()
     followers.start()
     source.end()
@@ -333,7 +345,7 @@ def be_killed_in_a_flow(source: Source, followers: Followers) -> None:
     assert new(lost, followers) == [[], [], []]
 
 
-def test_a_flood_at_clients_that_pause_and_are_killed(
+def test_paused_and_killed_clients_account_for_a_whole_flood(
     source: Source, directory: Path, make: Make
 ) -> None:
     followers = make(source.port)

@@ -1,4 +1,4 @@
-"""The pages of the three clients offer the same, and say it with the same words."""
+"""The documentation pages of the three clients describe the same features in the same words."""
 
 from __future__ import annotations
 
@@ -18,26 +18,26 @@ SOURCES = {
 
 
 def section(page: str) -> str:
-    """What stands under the heading, up to the next one."""
+    """Return the text between the heading and the next one."""
     text = (ROOT / "docs" / page).read_text("utf-8")
     assert text.count(HEADING) == 1, f"{page} needs the section {HEADING!r} once"
     return re.split(r"^## ", text.partition(HEADING)[2], flags=re.M)[0].strip()
 
 
 def names(column: int) -> set[str]:
-    """The words of the code spans of one column, without what is called with them."""
+    """Return the identifiers in the code spans of one column, without call arguments."""
     rows = [line.split("|")[1:-1] for line in section("java-client.md").splitlines() if "|" in line]
     spans = [span for row in rows for span in re.findall(r"`([^`]+)`", row[column])]
     return {re.split(r"[(=]|\.py$", span)[0].split("::")[-1].split("/")[-1] for span in spans}
 
 
 @pytest.mark.parametrize("page", SOURCES)
-def test_the_pages_have_one_table(page: str) -> None:
+def test_client_pages_have_the_same_table(page: str) -> None:
     assert section(page) == section("java-client.md")
 
 
 @pytest.mark.parametrize(("column", "page"), list(enumerate(SOURCES, 1)))
-def test_what_a_table_names_exists(column: int, page: str) -> None:
+def test_names_in_the_table_exist_in_the_sources(column: int, page: str) -> None:
     files = [file for folder in SOURCES[page] for file in sorted((ROOT / folder).rglob("*.*"))]
     text = "\n".join(
         f"{file.stem}\n{file.read_text('utf-8')}"

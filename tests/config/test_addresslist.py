@@ -59,18 +59,18 @@ BAD = [
 
 
 @pytest.mark.parametrize(("text", "entry"), GOOD)
-def test_a_good_entry_is_read(text: str, entry: AddressEntry) -> None:
+def test_a_valid_entry_is_parsed(text: str, entry: AddressEntry) -> None:
     assert parse_address_list(text, read_port) == ((entry,), [])
 
 
 @pytest.mark.parametrize(("text", "problem"), BAD)
-def test_a_bad_entry_is_named_with_its_place(text: str, problem: str) -> None:
+def test_an_invalid_entry_is_reported_with_its_position(text: str, problem: str) -> None:
     _, problems = parse_address_list(text, read_port)
     assert len(problems) == 1
     assert problems[0].startswith(problem)
 
 
-def test_all_problems_are_told() -> None:
+def test_all_invalid_entries_are_reported() -> None:
     _, problems = parse_address_list("a:x, b, , b", read_port)
     assert len(problems) == 3
 
@@ -81,7 +81,7 @@ def test_entries_keep_their_order() -> None:
 
 
 @pytest.mark.parametrize("entry", [entry for _, entry in GOOD])
-def test_an_entry_is_written_as_it_is_read(entry: AddressEntry) -> None:
+def test_an_entry_round_trips_through_str(entry: AddressEntry) -> None:
     (again,), problems = parse_address_list(str(entry), read_port)
     assert not problems
     assert (again.name.lower(), again.host, again.port) == (
@@ -127,7 +127,7 @@ def test_this_host_is_found_by_its_port_and_a_name_or_an_address(
 
 
 @pytest.mark.parametrize("text", ["<a>alpha, <b>localhost", "<a>gamma, <b>delta", "a, b:1"])
-def test_the_identifier_goes_before_names_addresses_and_ports(text: str) -> None:
+def test_the_identifier_takes_precedence_over_names_addresses_and_ports(text: str) -> None:
     assert local(text, identifier="b") == ["b"]
 
 

@@ -1,4 +1,4 @@
-"""The hashes that hosts compare: equal when they agree, and saying what differs."""
+"""The configuration digests that hosts compare to detect differences."""
 
 from __future__ import annotations
 
@@ -31,18 +31,18 @@ def settings(identifier: str = "a", **options: str) -> Settings:
     return found
 
 
-def test_their_form() -> None:
+def test_digests_are_short_hex_strings() -> None:
     addresses, others = digests(settings())
     assert re.fullmatch(r"[0-9a-f]{12}\.[0-9a-f]{12}", addresses)
     assert re.fullmatch(r"[0-9a-f]{12}", others)
 
 
-def test_they_never_change() -> None:
+def test_digests_are_stable_across_releases() -> None:
     """Hosts of different releases compare them."""
     assert digests(settings()) == ("1962b130b096.ea7fb08b7a2d", "2084a2793c35")
 
 
-def test_the_same_in_words() -> None:
+def test_shared_options_are_listed_as_text() -> None:
     assert shared_options(settings(auto_fence="true", tick_period="2", quorum="2")) == (
         "auto_fence = true",
         "tick_period = 2",
@@ -54,17 +54,17 @@ def test_the_same_in_words() -> None:
     )
 
 
-def test_every_host_of_a_system_has_the_same() -> None:
+def test_all_hosts_with_the_same_configuration_have_equal_digests() -> None:
     assert digests(settings("a")) == digests(settings("b")) == digests(settings("c"))
 
 
-def test_an_own_port_is_no_difference() -> None:
-    """`internal_port` holds for entries without a port, on whichever host it is read."""
+def test_internal_port_is_the_default_for_entries_without_a_port() -> None:
+    """The default is the same on every host, whichever port that host uses."""
     assert settings("b").internal_port == 7011
     assert [entry.port for entry in settings("b").addresses] == [7001, 7011, 7001]
 
 
-def test_the_order_has_its_own_place() -> None:
+def test_host_order_changes_only_the_order_digest() -> None:
     other = settings(address_list="<b>localhost:7011, c, <a>localhost:7001")
     names, order = digests(settings())[0].split(".")
     other_names, other_order = digests(other)[0].split(".")
@@ -82,7 +82,7 @@ def test_the_order_has_its_own_place() -> None:
         "<a>localhost:7001, <b>localhost:7011, <d>c",
     ],
 )
-def test_other_addresses_are_a_difference(addresses: str) -> None:
+def test_different_hosts_change_the_names_digest(addresses: str) -> None:
     names, _ = digests(settings())[0].split(".")
     other_names, _ = digests(settings(address_list=addresses, quorum="1"))[0].split(".")
     assert names != other_names
@@ -100,13 +100,13 @@ def test_other_addresses_are_a_difference(addresses: str) -> None:
         ("conciliation_strategy", ConciliationStrategy.STOP),
     ],
 )
-def test_what_all_must_share_is_a_difference(name: str, value: object) -> None:
+def test_a_shared_option_changes_only_the_options_digest(name: str, value: object) -> None:
     changed = replace(settings(), **{name: value})  # type: ignore[arg-type]
     assert digests(changed)[1] != digests(settings())[1]
     assert digests(changed)[0] == digests(settings())[0]
 
 
-def test_what_a_host_has_for_itself_is_none() -> None:
+def test_host_specific_options_do_not_change_the_digests() -> None:
     changed = replace(
         settings(), event_port=1, state_dir="/x", logfile="/y", loglevel="debug", user="nobody"
     )

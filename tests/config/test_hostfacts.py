@@ -1,4 +1,4 @@
-"""What the host is called and reached by, from the texts that Linux keeps."""
+"""Finding this host's names and IP addresses in the files that Linux provides."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_names_of_own_addresses_are_found() -> None:
     ]
 
 
-def test_this_host_knows_itself() -> None:
+def test_host_facts_includes_the_hostname_and_loopback() -> None:
     facts = host_facts()
     assert facts.names[0] == socket.gethostname().lower()
     assert facts.has("localhost")
@@ -70,7 +70,7 @@ def test_this_host_knows_itself() -> None:
 
 
 @pytest.mark.parametrize("host", ["192.0.2.8", "beta", "::2", ""])
-def test_another_host_is_not_this_one(host: str) -> None:
+def test_names_and_addresses_of_other_hosts_do_not_match(host: str) -> None:
     assert not HostFacts(("alpha",), ("192.0.2.7",)).has(host)
 
 

@@ -1,4 +1,4 @@
-"""Mistakes in the options of the door and of hooks, as `check` tells them."""
+"""Errors in the HTTP server and hook options, as `supvisors check` reports them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ HOOK = "[supvisors_hook:h]\nurl = http://a/\n"
 def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
     findings = examine(supervisor_conf.read(str(write(directory, f"{BASE}[supvisors]\n{text}"))))
     assert findings.settings is not None, "the agent goes on"
-    return [str(each.mistake) for each in findings.findings if each.severity == severity]
+    return [str(each.problem) for each in findings.findings if each.severity == severity]
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,9 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
         ("[supvisors_hook:h]\ncommand = cat >> out", "so >> would be passed literally"),
     ],
 )
-def test_a_mistake_has_its_line_and_its_cure(tmp_path: Path, text: str, words: str) -> None:
+def test_an_invalid_http_option_is_reported_with_line_and_fix(
+    tmp_path: Path, text: str, words: str
+) -> None:
     for name in ("door", "other") if TLS in text else ():
         make_certificate(tmp_path, name)
     write(tmp_path, "secret", "open.key").chmod(0o644)
@@ -92,13 +94,15 @@ def test_a_mistake_has_its_line_and_its_cure(tmp_path: Path, text: str, words: s
         ("[supvisors_hooks:h]", "[supvisors_hook:NAME]"),
     ],
 )
-def test_what_has_no_effect_is_a_warning(tmp_path: Path, text: str, words: str) -> None:
+def test_an_http_option_without_effect_causes_a_warning(
+    tmp_path: Path, text: str, words: str
+) -> None:
     assert words in str(found(tmp_path, text.format(port=free_port()), "warning"))
 
 
 @pytest.mark.needs("root")
 @pytest.mark.needs("openssl")
-def test_root_is_told_of_a_key_that_the_door_cannot_read() -> None:
+def test_check_as_root_reports_a_tls_key_that_the_agents_user_cannot_read() -> None:
     with common_directory() as directory:
         make_certificate(directory)
         (fault,) = found(directory, f"user = nobody\nhttp_port = {free_port()}\n{TLS}door.key")

@@ -1,4 +1,4 @@
-"""Where an option is written: checked against the parser that Supervisor builds on."""
+"""Finding the line of an option, compared with the parser that Supervisor uses."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ event_port = 8
         ("program:y", "", None),
     ],
 )
-def test_the_line_is_found(section: str, option: str, line: int | None) -> None:
+def test_locate_returns_the_line_of_an_option(section: str, option: str, line: int | None) -> None:
     assert locate(TEXT, section, option) == line
 
 
@@ -68,8 +68,8 @@ LINES = st.sampled_from(
 
 
 @given(st.lists(LINES, max_size=12))
-def test_it_agrees_with_the_parser(lines: list[str]) -> None:
-    """Each value is the number of its line, so the parser tells where it read it."""
+def test_locate_agrees_with_configparser(lines: list[str]) -> None:
+    """Each value is its own line number, which shows where the parser read it."""
     text = "\n".join(line.format(number) for number, line in enumerate(lines, start=1))
     parser = configparser.RawConfigParser(strict=False, inline_comment_prefixes=(";", "#"))
     try:
@@ -100,7 +100,7 @@ def test_the_last_file_that_has_the_option_is_named(tmp_path: Path) -> None:
     assert where("user") == (main, 3)
 
 
-def test_what_is_not_written_belongs_to_the_main_file(tmp_path: Path) -> None:
+def test_an_unset_option_is_attributed_to_the_main_file(tmp_path: Path) -> None:
     main = str(tmp_path / "main")
     Path(main).write_text("[supvisors]\n")
     assert locate_in_files(main)("event_port") == (main, None)

@@ -1,4 +1,4 @@
-"""The line that an operator reads."""
+"""Formatting of configuration errors."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from supvisors.config import ConfigError, ConfigProblem
 
 
 @pytest.mark.parametrize(
-    ("mistake", "line"),
+    ("problem", "line"),
     [
         (
             ConfigProblem("/etc/s.conf", 3, "event_port", "x", "not a number", "Write 65002"),
@@ -36,11 +36,11 @@ from supvisors.config import ConfigError, ConfigProblem
         ),
     ],
 )
-def test_a_mistake_is_one_line(mistake: ConfigProblem, line: str) -> None:
-    assert str(mistake) == line
+def test_a_problem_is_formatted_as_one_line(problem: ConfigProblem, line: str) -> None:
+    assert str(problem) == line
 
 
-def test_an_error_says_all_its_mistakes() -> None:
+def test_a_config_error_lists_all_its_problems() -> None:
     first = ConfigProblem("s.conf", 1, "a", "x", "bad", "Mend it")
     second = ConfigProblem("s.conf", 2, "b", "y", "bad", "Mend it")
     error = ConfigError((first, second))

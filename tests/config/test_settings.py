@@ -1,4 +1,4 @@
-"""From options to settings: defaults, rules between options, and all mistakes at once."""
+"""Parsing options into settings: defaults, rules between options, and error reporting."""
 
 from __future__ import annotations
 
@@ -68,17 +68,17 @@ def parse(
     )
 
 
-def mistakes(options: dict[str, str], problems: dict[str, str] | None = None) -> list[str]:
+def errors_of(options: dict[str, str], problems: dict[str, str] | None = None) -> list[str]:
     with pytest.raises(ConfigError) as caught:
         parse(options, problems)
-    return [str(mistake) for mistake in caught.value.mistakes]
+    return [str(problem) for problem in caught.value.problems]
 
 
-def test_no_options_at_all_are_fine() -> None:
+def test_no_options_give_the_default_settings() -> None:
     assert parse({}) == (DEFAULTS, ())
 
 
-def test_values_go_to_their_fields() -> None:
+def test_each_option_sets_its_settings_field() -> None:
     settings, warnings = parse(
         {
             "address_list": "<rack1>localhost:6000",
@@ -133,7 +133,7 @@ def test_values_go_to_their_fields() -> None:
     )
 
 
-def test_blanks_around_a_value_do_not_count() -> None:
+def test_whitespace_around_a_value_is_ignored() -> None:
     assert parse({"event_port": " 6001\n"})[0].event_port == 6001
 
 
@@ -226,19 +226,17 @@ def test_blanks_around_a_value_do_not_count() -> None:
         ),
     ],
 )
-def test_a_mistake_names_file_line_option_value_and_cure(
-    options: dict[str, str], line: str
-) -> None:
-    assert mistakes(options) == [line]
+def test_an_error_names_file_line_option_value_and_fix(options: dict[str, str], line: str) -> None:
+    assert errors_of(options) == [line]
 
 
-def test_several_entries_that_are_this_host_are_listed() -> None:
-    (several,) = mistakes({"address_list": "<a>alpha, <b>localhost"})
+def test_several_entries_matching_this_host_are_an_error() -> None:
+    (several,) = errors_of({"address_list": "<a>alpha, <b>localhost"})
     assert "several entries match this host: <a>alpha, <b>localhost. Set identifier" in several
     assert several.endswith("for example: identifier = a.")
 
 
-def test_the_identifier_decides_between_them() -> None:
+def test_the_identifier_selects_among_several_local_entries() -> None:
     settings, _ = parse({"address_list": "<a>alpha, <b>localhost"}, identifier="b")
     assert settings.local == AddressEntry("b", "localhost", 65001)
 
@@ -253,7 +251,7 @@ def test_several_addresses_keep_their_order_and_get_their_ports() -> None:
     assert (settings.local, settings.quorum) == (ALPHA, 2)
 
 
-def test_fences_that_are_not_kept_are_warned_of() -> None:
+def test_warns_when_several_hosts_have_no_state_directory() -> None:
     _, (warning,) = parse({"address_list": "alpha, beta"})
     assert str(warning) == (
         f"{FILE}:22: [supvisors] state_dir: not set, and the agent cannot create a default "
@@ -267,26 +265,26 @@ def test_fences_that_are_not_kept_are_warned_of() -> None:
     assert caught.value.warnings == ()
 
 
-def test_one_entry_that_the_identifier_names_is_ours_wherever_it_points() -> None:
+def test_the_entry_named_by_the_identifier_is_local_whatever_its_host() -> None:
     settings, _ = parse({"address_list": "<b>elsewhere:7000"}, identifier="b")
     assert settings.local == AddressEntry("b", "elsewhere", 7000)
     assert settings.internal_port == 7000
 
 
-def test_the_port_of_the_own_entry_is_the_one_that_must_not_be_the_event_port() -> None:
+def test_event_port_must_not_collide_with_the_ports_of_the_local_entry() -> None:
     with pytest.raises(ConfigError, match="agents use the ports 65002, 65004, 65005, 65006"):
         parse({"address_list": "b:65002"}, identifier="b")
 
 
 @pytest.mark.parametrize("offset", [1, 5, -1])
-def test_a_port_beside_those_of_the_agents_is_free_for_events(offset: int) -> None:
+def test_event_port_may_be_adjacent_to_the_agent_ports(offset: int) -> None:
     settings, _ = parse({"internal_port": "6000", "event_port": str(6000 + offset)})
     assert settings.event_port == 6000 + offset
 
 
 @pytest.mark.parametrize("offset", [0, 2, 3])
-def test_a_port_of_the_agents_is_not(offset: int) -> None:
-    assert len(mistakes({"internal_port": "6000", "event_port": str(6000 + offset)})) == 1
+def test_event_port_must_not_be_one_of_the_agent_ports(offset: int) -> None:
+    assert len(errors_of({"internal_port": "6000", "event_port": str(6000 + offset)})) == 1
 
 
 def test_without_a_list_the_host_name_is_the_address() -> None:
@@ -296,12 +294,12 @@ def test_without_a_list_the_host_name_is_the_address() -> None:
 
 
 @pytest.mark.parametrize(("count", "quorum"), [(1, 1), (2, 1), (3, 2), (4, 3), (5, 3)])
-def test_a_quorum_is_the_majority_of_three_or_more(count: int, quorum: int) -> None:
+def test_the_default_quorum_is_a_majority_for_three_or_more_hosts(count: int, quorum: int) -> None:
     assert default_quorum(count) == quorum
 
 
-def test_all_mistakes_come_at_once_in_the_order_of_the_table() -> None:
-    lines = mistakes(
+def test_all_errors_are_reported_together_in_table_order() -> None:
+    lines = errors_of(
         {"zebra": "1", "user": "", "event_port": "x", "address_list": "a b", "apple": "2"}
     )
     assert [line.split("] ")[1].split(":")[0].split(" =")[0] for line in lines] == [
@@ -313,14 +311,14 @@ def test_all_mistakes_come_at_once_in_the_order_of_the_table() -> None:
     ]
 
 
-def test_mistakes_do_not_hide_the_warnings() -> None:
+def test_errors_do_not_hide_the_warnings() -> None:
     with pytest.raises(ConfigError) as caught:
         parse({"address_list": "alpha, beta", "quorum": "x"})
     assert [warning.option for warning in caught.value.warnings] == ["state_dir"]
 
 
-def test_another_problem_is_told_with_the_cure_of_the_option() -> None:
-    (line,) = mistakes({"user": "nobodyy"}, {"user": "Invalid user name nobodyy"})
+def test_an_externally_detected_problem_gets_the_hint_of_its_option() -> None:
+    (line,) = errors_of({"user": "nobodyy"}, {"user": "Invalid user name nobodyy"})
     assert line == (
         f"{FILE}:29: [supvisors] user = 'nobodyy': Invalid user name nobodyy. Use the name or UID "
         "of a user on this host, for example: user = nobody."
@@ -336,7 +334,7 @@ VALUES = st.text() | st.sampled_from(["1", "65002", "true", "alpha", "<a>b:1,c",
     st.dictionaries(NAMES, st.text(min_size=1), max_size=2),
     st.text(),
 )
-def test_any_texts_give_settings_or_mistakes_with_all_that_they_must_name(
+def test_any_input_gives_settings_or_fully_described_errors(
     options: dict[str, str], problems: dict[str, str], identifier: str
 ) -> None:
     try:
@@ -344,22 +342,22 @@ def test_any_texts_give_settings_or_mistakes_with_all_that_they_must_name(
         found: tuple[ConfigProblem, ...] = ()
     except ConfigError as error:
         settings = DEFAULTS
-        found = error.mistakes
-    refused = {mistake.option for mistake in found}
+        found = error.problems
+    refused = {problem.option for problem in found}
     assert settings.local in settings.addresses
     assert set(options) - set(LINES) <= refused
     assert set(problems) & set(LINES) <= refused
-    for mistake in found:
-        line = str(mistake)
+    for problem in found:
+        line = str(problem)
         assert line.isprintable()
         assert line.startswith(FILE)
-        assert printable(" ".join(mistake.option.split())) in line
-        assert mistake.value == options.get(mistake.option, "")
-        assert mistake.problem
-        assert line.endswith(printable(f"{' '.join(mistake.hint.split())}."))
+        assert printable(" ".join(problem.option.split())) in line
+        assert problem.value == options.get(problem.option, "")
+        assert problem.problem
+        assert line.endswith(printable(f"{' '.join(problem.hint.split())}."))
 
 
-def test_other_hosts_add_arguments_unless_everybody_gives_orders() -> None:
+def test_extra_args_defaults_to_local_for_remote_hosts_without_directors() -> None:
     far = {"address_list": "<rack1>192.0.2.1, <rack2>192.0.2.2"}
     near = {"address_list": "<rack1>localhost:6000, <rack2>localhost:6010"}
     sites = [(far, "local"), ({**far, "directors": "rack2"}, "all"), (near, "all"), ({}, "all")]

@@ -130,12 +130,12 @@ def test_every_setting_has_its_option() -> None:
 
 
 @pytest.mark.parametrize("option", OPTIONS, ids=lambda option: option.name)
-def test_every_option_says_what_it_is_for(option: Option) -> None:
+def test_every_option_has_a_one_sentence_help_text(option: Option) -> None:
     assert re.fullmatch(r"[A-Z][^\n]{10,60}\.", option.help)
 
 
 @pytest.mark.parametrize("option", OPTIONS, ids=lambda option: option.name)
-def test_every_cure_shows_a_value_that_is_accepted(option: Option) -> None:
+def test_every_hint_shows_a_valid_example_value(option: Option) -> None:
     assert option.hint == (
         f"Use {option.kind.allowed}, for example: {option.name} = {option.kind.example}"
     )
@@ -143,18 +143,18 @@ def test_every_cure_shows_a_value_that_is_accepted(option: Option) -> None:
 
 
 @pytest.mark.parametrize(("name", "text", "value"), GOOD)
-def test_a_good_value_is_read(name: str, text: str, value: object) -> None:
+def test_a_valid_value_is_parsed(name: str, text: str, value: object) -> None:
     assert BY_NAME[name].kind.read(text) == value
 
 
 @pytest.mark.parametrize(("name", "text", "problem"), BAD)
-def test_a_bad_value_is_refused_with_the_reason(name: str, text: str, problem: str) -> None:
+def test_an_invalid_value_is_rejected_with_the_reason(name: str, text: str, problem: str) -> None:
     with pytest.raises(ValueError, match=f"^{re.escape(problem)}$"):
         BY_NAME[name].kind.read(text)
 
 
 @given(st.sampled_from(OPTIONS), st.text())
-def test_any_text_is_read_or_refused_with_a_reason(option: Option, text: str) -> None:
+def test_any_text_is_parsed_or_rejected_with_a_reason(option: Option, text: str) -> None:
     reason = ""
     try:
         option.kind.read(text)

@@ -1,4 +1,4 @@
-"""Any value of any message, by its types alone: new messages are made without a word here."""
+"""Generates random messages from their type annotations, so new messages need no code here."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hi
 
 from supvisors.bus.validation import NUMBER_MAX
 
-#: What a peer could send to see what becomes of it.
+#: Boundary values that a hostile peer might try.
 EXTREMES: Final = (0, 1, 2**31, 2**53 - 1, 2**53, NUMBER_MAX - 1, NUMBER_MAX)
 
 
 class Anything:
-    """Makes values of a type.
+    """Generates random values of a given type.
 
     Args:
-        words: what a text may be, beside ''.
-        numbers: what a number may be, beside the extremes.
-        mend: gets every message, and every part of one, and returns what it shall be instead.
+        words: the strings to choose from, besides the empty string.
+        numbers: the integers to choose from, besides the extremes.
+        fix_up: called with each generated message or part of one; returns the value to use.
     """
 
     def __init__(
@@ -29,10 +29,10 @@ class Anything:
         chance: random.Random,
         words: Sequence[str],
         numbers: Sequence[int],
-        mend: Callable[[Any], Any],
+        fix_up: Callable[[Any], Any],
     ) -> None:
         self._chance = chance
-        self._mend = mend
+        self._fix_up = fix_up
         self._words = words
         self.numbers = list(numbers)
 
@@ -80,4 +80,4 @@ class Anything:
             for name, hint in hints.items()
             if not name.startswith("_") and (name not in optional or self._chance.random() < 0.6)
         }
-        return self._mend(kind(**given))
+        return self._fix_up(kind(**given))

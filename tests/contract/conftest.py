@@ -1,4 +1,4 @@
-"""The one NATS server that the tests of a session share; each test has a site of its own."""
+"""Fixtures for a NATS server that all tests share; each test uses its own cluster name."""
 
 from __future__ import annotations
 
@@ -7,21 +7,21 @@ from contextlib import closing
 
 import pytest
 
-from tests.contract.hub_hosts import HubHosts
+from tests.contract.nats_hosts import NatsHosts
 from tests.contract.raw_user import RawUser
-from tests.live.hub import servers
+from tests.live.nats_setup import servers
 
 
 @pytest.fixture(scope="session")
-def hub_url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    with servers(tmp_path_factory.mktemp("hub"), 1, started=False) as hub:
-        hub.configure("max_payload: 12MB")  # a puppet takes no answer in parts
-        hub.start()
-        RawUser(hub.urls[0]).close()
-        yield hub.urls[0]
+def nats_url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    with servers(tmp_path_factory.mktemp("nats"), 1, started=False) as nats_servers:
+        nats_servers.configure("max_payload: 12MB")  # a puppet takes no answer in parts
+        nats_servers.start()
+        RawUser(nats_servers.urls[0]).close()
+        yield nats_servers.urls[0]
 
 
 @pytest.fixture
-def hosts() -> Iterator[HubHosts]:
-    with closing(HubHosts()) as made:
+def hosts() -> Iterator[NatsHosts]:
+    with closing(NatsHosts()) as made:
         yield made

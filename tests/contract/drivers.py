@@ -1,7 +1,7 @@
-"""The contract suite's hands: the same agents and puppets on every engine.
+"""Drivers that run the same contract tests on every transport.
 
-An agent is one end of the bus with the facts that it was told. A puppet sends and gets
-envelopes as they are, so that a test can play a peer that misbehaves, dies or is late.
+An `Agent` is a real transport that records what it delivers. A `Puppet` sends and receives raw
+envelopes, so that a test can simulate a peer that misbehaves, crashes or is late.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any, Protocol, TypeVar
 
 import zmq
 
-from supvisors.bus import Answered, Bus, Interest, LocalAgent, NatsFact
+from supvisors.bus import Bus, Interest, LocalAgent, NatsFact, ResponseCallback
 from supvisors.bus.codec import (
     Answer,
     Codec,
@@ -32,11 +32,11 @@ from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.subjects import Subjects
 from supvisors.bus.nats.transport import HELLO, NatsTransport
-from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import (
-    BusFact,
+    BusInput,
     PeerSnapshot,
     ProcessChanged,
     SnapshotReceived,
@@ -44,12 +44,12 @@ from supvisors.core.inputs import (
     StreamRecord,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Call, Heartbeat, HostSets, Past, PastWanted
+from supvisors.core.messages import Call, EventHistory, Heartbeat, HistoryQuery, HostSets
 from supvisors.core.messages import CallResult as Outcome
 from supvisors.model import ProcessState, SupvisorsState
 from supvisors.system.log import Log
 from tests.contract.raw_user import RawUser
-from tests.memory_bus import MemoryTransport, Message, Network, NetworkEnd
+from tests.memory_bus import MemoryTransport, Message, Network, NetworkReceiver
 from tests.ports import internal_port
 
 NAMES = ("alpha", "beta", "gamma")
@@ -60,53 +60,55 @@ TIMEOUT_S = 120.0
 
 
 def changed(address: str, number: int) -> ProcessChanged:
-    """Return a record of a tap that says its number."""
+    """Return a tap record with the given sequence number."""
     return ProcessChanged(address, "tap", number, number, "g", "n", ProcessState.RUNNING, pid=1)
 
 
-def a_list(number: int) -> PeerSnapshot:
-    """Return a list that says its number."""
+def make_snapshot(number: int) -> PeerSnapshot:
+    """Return an empty snapshot with the given sequence number."""
     return PeerSnapshot("tap", number, ())
 
 
 class Agent:
-    """One end of the bus. What is asked of its lists is answered from `lists`."""
+    """A transport and its delivered inputs. Snapshot requests are served from `lists`."""
 
     def __init__(self, name: str, run: Callable[[Callable[[], None]], None]) -> None:
         self.name = name
-        self.facts: list[BusFact] = []
+        self.facts: list[BusInput] = []
         self.lists: dict[str, PeerSnapshot] = {}
         self.fetches = 0
         self.had: HostSets | None = None
         self.bus: Bus
         self.run = run
         #: who has made which request, and the way to answer it
-        self.requests: list[tuple[str, bytes, Answered]] = []
-        self.hub_facts: list[NatsFact] = []
-        self._beats = 0
+        self.requests: list[tuple[str, bytes, ResponseCallback]] = []
+        self.nats_facts: list[NatsFact] = []
+        self._heartbeats = 0
 
     def local(self, boot: str, interest: Interest) -> LocalAgent:
-        """Return what a transport gets of it."""
-        hub = self.hub_facts.append
-        return LocalAgent(boot, self.list_of, self.take, self.recall, self.serve, hub, interest)
+        """Return the callbacks that a transport needs from its agent."""
+        nats_servers = self.nats_facts.append
+        return LocalAgent(
+            boot, self.list_of, self.take, self.recall, self.serve, nats_servers, interest
+        )
 
-    def serve(self, peer: str, request: bytes, answer: Answered) -> None:
+    def serve(self, peer: str, request: bytes, answer: ResponseCallback) -> None:
         self.requests.append((peer, request, answer))
 
-    def request(self, address: str, request: bytes, answered: Answered) -> None:
+    def request(self, address: str, request: bytes, answered: ResponseCallback) -> None:
         self.run(lambda: self.bus.request(address, request, answered))
 
-    def take(self, fact: BusFact) -> None:
+    def take(self, fact: BusInput) -> None:
         self.facts.append(fact)
 
     def list_of(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
         self.had = had
         return self.lists.get(address)
 
-    def recall(self, wanted: PastWanted, answer: Callable[[Past], None]) -> None:
-        answer(Past(wanted.number, wanted.address, ((wanted.boot, wanted.after),)))
+    def recall(self, wanted: HistoryQuery, answer: Callable[[EventHistory], None]) -> None:
+        answer(EventHistory(wanted.number, wanted.address, ((wanted.boot, wanted.after),)))
 
-    def ask_past(self, address: str, wanted: PastWanted) -> None:
+    def ask_past(self, address: str, wanted: HistoryQuery) -> None:
         self.run(lambda: self.bus.ask_past(address, wanted))
 
     def of(self, kind: Any, address: str = "beta") -> list[Any]:
@@ -114,13 +116,13 @@ class Agent:
         return [f for f in self.facts if isinstance(f, kind) and f.address == address]
 
     def story(self, address: str = "beta") -> list[str]:
-        """Return the facts about the stream of an address as words: `got 3`, `missed b1`.
+        """Summarise the stream of an address as strings such as `got 3` and `missed b1`.
 
-        A list that was asked for twice, as the core may, and came twice is one.
+        Identical consecutive snapshots count once, because a fetch may be repeated.
         """
         words: list[str] = []
-        last: BusFact | None = None
-        for fact in self.of(BusFact, address):
+        last: BusInput | None = None
+        for fact in self.of(BusInput, address):
             if fact == last:
                 continue
             match fact:
@@ -136,8 +138,8 @@ class Agent:
         return words
 
     def tick(self, **fields: Any) -> None:
-        self._beats += 1
-        heartbeat = Heartbeat(self._beats, SupvisorsState.OPERATION, **fields)
+        self._heartbeats += 1
+        heartbeat = Heartbeat(self._heartbeats, SupvisorsState.OPERATION, **fields)
         self.run(lambda: self.bus.tick(heartbeat))
 
     def record(self, *numbers: int) -> None:
@@ -168,17 +170,17 @@ class Agent:
 
 
 class Puppet:
-    """A peer whose every message is the test's."""
+    """A fake peer whose messages are all written by the test."""
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.heard: list[Envelope] = []
+        self.received: list[Envelope] = []
         self.asks: list[StreamRequest] = []
         self.answers: list[Answer] = []
-        self._beats = 0
+        self._heartbeats = 0
 
     def tell(self, data: bytes) -> None:
-        """Send to all that listen."""
+        """Broadcast the data."""
         raise NotImplementedError
 
     def reply(self, data: bytes) -> None:
@@ -190,12 +192,12 @@ class Puppet:
         raise NotImplementedError
 
     def listen(self, _peer: str) -> None:
-        """Hear the broadcasts of a peer, where that needs a connection."""
+        """Subscribe to the broadcasts of a peer, if the transport requires that."""
 
     def tick(self, boot: str = "b1", seq: int = 0, **fields: int) -> None:
-        self._beats += 1
-        number = fields.get("number", self._beats)
-        sent_ms = fields.get("sent_ms", self._beats)
+        self._heartbeats += 1
+        number = fields.get("number", self._heartbeats)
+        sent_ms = fields.get("sent_ms", self._heartbeats)
         self.tell(
             CODEC.encode(
                 HeartbeatEnvelope(boot, seq, sent_ms, Heartbeat(number, SupvisorsState.OPERATION))
@@ -206,18 +208,20 @@ class Puppet:
         for number in numbers:
             self.tell(CODEC.encode(RecordEnvelope(boot, number, changed(self.name, number))))
 
-    def give_list(self, seq: int, boot: str = "b1", address: str | None = None) -> None:
+    def reply_with_snapshot(self, seq: int, boot: str = "b1", address: str | None = None) -> None:
         address = address or self.name
         self.reply(
-            CODEC.encode(SnapshotReply(self.asks[-1].number, address, boot, seq, a_list(seq)))
+            CODEC.encode(
+                SnapshotReply(self.asks[-1].number, address, boot, seq, make_snapshot(seq))
+            )
         )
 
-    def give_records(self, after: int, *numbers: int, boot: str = "b1") -> None:
+    def reply_with_records(self, after: int, *numbers: int, boot: str = "b1") -> None:
         records: tuple[StreamRecord, ...] = tuple(changed(self.name, n) for n in numbers)
         number = self.asks[-1].number
         self.reply(CODEC.encode(RecordsReply(number, self.name, boot, after, records)))
 
-    def give_nothing(self) -> None:
+    def reply_nothing_yet(self) -> None:
         self.reply(CODEC.encode(NothingYet(self.asks[-1].number, self.name)))
 
     def file(self, envelope: Envelope) -> None:
@@ -226,11 +230,11 @@ class Puppet:
         elif isinstance(envelope, Answer):
             self.answers.append(envelope)
         else:
-            self.heard.append(envelope)
+            self.received.append(envelope)
 
 
 class Driver(Protocol):
-    """An engine, as the suite drives it."""
+    """The interface through which the tests control a transport."""
 
     def agent(
         self,
@@ -239,13 +243,13 @@ class Driver(Protocol):
         deaf_to: Collection[str] = (),
         interest: Interest = Interest.ALL,
     ) -> Agent:
-        """Start an agent; it and those it is deaf to do not reach each other's ports."""
+        """Start an agent that has no network link to the hosts in `deaf_to`."""
 
     def puppet(self, name: str, *agents: Agent) -> Puppet:
-        """Start a puppet that the agents hear."""
+        """Start a puppet and wait until the given agents are subscribed to it."""
 
-    def stranger_asks(self, data: bytes) -> None:
-        """Send alpha a request of who is none of its peers."""
+    def request_as_unknown_host(self, data: bytes) -> None:
+        """Send alpha a request from a host that is not one of its peers."""
 
     def until(
         self, condition: Callable[[], object], nudge: Callable[[], None] = lambda: None
@@ -256,7 +260,7 @@ class Driver(Protocol):
         """Close an agent and await that; then wait for the condition while no agent runs."""
 
     def close(self) -> None:
-        """End everything."""
+        """Close all agents and puppets."""
 
 
 # --- memory ----------------------------------------------------------------------------------
@@ -265,42 +269,42 @@ class Driver(Protocol):
 class MemoryPuppet(Puppet):
     def __init__(self, name: str, network: Network) -> None:
         super().__init__(name)
-        self.asker = ""
+        self.requester = ""
         self._network = network
         network.plug(name, _PuppetEnd(self))
 
     def tell(self, data: bytes) -> None:
-        self._network.tell(self.name, [name for name in NAMES if name != self.name], data)
+        self._network.broadcast(self.name, [name for name in NAMES if name != self.name], data)
 
     def reply(self, data: bytes) -> None:
-        self._network.answer(self.name, self.asker, data)
+        self._network.answer(self.name, self.requester, data)
 
     def ask(self, peer: str, data: bytes) -> None:
         self._network.ask(self.name, peer, data)
 
 
 class _PuppetEnd:
-    """Brings to a puppet what the network brings."""
+    """Delivers the messages of the in-memory network to a puppet."""
 
     def __init__(self, puppet: MemoryPuppet) -> None:
         self._puppet = puppet
 
-    def arrive(self, _sender: str, deliver: Callable[[NetworkEnd], None]) -> None:
+    def arrive(self, _sender: str, deliver: Callable[[NetworkReceiver], None]) -> None:
         deliver(self)
 
-    def heard(self, _sender: str, message: Message) -> None:
+    def on_broadcast(self, _sender: str, message: Message) -> None:
         self._puppet.file(CODEC.decode(message.data))
 
-    def asked(self, sender: str, message: Message) -> None:
-        self._puppet.asker = sender
-        self.heard(sender, message)
+    def on_request(self, sender: str, message: Message) -> None:
+        self._puppet.requester = sender
+        self.on_broadcast(sender, message)
 
-    def answered(self, sender: str, message: Message) -> None:
-        self.heard(sender, message)
+    def on_response(self, sender: str, message: Message) -> None:
+        self.on_broadcast(sender, message)
 
 
 class MemoryDriver:
-    """Pumps a virtual clock."""
+    """Runs agents on the in-memory network with a virtual clock."""
 
     def __init__(self) -> None:
         self.now_s = 0.0
@@ -336,7 +340,7 @@ class MemoryDriver:
     def puppet(self, name: str, *_agents: Agent) -> Puppet:
         return MemoryPuppet(name, self.network)
 
-    def stranger_asks(self, data: bytes) -> None:
+    def request_as_unknown_host(self, data: bytes) -> None:
         self.network.ask("omega", "alpha", data)
 
     def until(
@@ -376,12 +380,12 @@ class LoopDriver:
         self._errors: list[dict[str, Any]] = []
         self.loop.set_exception_handler(lambda _loop, context: self._errors.append(context))
         self._agents: list[Agent] = []
-        self._puppets: list[MeshPuppet | HubPuppet] = []
+        self._puppets: list[MeshPuppet | NatsPuppet] = []
         self.log = Log()
         self.log.set_level("critical")
 
     def run(self, action: Callable[[], None]) -> None:
-        """Do it on the loop, as an agent does."""
+        """Run the action inside the event loop."""
         self.loop.run_until_complete(_call(action))
 
     def until(
@@ -422,19 +426,19 @@ class LoopDriver:
 
 
 class MeshPuppet(Puppet):
-    """Plain sockets at the place of an agent."""
+    """A puppet that uses plain ZeroMQ sockets."""
 
     def __init__(self, endpoint: Endpoint, ends: Mapping[str, Endpoint], context: Any) -> None:
         super().__init__(endpoint.name)
         self._context = context
         self._ends = ends
-        self.hearers = 0
+        self.subscribers = 0
         self._publisher = self._made(zmq.XPUB)
         self._publisher.setsockopt(zmq.XPUB_VERBOSER, 1)  # tells of each hearer
         self._publisher.bind(f"tcp://127.0.0.1:{endpoint.port}")
         self._router = self._made(zmq.ROUTER)
-        self._router.bind(f"tcp://127.0.0.1:{endpoint.ask_port}")
-        self._asker = b""
+        self._router.bind(f"tcp://127.0.0.1:{endpoint.request_port}")
+        self._requester = b""
         self._dealers: dict[str, Any] = {}
 
     def _made(self, kind: int) -> Any:
@@ -446,26 +450,26 @@ class MeshPuppet(Puppet):
         self._publisher.send(data)
 
     def reply(self, data: bytes) -> None:
-        self._router.send_multipart([self._asker, data])
+        self._router.send_multipart([self._requester, data])
 
     def ask(self, peer: str, data: bytes) -> None:
         if peer not in self._dealers:
             dealer = self._dealers[peer] = self._made(zmq.DEALER)
             dealer.setsockopt(zmq.ROUTING_ID, self.name.encode())
-            dealer.connect(f"tcp://127.0.0.1:{self._ends[peer].ask_port}")
+            dealer.connect(f"tcp://127.0.0.1:{self._ends[peer].request_port}")
         self._dealers[peer].send(data)
 
     def listen(self, peer: str) -> None:
-        hearer = self._dealers[f"of {peer}"] = self._made(zmq.SUB)
-        hearer.subscribe(b"")
-        hearer.connect(f"tcp://127.0.0.1:{self._ends[peer].port}")
+        receiver = self._dealers[f"of {peer}"] = self._made(zmq.SUB)
+        receiver.subscribe(b"")
+        receiver.connect(f"tcp://127.0.0.1:{self._ends[peer].port}")
 
     def pump(self) -> None:
-        """Take what arrived."""
+        """Read all pending messages."""
         while self._publisher.poll(0):
-            self.hearers += 1 if self._publisher.recv().startswith(b"\x01") else -1
+            self.subscribers += 1 if self._publisher.recv().startswith(b"\x01") else -1
         while self._router.poll(0):
-            self._asker, data = self._router.recv_multipart()
+            self._requester, data = self._router.recv_multipart()
             self.file(CODEC.decode(data))
         for dealer in self._dealers.values():
             while dealer.poll(0):
@@ -504,7 +508,7 @@ class MeshDriver(LoopDriver):
         def start() -> bool:
             try:
                 agent.bus = ZmqTransport(
-                    LocalEnd(self.context, self.ends[name]),
+                    LocalLinkConfig(self.context, self.ends[name]),
                     peers,
                     agent.local(boot, interest),
                     self.log,
@@ -522,12 +526,12 @@ class MeshDriver(LoopDriver):
     def puppet(self, name: str, *agents: Agent) -> Puppet:
         puppet = MeshPuppet(self.ends[name], self.ends, self.context)
         self._puppets.append(puppet)
-        self.until(lambda: puppet.hearers >= len(agents))
+        self.until(lambda: puppet.subscribers >= len(agents))
         return puppet
 
-    def stranger_asks(self, data: bytes) -> None:
+    def request_as_unknown_host(self, data: bytes) -> None:
         dealer: zmq.Socket[Any] = self.context.socket(zmq.DEALER)
-        dealer.connect(f"tcp://127.0.0.1:{self.ends['alpha'].ask_port}")
+        dealer.connect(f"tcp://127.0.0.1:{self.ends['alpha'].request_port}")
         dealer.send(data)
         dealer.close(linger=10_000)  # until it has left
 
@@ -538,38 +542,38 @@ class MeshDriver(LoopDriver):
             self.context.destroy(linger=0)
 
 
-# --- hub -------------------------------------------------------------------------------------
+# --- NATS ------------------------------------------------------------------------------------
 
 
-class HubPuppet(Puppet):
-    """A plain connection at the place of an agent."""
+class NatsPuppet(Puppet):
+    """A puppet that uses a plain NATS connection."""
 
     def __init__(self, name: str, url: str, subjects: Subjects) -> None:
         super().__init__(name)
         self.user = RawUser(url)
         self._subjects = subjects
-        self._asker = ""
+        self._requester = ""
         mine = subjects.ask(name, "*"), subjects.answer(name, "*")
-        self.user.subscribe(*mine, *(subjects.say(n, "*") for n in NAMES if n != name))
+        self.user.subscribe(*mine, *(subjects.broadcast(n, "*") for n in NAMES if n != name))
 
     def tell(self, data: bytes) -> None:
-        self.user.publish(self._subjects.say(self.name, "rec"), data)
+        self.user.publish(self._subjects.broadcast(self.name, "rec"), data)
 
     def reply(self, data: bytes) -> None:
-        self.user.publish(self._subjects.answer(self._asker, self.name), data)
+        self.user.publish(self._subjects.answer(self._requester, self.name), data)
 
     def ask(self, peer: str, data: bytes) -> None:
         self.user.publish(self._subjects.ask(peer, self.name), data)
 
     def pump(self) -> None:
-        """Take what arrived."""
+        """Read all pending messages."""
         self.user.pump()
-        for subject, data in self.user.heard:
+        for subject, data in self.user.received:
             if subject.startswith(self._subjects.ask(self.name, "")):
-                self._asker = subject.rpartition(".")[2]
+                self._requester = subject.rpartition(".")[2]
             if not subject.endswith(f".{HELLO}"):
                 self.file(CODEC.decode(data))
-        self.user.heard.clear()
+        self.user.received.clear()
 
     def close(self) -> None:
         """Let go of the connection."""
@@ -577,22 +581,22 @@ class HubPuppet(Puppet):
 
 
 class _PartlyDeaf(NatsTransport):
-    """One server brings everything to everybody, so the deafness of a test is made here."""
+    """Simulates broken links by ignoring some peers, since the server delivers everything."""
 
     deaf_to: Collection[str] = ()
 
-    def _heard(self, peer: str, data: bytes) -> None:
+    def _on_broadcast(self, peer: str, data: bytes) -> None:
         if peer not in self.deaf_to:
-            super()._heard(peer, data)
+            super()._on_broadcast(peer, data)
 
 
-class HubDriver(LoopDriver):
-    """Agents on a site of their own, at a server that lets everybody in."""
+class NatsDriver(LoopDriver):
+    """Runs agents under a unique cluster name on a NATS server without authentication."""
 
     def __init__(self, url: str) -> None:
         super().__init__()
         self.options = NatsOptions([url], secrets.token_hex(4), inactivity_s=TIMEOUT_S)
-        self.subjects = Subjects(self.options.site)
+        self.subjects = Subjects(self.options.cluster_name)
 
     def agent(
         self,
@@ -611,13 +615,13 @@ class HubDriver(LoopDriver):
 
         self.run(start)
         self._agents.append(agent)
-        self.until(lambda: agent.hub_facts)
+        self.until(lambda: agent.nats_facts)
         return agent
 
-    def puppet(self, name: str, *_agents: Agent) -> HubPuppet:
-        puppet = HubPuppet(name, self.options.servers[0], self.subjects)
+    def puppet(self, name: str, *_agents: Agent) -> NatsPuppet:
+        puppet = NatsPuppet(name, self.options.servers[0], self.subjects)
         self._puppets.append(puppet)
         return puppet
 
-    def stranger_asks(self, data: bytes) -> None:
+    def request_as_unknown_host(self, data: bytes) -> None:
         self.puppet("omega").ask("alpha", data)

@@ -1,7 +1,7 @@
-"""A member that says anything: whole valid envelopes, with names and numbers that mean something.
+"""A simulated member that sends random, well-typed envelopes with realistic names and numbers.
 
-What it sends goes through the codec and the desk of alpha, as from the network. What alpha then
-publishes has to be taken by clients, and what it tells its peers has to be taken by them.
+The messages pass through the codec and alpha's bus session, as if they came from the network.
+Everything that alpha then publishes or sends must be valid for its clients and peers.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from supvisors.bus.codec import (
 )
 from supvisors.bus.session import BusSession
 from supvisors.core.inputs import (
-    BusFact,
+    BusInput,
     GroupAdded,
     GroupRemoved,
     Input,
@@ -37,11 +37,11 @@ from supvisors.core.inputs import (
     TapRecord,
 )
 from supvisors.core.messages import Call, Heartbeat, Request
-from supvisors.core.outputs import AppendRecord as Told
 from supvisors.core.outputs import (
+    AppendRecord,
     EventGap,
     EventOutput,
-    FetchPast,
+    FetchHistory,
     FetchStream,
     Publish,
     PublishRemoval,
@@ -54,7 +54,7 @@ from supvisors.model import ProcessEvent, ProcessInfo, ProcessRule, ProcessState
 from supvisors.wire.dialect1 import decode, encode
 from supvisors.wire.dialect2 import VERSION, Meta, Number
 from tests.contract.anything import Anything
-from tests.core.managed import Managed
+from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL
 
 NAME: Final = "gamma"
@@ -83,7 +83,7 @@ _ANSWERS: Final[tuple[type, ...]] = (SnapshotReply, RecordsReply, NothingYet, Pa
 
 
 def _read_as_a_client(output: EventOutput) -> None:
-    """Raise where a client would refuse it: one such status spoils every snapshot."""
+    """Raise if a client would reject the output; one invalid status breaks every snapshot."""
     if isinstance(output, Publish):
         decode(encode(output.body))
         meta = Meta(VERSION, "stream", 1, 0, output.source, output.facts)
@@ -93,17 +93,17 @@ def _read_as_a_client(output: EventOutput) -> None:
 
 
 class Member:
-    """See the card.
+    """Sends envelopes to the core of alpha and checks the core's outputs.
 
     Attributes:
-        dropped: how many of its messages were refused, by reason.
-        sent: the last envelopes.
+        dropped: the number of rejected messages, by reason.
+        sent: the most recent envelopes.
     """
 
     def __init__(self, seed: int) -> None:
         self._chance = random.Random(seed)
-        self.site = Managed(RULES, plain=("tool:plain",))
-        self.site.obey()
+        self.site = ManagedCluster(RULES, plain=("tool:plain",))
+        self.site.execute_all()
         self.site.peers[NAME].heartbeats = False
         self._codec = Codec()
         noticed = self._notice
@@ -112,7 +112,7 @@ class Member:
         )
         self._why_not = ""
         numbers = [0, 1, 1, 2, 3, 5, 10, 10**9, 10**12]
-        self._any = Anything(self._chance, WORDS, numbers, self._mend)
+        self._any = Anything(self._chance, WORDS, numbers, self._fix_up)
         self._beat = self.site.peers[NAME].number
         self._seq = 0
         self._alphas_beat = 0
@@ -123,30 +123,30 @@ class Member:
         self._perform([FetchStream(NAME, BOOT, whole=True)])
 
     def send(self) -> None:
-        """Send one envelope, and let alpha do what follows."""
+        """Send one random envelope to alpha."""
         kind = self._chance.choice(self._chance.choice((_HEARD, _HEARD, _HEARD, _ASKED, _ANSWERS)))
         if self._asked and self._chance.random() < 0.8:
-            kind = SnapshotReply  # without it nothing of its stream is taken
+            kind = SnapshotReply  # alpha ignores the stream until it has a snapshot
         self.say(self._plausible(self._any.of(kind)))
 
     def say(self, envelope: Any) -> None:
-        """Send this, and let alpha do what follows."""
+        """Send the given envelope to alpha and process the outputs."""
         self.sent = [*self.sent[-50:], envelope]
         for fact in self._facts(envelope):
             self.turn(fact)
 
     def turn(self, input_: Input) -> None:
         """Give the core of alpha an input, and perform its outputs."""
-        self._perform(self.site.turn(input_))
+        self._perform(self.site.handle_input(input_))
 
     def rest(self, seconds: int) -> None:
-        """Let the others live."""
+        """Advance the time while the member sends nothing."""
         for _ in range(seconds):
             self._perform(self.site.seconds(1))
-            self.site.obey()
+            self.site.execute_all()
 
-    def _mend(self, part: Any) -> Any:
-        """Let processes be those of the site, and strategies be some, more often than not."""
+    def _fix_up(self, part: Any) -> Any:
+        """Usually replace random process names and strategies with ones that exist."""
         if self._chance.random() < 0.1:
             return part
         group, _, name = self._chance.choice((*RULES, "tool:plain")).partition(":")
@@ -155,24 +155,24 @@ class Member:
             return replace(part, group=group, name=name, expected=part.expected or not is_exit)
         if isinstance(part, GroupAdded | GroupRemoved):
             return replace(part, group=group)
-        if isinstance(part, Call) and part.verb == "request":
+        if isinstance(part, Call) and part.action == "request":
             return replace(part, request=part.request or self._any.of(Request))
         if isinstance(part, Call):
-            cause = f"operator {NAME}#1: {part.verb}"
+            cause = f"operator {NAME}#1: {part.action}"
             return replace(part, request=None, namespec=f"{group}:{name}", cause=cause)
         if isinstance(part, DesiredState):
             return replace(part, name=self._chance.choice((group, f"{group}:{name}", part.name)))
         if isinstance(part, Request):
-            names: tuple[str, ...] = (NAME,) if part.verb == "drain" else (f"{group}:{name}",)
-            names = (group,) if part.verb.endswith("application") else names
-            is_plain = part.verb in ("conciliate", "restart", "shutdown", "apply_rules")
-            strategy = "SENICIDE" if part.verb == "conciliate" else ""
+            names: tuple[str, ...] = (NAME,) if part.action == "drain" else (f"{group}:{name}",)
+            names = (group,) if part.action.endswith("application") else names
+            is_plain = part.action in ("conciliate", "restart", "shutdown", "apply_rules")
+            strategy = "SENICIDE" if part.action == "conciliate" else ""
             part = replace(part, strategy=strategy, by=f"{NAME}#1")
             return replace(part, names=() if is_plain else names)
         return part
 
     def _plausible(self, envelope: Any) -> Any:
-        """Have it look as if it came next, more often than not."""
+        """Usually renumber the envelope so that it is the one that alpha expects next."""
         if self._chance.random() < 0.05 and not isinstance(envelope, HeartbeatEnvelope):
             return envelope
         match envelope:
@@ -197,7 +197,7 @@ class Member:
         return envelope
 
     def heartbeat(self, **fields: Any) -> None:
-        """Say the beat that a good member would say, but for some values."""
+        """Send a valid heartbeat in which the given fields are replaced."""
         self._beat += 1
         heartbeat = replace(self.site.peers[NAME].heartbeat, number=self._beat, **fields)
         self.say(HeartbeatEnvelope(BOOT, self._seq, self._now_ms, heartbeat))
@@ -223,7 +223,7 @@ class Member:
     def _now_ms(self) -> int:
         return round(self.site.now * 1000)
 
-    def _facts(self, envelope: Any) -> list[BusFact]:
+    def _facts(self, envelope: Any) -> list[BusInput]:
         try:
             said = self._codec.decode(self._codec.encode(envelope))
             if self._session.screen(NAME, said, self._now_ms) is None:
@@ -234,18 +234,18 @@ class Member:
             return []
         if isinstance(said, TablePart):
             self._why_not = ""
-            facts = self._session.take_table_part(NAME, said, self._now_ms)
+            facts = self._session.handle_table_part(NAME, said, self._now_ms)
             if self._why_not:
                 self.dropped[self._why_not] = self.dropped.get(self._why_not, 0) + 1
             return facts
         if isinstance(said, Directed):
-            return [self._session.take_directed(NAME, said)]
+            return [self._session.handle_directed(NAME, said)]
         if isinstance(said, HeartbeatEnvelope | RecordEnvelope):
-            return self._session.take_broadcast(NAME, said, self._now_ms)
+            return self._session.handle_broadcast(NAME, said, self._now_ms)
         if isinstance(said, StreamRequest):
-            self._session.take_request(NAME, said)
+            self._session.handle_request(NAME, said)
             return []
-        return self._session.take_reply(NAME, said)
+        return self._session.handle_reply(NAME, said)
 
     def _perform(self, outputs: list[Any]) -> None:
         for output in outputs:
@@ -256,7 +256,7 @@ class Member:
                 said = self._codec.decode(asked)
                 assert isinstance(said, StreamRequest)
                 self._asked.append(said.number)
-            elif isinstance(output, FetchPast):
+            elif isinstance(output, FetchHistory):
                 self._any.numbers.append(output.wanted.number)
             elif isinstance(output, SendHeartbeat):
                 self._alphas_beat = output.heartbeat.number
@@ -265,5 +265,5 @@ class Member:
                 self._codec.decode(self._codec.encode(CallEnvelope(output.call)))
             elif isinstance(output, SendCallResult):
                 self._codec.decode(self._codec.encode(CallResultEnvelope(output.answer)))
-            elif isinstance(output, Told):
+            elif isinstance(output, AppendRecord):
                 self._codec.decode(self._session.record(output.record) or b"")

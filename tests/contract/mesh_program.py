@@ -1,8 +1,9 @@
-"""An agent's end of the mesh as a process of its own: it beats, fetches, and prints what it hears.
+"""Runs a ZeroMQ transport in its own process, sends heartbeats and prints what it receives.
 
     mesh_program.py NAME PORT PEER PORT [PEER PORT …]
 
-All are on 127.0.0.1. Lines are those of the log, `heard PEER`, `got PEER NUMBER` and `bye PEER`.
+All hosts are on 127.0.0.1. Besides log lines it prints `heard PEER`, `got PEER NUMBER` and `bye
+PEER`.
 """
 
 from __future__ import annotations
@@ -14,10 +15,10 @@ import zmq
 
 from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
-from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import (
-    BusFact,
+    BusInput,
     HeartbeatReceived,
     PeerSnapshot,
     ProcessChanged,
@@ -28,7 +29,7 @@ from supvisors.core.messages import Heartbeat
 from supvisors.model import SupvisorsState
 from supvisors.system.log import Log
 
-BEAT_S = 0.05
+HEARTBEAT_S = 0.05
 
 
 async def main(names: list[str], ports: list[int]) -> None:
@@ -36,14 +37,16 @@ async def main(names: list[str], ports: list[int]) -> None:
     own, *peers = (
         Endpoint(*end) for end in zip(names, ["127.0.0.1"] * len(names), ports, strict=True)
     )
-    heard: dict[str, str] = {}
+    received: dict[str, str] = {}
 
-    def take(fact: BusFact) -> None:
+    def take(fact: BusInput) -> None:
         if isinstance(fact, HeartbeatReceived) and fact.heartbeat.leaving:
             print("bye", fact.address, flush=True)
         match fact:
-            case HeartbeatReceived(address=address, incarnation=boot) if heard.get(address) != boot:
-                heard[address] = boot
+            case HeartbeatReceived(address=address, incarnation=boot) if (
+                received.get(address) != boot
+            ):
+                received[address] = boot
                 print("heard", address, flush=True)
                 mesh.fetch(address, boot, whole=False)
             case StreamGap(address=address, incarnation=boot):
@@ -55,13 +58,13 @@ async def main(names: list[str], ports: list[int]) -> None:
         return PeerSnapshot(address, 0, ())
 
     mesh = ZmqTransport(
-        LocalEnd(zmq.Context(), own), peers, LocalAgent("child", list_of, take), Log()
+        LocalLinkConfig(zmq.Context(), own), peers, LocalAgent("child", list_of, take), Log()
     )
     number = 0
     while True:
         number += 1
         mesh.tick(Heartbeat(number, SupvisorsState.OPERATION))
-        await asyncio.sleep(BEAT_S)
+        await asyncio.sleep(HEARTBEAT_S)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""A user of a NATS server without a library, who can send any bytes."""
+"""A minimal NATS client that can send arbitrary bytes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from supvisors.bus.nats.nkey import public_nkey
 TIMEOUT_S = 120.0
 
 
-class Heard(NamedTuple):
+class ReceivedMessage(NamedTuple):
     """A message."""
 
     subject: str
@@ -25,15 +25,15 @@ class Heard(NamedTuple):
 
 
 class RawUser:
-    """One connection; it is made as soon as the server listens.
+    """A connection to a NATS server. The constructor waits until the server listens.
 
     Attributes:
-        heard: the messages so far.
-        errors: the server's lines `-ERR`.
+        received: the messages received so far.
+        errors: the `-ERR` lines received so far.
     """
 
     def __init__(self, url: str, seed: Path | None = None) -> None:
-        self.heard: list[Heard] = []
+        self.received: list[ReceivedMessage] = []
         self.errors: list[str] = []
         self.is_open = True
         self._pongs = 0
@@ -81,12 +81,12 @@ class RawUser:
     def request(self, subject: str, body: object, inbox: str = "answers") -> bytes:
         """Return the answer, or nothing when none comes within a second."""
         self.subscribe(inbox)
-        self.heard.clear()
+        self.received.clear()
         self.publish(subject, b"" if body is None else json.dumps(body).encode(), inbox)
         end_s = time.monotonic() + 1
-        while not self.heard and time.monotonic() < end_s:
+        while not self.received and time.monotonic() < end_s:
             self.pump(0.1)
-        return self.heard.pop().data if self.heard else b""
+        return self.received.pop().data if self.received else b""
 
     def settle(self) -> None:
         """Return when the server has taken all that was sent, or has ended the connection."""
@@ -98,7 +98,7 @@ class RawUser:
             self.pump(1)
 
     def pump(self, wait_s: float = 0) -> None:
-        """Take what has arrived."""
+        """Read and parse all pending data."""
         while self.is_open and select.select([self._socket], [], [], wait_s)[0]:
             try:
                 data = self._socket.recv(1 << 20)
@@ -121,7 +121,7 @@ class RawUser:
             end = int(words[-1])
             if len(rest) < end + 2:
                 return False
-            self.heard.append(Heard(words[1], rest[begin:end]))
+            self.received.append(ReceivedMessage(words[1], rest[begin:end]))
             rest = rest[end + 2 :]
         elif line == b"PING":
             self._socket.sendall(b"PONG\r\n")

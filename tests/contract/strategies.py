@@ -1,4 +1,4 @@
-"""Any envelope that an agent may send."""
+"""Hypothesis strategies that generate every valid envelope."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from supvisors.bus.codec import (
     CallEnvelope,
     CallResultEnvelope,
     ClaimEnvelope,
+    DecisionEnvelope,
     Envelope,
     HeartbeatEnvelope,
     NothingYet,
@@ -21,7 +22,6 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
     TablePart,
-    VerdictEnvelope,
 )
 from supvisors.bus.validation import CODE_MAX, NUMBER_MAX, PUBLISHED_MAX
 from supvisors.core.inputs import (
@@ -38,19 +38,19 @@ from supvisors.core.messages import (
     Backup,
     Call,
     CallResult,
+    ClusterStop,
     Digests,
-    Ending,
+    EventHistory,
     Fence,
     Heartbeat,
+    HistoryQuery,
     HostLost,
     HostRecovered,
     Location,
     NameClaim,
     NameDecision,
-    NameVerdict,
-    Past,
-    PastEvent,
-    PastWanted,
+    NameResponse,
+    PublishedEvent,
     Request,
     RequestAction,
     RosterEntry,
@@ -78,7 +78,7 @@ from supvisors.runs import (
 )
 
 T = TypeVar("T")
-Said = TypeVar("Said", ProcessInfo, ProcessChanged)
+Reported = TypeVar("Reported", ProcessInfo, ProcessChanged)
 
 _counts: Final = st.integers(0, NUMBER_MAX)
 _published: Final = st.integers(0, PUBLISHED_MAX)
@@ -91,7 +91,7 @@ _states: Final = st.sampled_from(ProcessState)
 _modes: Final[st.SearchStrategy[Literal["shutdown", "reload"]]] = st.sampled_from(
     ["shutdown", "reload"]
 )
-_verbs: Final[st.SearchStrategy[RpcAction]] = st.sampled_from(get_args(RpcAction))
+_actions: Final[st.SearchStrategy[RpcAction]] = st.sampled_from(get_args(RpcAction))
 _leavings: Final[st.SearchStrategy[Literal["agent", "supervisord"] | None]] = st.sampled_from(
     ["agent", "supervisord", None]
 )
@@ -101,10 +101,10 @@ def _few(of: st.SearchStrategy[T]) -> st.SearchStrategy[tuple[T, ...]]:
     return st.lists(of, max_size=3).map(tuple)
 
 
-def _as_told(said: Said) -> Said:
-    """Return it as a supervisord tells it: only an exit may be unexpected."""
-    is_exit = said.state is ProcessState.EXITED
-    return replace(said, expected=said.expected or not is_exit)
+def _consistent(reported: Reported) -> Reported:
+    """Make the value consistent: only an exit can be unexpected."""
+    is_exit = reported.state is ProcessState.EXITED
+    return replace(reported, expected=reported.expected or not is_exit)
 
 
 _exits = st.none() | st.builds(
@@ -125,7 +125,7 @@ _processes = _few(
         _published,
         st.booleans(),
         _timings,
-    ).map(_as_told)
+    ).map(_consistent)
 )
 _namespecs = st.builds("{}:{}".format, _names, _names)
 _commands = st.builds(RunCommand, _words, _counts, _counts, _counts)
@@ -160,27 +160,27 @@ _changes = st.builds(
     _published,
     st.booleans(),
     _published,
-).map(_as_told)
+).map(_consistent)
 _causes = st.builds(
     Cause, _counts, st.sampled_from(CauseKind), _texts, at_a_time=_counts, arguments=_texts
 )
 _endings = st.builds(
-    Ending, st.sampled_from(["restart", "shutdown"]), st.builds(Cause, _counts, request=_words)
+    ClusterStop, st.sampled_from(["restart", "shutdown"]), st.builds(Cause, _counts, request=_words)
 )
 _machines = st.builds(
     Machine, _words, st.sampled_from(["", "10.0.0.1", "fd00::1"]), st.just(65001), st.just("aa:01")
 )
 _decisions = st.sampled_from(get_args(NameDecision))
-_beats = st.builds(
+_heartbeats = st.builds(
     Heartbeat,
     number=_counts,
     state=st.sampled_from(SupvisorsState),
     leads=st.booleans(),
     vote=st.none() | st.builds(Vote, _counts, _words, _words),
-    obeyed=_counts,
+    followed_epoch=_counts,
     unknown=_few(_words),
     ready=st.booleans(),
-    heard=_few(_words),
+    reachable=_few(_words),
     running=_few(_words),
     fences=_few(st.builds(Fence, _words, _counts, st.booleans(), _texts)),
     digests=st.builds(Digests, _texts, _texts, _texts),
@@ -199,26 +199,28 @@ _desired = st.builds(
 _locations = st.builds(Location, _words, _words, _counts)
 
 
-def _request(verb: RequestAction) -> st.SearchStrategy[Request]:
-    """Return requests of a verb: of one, of some or of no names."""
-    if verb == "add_address":
-        return st.just(Request(verb, ("beta",), entry=RosterEntry("beta", 1, "beta", 65001)))
-    if verb == "restore":
-        return st.just(Request(verb, backup=Backup(1, 2)))
-    if verb == "apply_rules":
-        return st.just(Request(verb, rules=RulesRecord(data="x", digest="1d")))
-    is_one = verb.endswith("application") or verb in ("drain", "undrain", "remove_address")
-    if verb in ("promote", "demote", "replace_address"):
-        return st.just(Request(verb, ("beta",)))
-    needs_host = verb in ("move", "keep")
-    is_many = needs_host or "process" in verb or verb in ("rolling_restart", "enable", "disable")
+def _request(action: RequestAction) -> st.SearchStrategy[Request]:
+    """Generate requests for an action, with as many names as the action accepts."""
+    if action == "add_address":
+        return st.just(Request(action, ("beta",), entry=RosterEntry("beta", 1, "beta", 65001)))
+    if action == "restore":
+        return st.just(Request(action, backup=Backup(1, 2)))
+    if action == "apply_rules":
+        return st.just(Request(action, rules=RulesRecord(data="x", digest="1d")))
+    is_one = action.endswith("application") or action in ("drain", "undrain", "remove_address")
+    if action in ("promote", "demote", "replace_address"):
+        return st.just(Request(action, ("beta",)))
+    needs_host = action in ("move", "keep")
+    is_many = (
+        needs_host or "process" in action or action in ("rolling_restart", "enable", "disable")
+    )
     most = 1 if is_one else 3 if is_many else 0
     names = st.lists(_words, min_size=min(1, most), max_size=most).map(tuple)
-    is_conciliation = verb == "conciliate"
+    is_conciliation = action == "conciliate"
     strategies = ["USER", "STOP"] if is_conciliation else ["", "CONFIG", "LESS_LOADED"]
     return st.builds(
         Request,
-        st.just(verb),
+        st.just(action),
         names,
         st.sampled_from(strategies),
         _texts,
@@ -229,19 +231,19 @@ def _request(verb: RequestAction) -> st.SearchStrategy[Request]:
     )
 
 
-_request_verbs: Final[st.SearchStrategy[RequestAction]] = st.sampled_from(get_args(RequestAction))
-_requests = _request_verbs.flatmap(_request)
+_request_actions: Final[st.SearchStrategy[RequestAction]] = st.sampled_from(get_args(RequestAction))
+_requests = _request_actions.flatmap(_request)
 
 
-def _call(verb: RpcAction) -> st.SearchStrategy[Call]:
-    """Return calls of a verb: with a request where it is one, with a master where it needs one."""
-    is_led = verb in ("restart", "shutdown", "confirm", "renew")
-    has_run = verb in ("start", "stop")
+def _call(action: RpcAction) -> st.SearchStrategy[Call]:
+    """Generate calls for an action, with a request or a master if the action needs one."""
+    is_led = action in ("restart", "shutdown", "confirm", "renew")
+    has_run = action in ("start", "stop")
     votes = st.builds(Vote, _counts, _words, _words)
     return st.builds(
         Call,
         _words,
-        st.just(verb),
+        st.just(action),
         _namespecs,
         _words if is_led else _texts,
         votes if is_led else st.none() | votes,
@@ -249,13 +251,13 @@ def _call(verb: RpcAction) -> st.SearchStrategy[Call]:
         _counts,
         _counts,
         _texts,
-        _requests if verb == "request" else st.none(),
+        _requests if action == "request" else st.none(),
         _few(_desired),
-        _commands if verb == "cancel" else st.none() | _commands if has_run else st.none(),
+        _commands if action == "cancel" else st.none() | _commands if has_run else st.none(),
     )
 
 
-_calls = _verbs.flatmap(_call)
+_calls = _actions.flatmap(_call)
 
 
 def records() -> st.SearchStrategy[StreamRecord]:
@@ -274,7 +276,7 @@ def records() -> st.SearchStrategy[StreamRecord]:
 
 
 @st.composite
-def _pasts(draw: st.DrawFn) -> Past:
+def _pasts(draw: st.DrawFn) -> EventHistory:
     address = draw(_words)
     events = []
     for number in sorted(draw(st.sets(st.integers(1, PUBLISHED_MAX), max_size=3))):
@@ -288,9 +290,9 @@ def _pasts(draw: st.DrawFn) -> Past:
             changed.pid if changed.state in PID_STATES else 0,
             address,
         )
-        events.append(PastEvent(number, body, changed.exit, changed.restarts, changed.cause))
+        events.append(PublishedEvent(number, body, changed.exit, changed.restarts, changed.cause))
     lives = _few(st.tuples(_words, _published))
-    return Past(draw(_counts), address, draw(lives), tuple(events))
+    return EventHistory(draw(_counts), address, draw(lives), tuple(events))
 
 
 def envelopes() -> st.SearchStrategy[Envelope]:
@@ -308,7 +310,7 @@ def envelopes() -> st.SearchStrategy[Envelope]:
         timestamp=_counts,
     )
     return st.one_of(
-        st.builds(HeartbeatEnvelope, _words, _counts, _published, _beats),
+        st.builds(HeartbeatEnvelope, _words, _counts, _published, _heartbeats),
         st.builds(RecordEnvelope, _words, st.integers(1, NUMBER_MAX), records()),
         st.builds(StreamRequest, _counts, _words, _texts, st.none() | _counts),
         st.builds(RecordsReply, _counts, _words, _words, _counts, _few(records())),
@@ -316,9 +318,9 @@ def envelopes() -> st.SearchStrategy[Envelope]:
         st.builds(NothingYet, _counts, _words),
         st.builds(CallEnvelope, _calls),
         st.builds(TablePart, _counts, st.integers(0, 2), st.just(3), st.binary(max_size=8)),
-        st.builds(PastRequest, st.builds(PastWanted, _counts, _words, _words, _counts)),
+        st.builds(PastRequest, st.builds(HistoryQuery, _counts, _words, _words, _counts)),
         st.builds(ClaimEnvelope, st.builds(NameClaim, _machines, st.booleans())),
-        st.builds(VerdictEnvelope, st.builds(NameVerdict, _decisions, _machines, _machines)),
+        st.builds(DecisionEnvelope, st.builds(NameResponse, _decisions, _machines, _machines)),
         st.builds(PastReply, _pasts()),
         st.builds(CallResultEnvelope, st.builds(CallResult, _words, _texts, _texts, _texts)),
     )

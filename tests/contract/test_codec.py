@@ -45,8 +45,8 @@ from supvisors.core.messages import (
 from supvisors.core.records import RulesRecord
 from supvisors.model import ExitFacts, ProcessInfo, ProcessState, SupvisorsState
 from tests.contract.strategies import envelopes
-from tests.fuzz.door import bend
-from tests.fuzz.envelopes import verdict
+from tests.fuzz.envelopes import decode_outcome
+from tests.fuzz.target import mutate
 
 CODEC = Codec()
 EXIT = ExitFacts(1, 2, 3, "why")
@@ -60,7 +60,7 @@ TICK = HeartbeatEnvelope(
         5,
         SupvisorsState.OPERATION,
         vote=Vote(6, "a", "vote"),
-        heard=("a",),
+        reachable=("a",),
         running=("a",),
         fences=(Fence("c", 7, True),),
         grace_s=15,
@@ -95,27 +95,27 @@ OUTCOME = CallResultEnvelope(CallResult("1", "FAILED", "why"))
 
 
 @given(envelopes())
-def test_what_is_encoded_comes_back(envelope: Envelope) -> None:
+def test_envelope_survives_a_round_trip(envelope: Envelope) -> None:
     assert CODEC.decode(CODEC.encode(envelope)) == envelope
 
 
 @given(st.binary())
-def test_any_bytes_give_an_envelope_or_bad_peer(data: bytes) -> None:
-    verdict(data)
+def test_random_bytes_decode_or_raise_peer_message_error(data: bytes) -> None:
+    decode_outcome(data)
 
 
 @given(envelopes(), envelopes(), st.randoms(use_true_random=False))
-def test_a_bent_envelope_gives_an_envelope_or_bad_peer(
+def test_mutated_envelope_decodes_or_raises_peer_message_error(
     envelope: Envelope, other: Envelope, rng: random.Random
 ) -> None:
-    verdict(bend(CODEC.encode(envelope), [CODEC.encode(other)], rng))
+    decode_outcome(mutate(CODEC.encode(envelope), [CODEC.encode(other)], rng))
 
 
-def test_a_record_goes_under_the_name_of_its_type() -> None:
+def test_record_is_encoded_under_the_name_of_its_type() -> None:
     assert list(json.loads(CODEC.encode(RECORD))["body"]["record"]) == ["ProcessChanged"]
 
 
-def bent(envelope: Envelope, path: str, value: object) -> bytes:
+def mutated(envelope: Envelope, path: str, value: object) -> bytes:
     """Return an envelope with another value at `path`; `...` takes it away."""
     content: dict[str, Any] = json.loads(CODEC.encode(envelope))
     *steps, last = path.split(".")
@@ -144,15 +144,15 @@ EXIT_PATH = "body.record.ProcessChanged.exit"
         (TICK, "body.seq", -1),
         (TICK, "body.sent_ms", -1),
         (TICK, "body.sent_ms", 2**63),
-        (TICK, "body.beat.number", -1),
-        (TICK, "body.beat.grace_s", -1),
-        (TICK, "body.beat.heard", [""]),
-        (TICK, "body.beat.running", ["a", ""]),
-        (TICK, "body.beat.vote.epoch", -1),
-        (TICK, "body.beat.vote.address", ""),
-        (TICK, "body.beat.vote.boot", ""),
-        (TICK, "body.beat.fences.0.address", ""),
-        (TICK, "body.beat.fences.0.generation", -1),
+        (TICK, "body.heartbeat.number", -1),
+        (TICK, "body.heartbeat.grace_s", -1),
+        (TICK, "body.heartbeat.reachable", [""]),
+        (TICK, "body.heartbeat.running", ["a", ""]),
+        (TICK, "body.heartbeat.vote.epoch", -1),
+        (TICK, "body.heartbeat.vote.address", ""),
+        (TICK, "body.heartbeat.vote.boot", ""),
+        (TICK, "body.heartbeat.fences.0.address", ""),
+        (TICK, "body.heartbeat.fences.0.generation", -1),
         (RECORD, "body.boot", ""),
         (RECORD, "body.seq", 0),
         (RECORD, "body.record", {}),
@@ -197,7 +197,7 @@ EXIT_PATH = "body.record.ProcessChanged.exit"
         (ORDER, "body.call.call_id", ""),
         (ORDER, "body.call.namespec", ""),
         (ORDER, "body.call.agent_boot", ""),
-        (ORDER, "body.call.beat", -1),
+        (ORDER, "body.call.heartbeat", -1),
         (ORDER, "body.call.timeout_s", -1),
         (ORDER, "body.call.leader.epoch", -1),
         (APPLYING, "body.call.request.rules", None),
@@ -205,8 +205,10 @@ EXIT_PATH = "body.record.ProcessChanged.exit"
         (OUTCOME, "body.answer.call_id", ""),
     ],
 )
-def test_a_value_that_no_agent_sends(envelope: Envelope, path: str, value: object) -> None:
-    assert reason(bent(envelope, path, value)) == "invalid value"
+def test_rejects_an_envelope_with_an_invalid_value(
+    envelope: Envelope, path: str, value: object
+) -> None:
+    assert reason(mutated(envelope, path, value)) == "invalid value"
 
 
 @pytest.mark.parametrize(
@@ -220,20 +222,22 @@ def test_a_value_that_no_agent_sends(envelope: Envelope, path: str, value: objec
         (TICK, "body.seq", 1.0),
         (TICK, "body.seq", "1"),
         (TICK, "body.boot", None),
-        (TICK, "body.beat.state", 7),
-        (TICK, "body.beat.state", True),
-        (TICK, "body.beat.leads", 1),
-        (TICK, "body.beat.heard", "a"),
-        (TICK, "body.beat.leaving", "home"),
+        (TICK, "body.heartbeat.state", 7),
+        (TICK, "body.heartbeat.state", True),
+        (TICK, "body.heartbeat.leads", 1),
+        (TICK, "body.heartbeat.reachable", "a"),
+        (TICK, "body.heartbeat.leaving", "home"),
         (RECORD, "body.record.ProcessChanged.state", 11),
         (RECORD, "body.record.ProcessChanged.address", ...),
         (LISTED, "body.peer_list.processes", {}),
-        (ORDER, "body.call.verb", "paint"),
+        (ORDER, "body.call.action", "paint"),
         (ORDER, "body.call.timeout_s", True),
     ],
 )
-def test_a_shape_that_no_agent_sends(envelope: Envelope, path: str, value: object) -> None:
-    assert reason(bent(envelope, path, value)) == "invalid message format"
+def test_rejects_an_envelope_with_a_missing_field_or_wrong_type(
+    envelope: Envelope, path: str, value: object
+) -> None:
+    assert reason(mutated(envelope, path, value)) == "invalid message format"
 
 
 def reason(data: bytes) -> str:
@@ -255,11 +259,11 @@ def reason(data: bytes) -> str:
         b'{"body":{"kind":"not yet","number":1,"address":"\xff"}}',
     ],
 )
-def test_no_json_of_ours(data: bytes) -> None:
+def test_rejects_data_that_is_not_a_json_envelope(data: bytes) -> None:
     assert reason(data) == "invalid message format"
 
 
-def test_a_message_that_is_too_long() -> None:
+def test_rejects_an_oversized_message() -> None:
     assert reason(b" " * (ANSWER_BYTES_MAX + 1)) == "message too long"
 
 
@@ -283,7 +287,7 @@ def test_reads_a_newer_version_that_declares_itself_compatible() -> None:
 
 
 def test_an_omitted_field_has_its_default() -> None:
-    data = bent(TICK, "body.beat.grace_s", ...)
+    data = mutated(TICK, "body.heartbeat.grace_s", ...)
     assert CODEC.decode(data) == msgspec.structs.replace(
         TICK, heartbeat=replace(TICK.heartbeat, grace_s=0)
     )

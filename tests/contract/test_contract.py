@@ -1,5 +1,8 @@
-"""What every engine promises: order, once, no silent loss, nothing before the list, nothing of
-dead agents, bounded memory, and that the link says who sent a message."""
+"""The guarantees of every transport, tested against the in-memory, ZeroMQ and NATS ones.
+
+Records arrive once, in order and only after a snapshot. Gaps are reported, messages from an agent's
+previous incarnation are dropped, memory is bounded, and the connection identifies the sender.
+"""
 
 from __future__ import annotations
 
@@ -24,13 +27,18 @@ from supvisors.bus.codec import (
     StreamRequest,
 )
 from supvisors.bus.session import REQUESTS_MAX
-from supvisors.bus.stream import DOUBTS, EARLY_RECORDS_MAX, LEFT_MAX, OUTBOX_RECORDS_MAX
+from supvisors.bus.stream import (
+    CONFIRMING_HEARTBEATS,
+    EARLY_RECORDS_MAX,
+    OUTBOX_RECORDS_MAX,
+    PAST_BOOTS_MAX,
+)
 from supvisors.core.inputs import (
     CallReceived,
     CallResultReceived,
     HeartbeatReceived,
+    HistoryReceived,
     LinkCut,
-    PastReceived,
     SnapshotReceived,
     StreamGap,
     StreamRecord,
@@ -39,24 +47,24 @@ from supvisors.core.inputs import (
 from supvisors.core.messages import (
     Call,
     CallResult,
+    EventHistory,
     Heartbeat,
+    HistoryQuery,
     HostLost,
     HostRecovered,
     HostSets,
-    Past,
-    PastWanted,
 )
 from supvisors.model import SupvisorsState
 from tests.contract.drivers import (
     CODEC,
     Agent,
     Driver,
-    HubDriver,
     MemoryDriver,
     MeshDriver,
+    NatsDriver,
     Puppet,
-    a_list,
     changed,
+    make_snapshot,
 )
 
 
@@ -64,7 +72,7 @@ from tests.contract.drivers import (
 def driver(request: pytest.FixtureRequest) -> Iterator[Driver]:
     driver: Driver
     if request.param == "nats":
-        driver = HubDriver(request.getfixturevalue("hub_url"))
+        driver = NatsDriver(request.getfixturevalue("nats_url"))
     else:
         driver = MeshDriver() if request.param == "mesh" else MemoryDriver()
     yield driver
@@ -82,7 +90,7 @@ def beta(driver: Driver, alpha: Agent) -> Puppet:
 
 
 def met(driver: Driver, alpha: Agent, beta: Puppet, boot: str = "b1", seq: int = 0) -> None:
-    """Let alpha hear a beat of beta."""
+    """Send a heartbeat of beta and wait until alpha receives it."""
     count = len(alpha.of(HeartbeatReceived))
     beta.tick(boot, seq)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) > count)
@@ -98,11 +106,11 @@ def ask(driver: Driver, alpha: Agent, beta: Puppet, boot: str = "b1", whole: boo
 
 
 def followed(driver: Driver, alpha: Agent, beta: Puppet, seq: int = 0, boot: str = "b1") -> None:
-    """Let alpha follow beta's stream from a list at record `seq`."""
+    """Synchronise alpha with beta's stream, using a snapshot at record `seq`."""
     met(driver, alpha, beta, boot, seq)
     ask(driver, alpha, beta, boot)
     count = len(alpha.of(SnapshotReceived))
-    beta.give_list(seq, boot)
+    beta.reply_with_snapshot(seq, boot)
     driver.until(lambda: len(alpha.of(SnapshotReceived)) > count)
 
 
@@ -110,10 +118,12 @@ def dropped(alpha: Agent, reason: str, peer: str = "beta") -> int:
     return alpha.bus.counts.get((peer, reason), 0)
 
 
-# --- ticks -----------------------------------------------------------------------------------
+# --- heartbeats ------------------------------------------------------------------------------
 
 
-def test_a_tick_tells_who_beats_and_when(driver: Driver, alpha: Agent, beta: Puppet) -> None:
+def test_heartbeat_is_delivered_with_its_sender_and_timestamps(
+    driver: Driver, alpha: Agent, beta: Puppet
+) -> None:
     beta.tick(number=7, sent_ms=1234)
     driver.until(lambda: alpha.of(HeartbeatReceived))
     (tick,) = alpha.of(HeartbeatReceived)
@@ -122,7 +132,7 @@ def test_a_tick_tells_who_beats_and_when(driver: Driver, alpha: Agent, beta: Pup
     assert tick.local_ms > 0
 
 
-def test_a_tick_tells_each_beat_once_and_in_order(
+def test_duplicate_and_late_heartbeats_are_dropped(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     for number in (1, 2, 2, 1, 4, 3, 5):
@@ -135,7 +145,7 @@ def test_a_tick_tells_each_beat_once_and_in_order(
 # --- a stream --------------------------------------------------------------------------------
 
 
-def test_records_come_in_order(driver: Driver, alpha: Agent, beta: Puppet) -> None:
+def test_records_are_delivered_in_order(driver: Driver, alpha: Agent, beta: Puppet) -> None:
     followed(driver, alpha, beta, seq=3)
     beta.record(4, 5, 6)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 3)
@@ -145,7 +155,7 @@ def test_records_come_in_order(driver: Driver, alpha: Agent, beta: Puppet) -> No
     assert alpha.story() == ["list 3", "got 4", "got 5", "got 6"]
 
 
-def test_nothing_of_a_stream_is_told_before_its_list(
+def test_records_are_buffered_until_the_snapshot_arrives(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     met(driver, alpha, beta)
@@ -154,12 +164,12 @@ def test_nothing_of_a_stream_is_told_before_its_list(
     assert alpha.story() == []
     ask(driver, alpha, beta)
     assert beta.asks[-1].after is None
-    beta.give_list(2)
+    beta.reply_with_snapshot(2)
     driver.until(lambda: alpha.of(StreamGap))
     assert alpha.story() == ["list 2", "got 3", "missed b1"]
 
 
-def test_a_record_that_comes_twice_is_told_once(driver: Driver, alpha: Agent, beta: Puppet) -> None:
+def test_duplicate_record_is_delivered_once(driver: Driver, alpha: Agent, beta: Puppet) -> None:
     followed(driver, alpha, beta)
     beta.record(1, 1, 2, 1, 2, 3)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 3)
@@ -167,7 +177,7 @@ def test_a_record_that_comes_twice_is_told_once(driver: Driver, alpha: Agent, be
     assert dropped(alpha, "duplicate") == 3
 
 
-def test_records_that_overtake_each_other_are_told_in_order(
+def test_reordered_records_are_delivered_in_order(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     followed(driver, alpha, beta)
@@ -176,7 +186,7 @@ def test_records_that_overtake_each_other_are_told_in_order(
     assert [f for f in alpha.story() if f.startswith("got")] == [f"got {n}" for n in range(1, 6)]
 
 
-def test_a_hole_is_told_once_and_filled_by_a_fetch(
+def test_gap_is_reported_once_and_filled_by_a_fetch(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     followed(driver, alpha, beta)
@@ -185,45 +195,51 @@ def test_a_hole_is_told_once_and_filled_by_a_fetch(
     assert alpha.story() == ["list 0", "got 1", "missed b1"]
     ask(driver, alpha, beta)
     assert beta.asks[-1].after == 1
-    beta.give_records(1, 2, 3, 4, 5)
+    beta.reply_with_records(1, 2, 3, 4, 5)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 6)
     assert alpha.story() == ["list 0", "got 1", "missed b1", *(f"got {n}" for n in range(2, 7))]
 
 
-def test_a_second_hole_is_told_as_well(driver: Driver, alpha: Agent, beta: Puppet) -> None:
+def test_second_gap_is_reported_after_the_first_is_filled(
+    driver: Driver, alpha: Agent, beta: Puppet
+) -> None:
     followed(driver, alpha, beta)
     beta.record(2, 4)
     driver.until(lambda: alpha.of(StreamGap))
     ask(driver, alpha, beta)
-    beta.give_records(0, 1)
+    beta.reply_with_records(0, 1)
     driver.until(lambda: len(alpha.of(StreamGap)) == 2)
     assert alpha.story() == ["list 0", "missed b1", "got 1", "got 2", "missed b1"]
 
 
-def test_a_lost_tail_is_noticed_by_a_tick(driver: Driver, alpha: Agent, beta: Puppet) -> None:
+def test_heartbeat_reveals_that_the_last_records_were_lost(
+    driver: Driver, alpha: Agent, beta: Puppet
+) -> None:
     followed(driver, alpha, beta, seq=3)
     beta.tick(seq=5)
     driver.until(lambda: alpha.of(StreamGap))
     ask(driver, alpha, beta)
-    beta.give_records(3, 4, 5)
+    beta.reply_with_records(3, 4, 5)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 2)
     assert alpha.story() == ["list 3", "missed b1", "got 4", "got 5"]
 
 
-def test_a_list_replaces_records_that_are_gone(driver: Driver, alpha: Agent, beta: Puppet) -> None:
+def test_snapshot_replaces_records_that_the_sender_no_longer_has(
+    driver: Driver, alpha: Agent, beta: Puppet
+) -> None:
     followed(driver, alpha, beta)
     beta.record(9, 11)
     driver.until(lambda: alpha.of(StreamGap))
     ask(driver, alpha, beta)
-    beta.give_list(10)
+    beta.reply_with_snapshot(10)
     driver.until(lambda: alpha.of(StreamRecordReceived))
     assert alpha.story() == ["list 0", "missed b1", "list 10", "got 11"]
 
 
-def test_a_whole_list_that_is_wanted_holds_the_records_back(
+def test_records_are_buffered_while_a_full_snapshot_is_requested(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
-    """Else an older list would undo them. They are still told: no list has the end of a plan."""
+    """An older snapshot would otherwise undo them. Covered records are delivered before it."""
     followed(driver, alpha, beta)
     beta.record(1)
     driver.until(lambda: alpha.of(StreamRecordReceived))
@@ -231,32 +247,32 @@ def test_a_whole_list_that_is_wanted_holds_the_records_back(
     assert beta.asks[-1].after is None
     beta.record(2, 3)
     met(driver, alpha, beta, seq=3)
-    beta.give_list(2)
+    beta.reply_with_snapshot(2)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) >= 2)
     assert alpha.story() == ["list 0", "got 1", "got 2", "list 2", "got 3"]
 
 
-def test_an_answer_that_comes_twice_is_taken_once(
-    driver: Driver, alpha: Agent, beta: Puppet
-) -> None:
+def test_second_response_to_a_fetch_is_dropped(driver: Driver, alpha: Agent, beta: Puppet) -> None:
     followed(driver, alpha, beta)
-    beta.give_list(0)
-    beta.give_list(7)
+    beta.reply_with_snapshot(0)
+    beta.reply_with_snapshot(7)
     driver.until(lambda: dropped(alpha, "late response") == 2)
     assert alpha.story() == ["list 0"]
 
 
-def test_not_yet_is_no_fact(driver: Driver, alpha: Agent, beta: Puppet) -> None:
+def test_nothing_yet_response_is_not_delivered_to_the_core(
+    driver: Driver, alpha: Agent, beta: Puppet
+) -> None:
     met(driver, alpha, beta)
     ask(driver, alpha, beta)
-    beta.give_nothing()
+    beta.reply_nothing_yet()
     ask(driver, alpha, beta)
-    beta.give_list(4)
+    beta.reply_with_snapshot(4)
     driver.until(lambda: alpha.of(SnapshotReceived))
     assert alpha.story() == ["list 4"]
 
 
-def test_a_peer_that_announces_what_it_does_not_have_is_not_asked_without_a_pause(
+def test_unfilled_gap_is_reported_again_only_at_the_next_heartbeat(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     followed(driver, alpha, beta)
@@ -264,7 +280,7 @@ def test_a_peer_that_announces_what_it_does_not_have_is_not_asked_without_a_paus
     beta.tick(seq=2**60)
     driver.until(lambda: alpha.of(StreamGap))
     ask(driver, alpha, beta)
-    beta.give_records(0)
+    beta.reply_with_records(0)
     beta.record(1)
     driver.until(lambda: alpha.of(StreamRecordReceived))
     assert alpha.story() == ["list 0", "missed b1", "got 1"]
@@ -275,7 +291,7 @@ def test_a_peer_that_announces_what_it_does_not_have_is_not_asked_without_a_paus
 # --- boots -----------------------------------------------------------------------------------
 
 
-def test_an_agent_that_was_started_again_is_followed_from_its_list(
+def test_stream_of_a_restarted_agent_begins_with_a_new_snapshot(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     followed(driver, alpha, beta)
@@ -284,7 +300,7 @@ def test_an_agent_that_was_started_again_is_followed_from_its_list(
     beta.record(1, boot="b2")
     ask(driver, alpha, beta, "b2")
     assert beta.asks[-1].after is None
-    beta.give_list(0, "b2")
+    beta.reply_with_snapshot(0, "b2")
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 2)
     assert [(got.incarnation, got.record.seq) for got in alpha.of(StreamRecordReceived)] == [
         ("b1", 1),
@@ -293,7 +309,7 @@ def test_an_agent_that_was_started_again_is_followed_from_its_list(
     assert alpha.story() == ["list 0", "got 1", "list 0", "got 1"]
 
 
-def test_late_messages_of_a_dead_agent_change_nothing(
+def test_messages_from_a_previous_incarnation_are_dropped(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     followed(driver, alpha, beta)
@@ -308,14 +324,14 @@ def test_late_messages_of_a_dead_agent_change_nothing(
     assert alpha.story() == ["list 0", "list 0", "got 1"]
 
 
-def test_the_agent_that_lives_is_heard_again_after_the_last_beat_of_the_one_before(
+def test_current_agent_is_accepted_again_after_a_late_heartbeat_of_its_predecessor(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     met(driver, alpha, beta, boot="new")
-    met(driver, alpha, beta, boot="outlived")  # it says good-bye only now
-    for _ in range(DOUBTS):
+    met(driver, alpha, beta, boot="outlived")  # the old agent's leave notice arrives late
+    for _ in range(CONFIRMING_HEARTBEATS):
         beta.tick("new", sent_ms=1)  # these were long on their way
-    for _ in range(DOUBTS):
+    for _ in range(CONFIRMING_HEARTBEATS):
         beta.tick("new")
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 3)
     assert [heartbeat.incarnation for heartbeat in alpha.of(HeartbeatReceived)] == [
@@ -323,33 +339,35 @@ def test_the_agent_that_lives_is_heard_again_after_the_last_beat_of_the_one_befo
         "outlived",
         "new",
     ]
-    assert dropped(alpha, "sent before the agent restarted") == 2 * DOUBTS - 1
+    assert dropped(alpha, "sent before the agent restarted") == 2 * CONFIRMING_HEARTBEATS - 1
 
 
-def test_the_last_boots_that_were_left_are_remembered(
+def test_only_a_limited_number_of_previous_incarnations_is_remembered(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
-    for number in range(LEFT_MAX + 1):
+    for number in range(PAST_BOOTS_MAX + 1):
         met(driver, alpha, beta, boot=f"b{number}")
-    for number in range(LEFT_MAX):
+    for number in range(PAST_BOOTS_MAX):
         beta.tick(f"b{number}")
-    driver.until(lambda: dropped(alpha, "sent before the agent restarted") == LEFT_MAX)
-    assert len(alpha.of(HeartbeatReceived)) == LEFT_MAX + 1
+    driver.until(lambda: dropped(alpha, "sent before the agent restarted") == PAST_BOOTS_MAX)
+    assert len(alpha.of(HeartbeatReceived)) == PAST_BOOTS_MAX + 1
     met(driver, alpha, beta, boot="c")
     met(driver, alpha, beta, boot="b0")  # the first one is forgotten: memory is bounded
 
 
-def test_a_new_agent_may_answer_what_its_predecessor_was_asked(
+def test_restarted_agent_may_respond_to_a_fetch_sent_to_its_predecessor(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     met(driver, alpha, beta, "b1")
     ask(driver, alpha, beta, "b1")
     met(driver, alpha, beta, "b2")
-    beta.give_list(3, "b2")
-    driver.until(lambda: alpha.of(SnapshotReceived) == [SnapshotReceived("beta", "b2", a_list(3))])
+    beta.reply_with_snapshot(3, "b2")
+    driver.until(
+        lambda: alpha.of(SnapshotReceived) == [SnapshotReceived("beta", "b2", make_snapshot(3))]
+    )
 
 
-def test_a_late_beat_of_an_agent_that_we_never_met_does_not_displace_the_living_one(
+def test_older_heartbeat_of_an_unknown_incarnation_does_not_replace_the_current_one(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     beta.tick("b2", number=1, sent_ms=100)
@@ -363,7 +381,7 @@ def test_a_late_beat_of_an_agent_that_we_never_met_does_not_displace_the_living_
     assert dropped(alpha, "unconfirmed agent restart") == 3
 
 
-def test_a_new_agent_whose_clock_was_set_back_is_heard_soon(
+def test_restarted_agent_with_an_earlier_clock_is_accepted_after_three_heartbeats(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     beta.tick("b1", number=50, sent_ms=9_000_000)
@@ -381,9 +399,9 @@ def test_a_new_agent_whose_clock_was_set_back_is_heard_soon(
 
 @pytest.fixture
 def other(driver: Driver, alpha: Agent) -> Agent:
-    """Return a real agent at beta; alpha and it hear each other."""
+    """Return a real agent named beta that has exchanged heartbeats with alpha."""
     other = driver.agent("beta")
-    other.lists["beta"] = a_list(0)
+    other.lists["beta"] = make_snapshot(0)
     driver.until(lambda: alpha.of(HeartbeatReceived, "beta"), other.tick)
     driver.until(lambda: other.of(HeartbeatReceived, "alpha"), alpha.tick)
     return other
@@ -398,14 +416,18 @@ def load(driver: Driver, agent: Agent, address: str, boot: str = "b1", **how: ob
     )
 
 
-def test_two_agents_follow_each_other(driver: Driver, alpha: Agent, other: Agent) -> None:
+def test_agent_receives_all_records_of_another_agent(
+    driver: Driver, alpha: Agent, other: Agent
+) -> None:
     load(driver, alpha, "beta")
     other.record(*range(1, 101))
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 100)
     assert alpha.story() == ["list 0", *(f"got {n}" for n in range(1, 101))]
 
 
-def test_an_agent_tells_of_hosts_that_are_lost(driver: Driver, alpha: Agent, other: Agent) -> None:
+def test_host_lost_and_recovered_records_are_delivered(
+    driver: Driver, alpha: Agent, other: Agent
+) -> None:
     load(driver, alpha, "beta")
     told: list[StreamRecord] = [
         HostLost("gamma", "b1", 3, 4, (), left=True),
@@ -416,7 +438,7 @@ def test_an_agent_tells_of_hosts_that_are_lost(driver: Driver, alpha: Agent, oth
     assert [got.record for got in alpha.of(StreamRecordReceived)] == told
 
 
-def test_the_hosts_that_an_asker_has_travel_with_its_request(
+def test_stream_request_carries_the_host_sets_of_the_requester(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     had = HostSets("1,3", "5")
@@ -431,9 +453,9 @@ def test_the_hosts_that_an_asker_has_travel_with_its_request(
     assert alpha.had == had
 
 
-def test_an_agent_answers_with_its_records_or_with_its_list(driver: Driver, alpha: Agent) -> None:
+def test_fetch_returns_the_missing_records_or_else_a_snapshot(driver: Driver, alpha: Agent) -> None:
     beta = driver.puppet("beta", alpha)
-    alpha.lists["alpha"] = a_list(7)
+    alpha.lists["alpha"] = make_snapshot(7)
     alpha.record(*range(1, 6))
 
     def answer(boot: str, after: int | None, address: str = "alpha") -> object:
@@ -446,27 +468,29 @@ def test_an_agent_answers_with_its_records_or_with_its_list(driver: Driver, alph
         0, "alpha", "b1", 3, (changed("alpha", 4), changed("alpha", 5))
     )
     assert answer("b1", 5) == RecordsReply(1, "alpha", "b1", 5, ())
-    assert answer("b1", None) == SnapshotReply(2, "alpha", "b1", 5, a_list(7))
-    assert answer("b0", 3) == SnapshotReply(3, "alpha", "b1", 5, a_list(7))
+    assert answer("b1", None) == SnapshotReply(2, "alpha", "b1", 5, make_snapshot(7))
+    assert answer("b0", 3) == SnapshotReply(3, "alpha", "b1", 5, make_snapshot(7))
     assert answer("", None, "gamma") == NothingYet(4, "gamma")
     alpha.lists.clear()
     assert answer("b1", None) == NothingYet(5, "alpha")
 
 
-def test_an_agent_keeps_its_last_records_only(driver: Driver, alpha: Agent) -> None:
+def test_fetch_returns_a_snapshot_when_the_outbox_has_evicted_the_records(
+    driver: Driver, alpha: Agent
+) -> None:
     beta = driver.puppet("beta", alpha)
-    alpha.lists["alpha"] = a_list(1)
+    alpha.lists["alpha"] = make_snapshot(1)
     alpha.record(*range(1, OUTBOX_RECORDS_MAX + 3))
     for number, after in enumerate((1, 2)):
         beta.ask("alpha", CODEC.encode(StreamRequest(number, "alpha", "b1", after)))
     driver.until(lambda: len(beta.answers) == 2)
     first, second = beta.answers
-    assert first == SnapshotReply(0, "alpha", "b1", OUTBOX_RECORDS_MAX + 2, a_list(1))
+    assert first == SnapshotReply(0, "alpha", "b1", OUTBOX_RECORDS_MAX + 2, make_snapshot(1))
     assert isinstance(second, RecordsReply)
     assert len(second.records) == OUTBOX_RECORDS_MAX
 
 
-def test_a_peer_that_was_cut_is_not_heard_until_it_is_joined(
+def test_isolated_peer_is_ignored_until_it_is_rejoined(
     driver: Driver, alpha: Agent, other: Agent
 ) -> None:
     load(driver, alpha, "beta")
@@ -487,17 +511,15 @@ def test_a_peer_that_was_cut_is_not_heard_until_it_is_joined(
     other.record(2)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) > 3, other.tick)
     assert alpha.story() == ["list 0"]  # and nothing more before its list was fetched anew
-    other.lists["beta"] = a_list(2)
+    other.lists["beta"] = make_snapshot(2)
     load(driver, alpha, "beta")
     other.record(3)
     driver.until(lambda: alpha.of(StreamRecordReceived))
     assert alpha.story() == ["list 0", "list 2", "got 3"]
 
 
-def test_who_was_cut_hears_who_cut_it_again_after_the_join(
-    driver: Driver, alpha: Agent, other: Agent
-) -> None:
-    alpha.lists["alpha"] = a_list(0)
+def test_rejoined_peer_receives_records_again(driver: Driver, alpha: Agent, other: Agent) -> None:
+    alpha.lists["alpha"] = make_snapshot(0)
     alpha.cut("beta")
     alpha.join("beta")
     load(driver, other, "alpha")
@@ -505,7 +527,7 @@ def test_who_was_cut_hears_who_cut_it_again_after_the_join(
     driver.until(lambda: other.of(StreamRecordReceived, "alpha"))
 
 
-def test_an_agent_that_was_started_again_takes_its_place(
+def test_restarted_agent_exchanges_messages_with_its_peers(
     driver: Driver, alpha: Agent, other: Agent
 ) -> None:
     load(driver, alpha, "beta")
@@ -513,8 +535,8 @@ def test_an_agent_that_was_started_again_takes_its_place(
     driver.until(lambda: alpha.of(StreamRecordReceived))
     other.close()
     again = driver.agent("beta", boot="b2")
-    again.lists["beta"] = a_list(0)
-    alpha.lists["alpha"] = a_list(0)
+    again.lists["beta"] = make_snapshot(0)
+    alpha.lists["alpha"] = make_snapshot(0)
     driver.until(lambda: alpha.of(HeartbeatReceived)[-1].incarnation == "b2", again.tick)
     load(driver, alpha, "beta", "b2")
     again.record(1)
@@ -526,7 +548,9 @@ def test_an_agent_that_was_started_again_takes_its_place(
     load(driver, again, "alpha")
 
 
-def test_close_lets_the_good_bye_leave(driver: Driver, alpha: Agent, other: Agent) -> None:
+def test_leave_notice_sent_just_before_close_is_delivered(
+    driver: Driver, alpha: Agent, other: Agent
+) -> None:
     other.tick(leaving="agent", grace_s=15)
     other.close()
     driver.until(lambda: alpha.of(HeartbeatReceived)[-1].heartbeat.leaving)
@@ -537,10 +561,10 @@ def test_close_lets_the_good_bye_leave(driver: Driver, alpha: Agent, other: Agen
     other.close()
 
 
-def test_the_good_bye_has_left_when_the_close_was_awaited(driver: Driver, alpha: Agent) -> None:
+def test_leave_notice_has_been_sent_when_closed_returns(driver: Driver, alpha: Agent) -> None:
     beta = driver.puppet("beta", alpha)
     beta.listen("alpha")
-    driver.until(lambda: beta.heard, alpha.tick)
+    driver.until(lambda: beta.received, alpha.tick)
 
     def leave() -> None:
         alpha.bus.tick(Heartbeat(10**6, SupvisorsState.OPERATION, leaving="agent"))
@@ -549,11 +573,13 @@ def test_the_good_bye_has_left_when_the_close_was_awaited(driver: Driver, alpha:
     alpha.run(leave)
     driver.end(
         alpha,
-        lambda: any(isinstance(e, HeartbeatEnvelope) and e.heartbeat.leaving for e in beta.heard),
+        lambda: any(
+            isinstance(e, HeartbeatEnvelope) and e.heartbeat.leaving for e in beta.received
+        ),
     )
 
 
-def test_an_agent_that_is_closed_is_told_nothing(
+def test_closed_transport_delivers_nothing_to_its_agent(
     driver: Driver, alpha: Agent, other: Agent
 ) -> None:
 
@@ -574,7 +600,7 @@ def a_call(number: int) -> Call:
     return Call(str(number), "tail", "g:n", "", None, "b1", 1, 5)
 
 
-def test_a_repeated_call_and_its_outcome_come_again(
+def test_repeated_calls_and_results_are_not_deduplicated(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     order = CallEnvelope(a_call(1))
@@ -587,8 +613,8 @@ def test_a_repeated_call_and_its_outcome_come_again(
     assert alpha.facts == [asked, asked, answered, answered]
 
 
-def test_many_calls_at_once_are_carried(driver: Driver, alpha: Agent, other: Agent) -> None:
-    other.lists["beta"] = a_list(0)
+def test_burst_of_calls_is_delivered_in_order(driver: Driver, alpha: Agent, other: Agent) -> None:
+    other.lists["beta"] = make_snapshot(0)
     load(driver, alpha, "beta")  # the link is there
     for number in range(100):
         alpha.call("beta", a_call(number))
@@ -596,7 +622,7 @@ def test_many_calls_at_once_are_carried(driver: Driver, alpha: Agent, other: Age
     assert [asked.call for asked in other.of(CallReceived, "alpha")] == [
         a_call(n) for n in range(100)
     ]
-    alpha.lists["alpha"] = a_list(0)
+    alpha.lists["alpha"] = make_snapshot(0)
     load(driver, other, "alpha")
     other.answer("alpha", CallResult("7"))
     driver.until(
@@ -604,7 +630,9 @@ def test_many_calls_at_once_are_carried(driver: Driver, alpha: Agent, other: Age
     )
 
 
-def test_nobody_is_called_who_was_cut(driver: Driver, alpha: Agent, other: Agent) -> None:
+def test_calls_to_and_from_an_isolated_peer_are_dropped(
+    driver: Driver, alpha: Agent, other: Agent
+) -> None:
     load(driver, alpha, "beta")
     other.cut("alpha")
     alpha.call("beta", a_call(1))
@@ -620,7 +648,7 @@ def test_nobody_is_called_who_was_cut(driver: Driver, alpha: Agent, other: Agent
 # --- requests --------------------------------------------------------------------------------
 
 
-def test_requests_are_answered_in_any_order_and_once(
+def test_requests_accept_one_response_each_in_any_order(
     driver: Driver, alpha: Agent, other: Agent
 ) -> None:
     load(driver, alpha, "beta")  # the link is there
@@ -637,7 +665,7 @@ def test_requests_are_answered_in_any_order_and_once(
     assert (first, second) == ([b"1"], [long])
 
 
-def test_the_oldest_request_is_given_up_for_a_new_one(
+def test_oldest_request_is_evicted_when_too_many_are_pending(
     driver: Driver, alpha: Agent, other: Agent
 ) -> None:
     load(driver, alpha, "beta")
@@ -652,7 +680,7 @@ def test_the_oldest_request_is_given_up_for_a_new_one(
     assert (answers, dropped(alpha, "late response")) == ([b"1"], 1)
 
 
-def test_a_request_of_a_peer_that_was_cut_is_not_served(
+def test_request_from_an_isolated_peer_is_dropped(
     driver: Driver, alpha: Agent, other: Agent
 ) -> None:
     load(driver, alpha, "beta")
@@ -665,40 +693,40 @@ def test_a_request_of_a_peer_that_was_cut_is_not_served(
 # --- interest --------------------------------------------------------------------------------
 
 
-def test_a_member_hears_the_short_beats_of_directors_and_nothing_else(driver: Driver) -> None:
+def test_member_receives_only_the_short_heartbeats_of_directors(driver: Driver) -> None:
     alpha = driver.agent("alpha", interest=Interest.DIRECTOR)
     member, gamma = (driver.agent(name, interest=Interest.MEMBER) for name in ("beta", "gamma"))
-    alpha.lists["alpha"] = a_list(0)
+    alpha.lists["alpha"] = make_snapshot(0)
     driver.until(lambda: member.of(HeartbeatReceived, "alpha"), alpha.tick)
     load(driver, member, "alpha")
     driver.until(lambda: alpha.of(HeartbeatReceived, "gamma"), gamma.tick)
     alpha.record(1, 2)
-    alpha.tick(leads=True, heard=("beta", "gamma"), troubles=("a full disk",))
+    alpha.tick(leads=True, reachable=("beta", "gamma"), warnings=("a full disk",))
     driver.until(lambda: member.of(HeartbeatReceived, "alpha")[-1].heartbeat.leads)
     heartbeat = member.of(HeartbeatReceived, "alpha")[-1].heartbeat
-    assert (heartbeat.heard, heartbeat.troubles) == ((), ())
+    assert (heartbeat.reachable, heartbeat.warnings) == ((), ())
     assert member.story("alpha") == ["list 0"]
     assert member.of(HeartbeatReceived, "gamma") == []
     assert not dropped(member, "late heartbeat", "alpha")
 
 
-def test_a_director_hears_all_of_members_and_of_directors_once(driver: Driver) -> None:
+def test_director_receives_full_heartbeats_and_records_once(driver: Driver) -> None:
     alpha, gamma = (driver.agent(name, interest=Interest.DIRECTOR) for name in ("alpha", "gamma"))
     for peer in (driver.agent("beta", interest=Interest.MEMBER), gamma):
-        peer.lists[peer.name] = a_list(0)
+        peer.lists[peer.name] = make_snapshot(0)
         heartbeats = partial(alpha.of, HeartbeatReceived, peer.name)
-        driver.until(heartbeats, partial(peer.tick, heard=("alpha",)))
+        driver.until(heartbeats, partial(peer.tick, reachable=("alpha",)))
         load(driver, alpha, peer.name)
         peer.record(1)
         driver.until(partial(alpha.of, StreamRecordReceived, peer.name))
-        assert {tick.heartbeat.heard for tick in heartbeats()} == {("alpha",)}
+        assert {tick.heartbeat.reachable for tick in heartbeats()} == {("alpha",)}
         assert not dropped(alpha, "late heartbeat", peer.name)
 
 
 # --- the longest message ---------------------------------------------------------------------
 
 
-def test_the_longest_record_leaves_and_a_longer_one_is_counted(
+def test_record_above_the_size_limit_is_dropped_and_counted(
     driver: Driver, alpha: Agent, other: Agent
 ) -> None:
     load(driver, alpha, "beta")
@@ -712,54 +740,58 @@ def test_the_longest_record_leaves_and_a_longer_one_is_counted(
     assert sum(n for (_, why), n in alpha.bus.counts.items() if why != "late response") == 1
 
 
-# --- the past --------------------------------------------------------------------------------
+# --- history ---------------------------------------------------------------------------------
 
 
-def test_who_asks_for_the_past_is_answered(driver: Driver, alpha: Agent, other: Agent) -> None:
+def test_history_query_gets_a_response(driver: Driver, alpha: Agent, other: Agent) -> None:
     load(driver, alpha, "beta")  # the link is there
-    wanted = PastWanted(3, "gamma", "b7", 9)
+    wanted = HistoryQuery(3, "gamma", "b7", 9)
     alpha.ask_past("beta", wanted)
-    driver.until(lambda: alpha.of(PastReceived))
-    assert alpha.of(PastReceived) == [PastReceived("beta", Past(3, "gamma", (("b7", 9),)))]
+    driver.until(lambda: alpha.of(HistoryReceived))
+    assert alpha.of(HistoryReceived) == [
+        HistoryReceived("beta", EventHistory(3, "gamma", (("b7", 9),)))
+    ]
 
 
-def test_nobody_is_told_of_the_past_who_was_cut(driver: Driver, alpha: Agent, other: Agent) -> None:
+def test_history_query_from_an_isolated_peer_is_dropped(
+    driver: Driver, alpha: Agent, other: Agent
+) -> None:
     load(driver, alpha, "beta")
     other.cut("alpha")
-    alpha.ask_past("beta", PastWanted(1, "beta", "b1", 0))
+    alpha.ask_past("beta", HistoryQuery(1, "beta", "b1", 0))
     driver.until(lambda: dropped(other, "the sender is isolated", "alpha"))
-    assert alpha.of(PastReceived) == []
+    assert alpha.of(HistoryReceived) == []
 
 
 # --- through a third host --------------------------------------------------------------------
 
 
 class Triangle:
-    """Alpha and beta do not hear each other; gamma hears both."""
+    """Three agents: alpha and beta cannot reach each other, and gamma reaches both."""
 
     def __init__(self, driver: Driver) -> None:
         self.alpha = driver.agent("alpha", deaf_to=["beta"])
         self.beta = driver.agent("beta", deaf_to=["alpha"])
         self.gamma = driver.agent("gamma")
-        self.beta.lists["beta"] = a_list(0)
-        self.gamma.lists["beta"] = a_list(0)
+        self.beta.lists["beta"] = make_snapshot(0)
+        self.gamma.lists["beta"] = make_snapshot(0)
         driver.until(lambda: self.gamma.of(HeartbeatReceived, "beta"), self.beta.tick)
         load(driver, self.gamma, "beta")
         self.driver = driver
 
     def told(self, count: int) -> None:
-        """Let gamma have been told `count` records of beta."""
+        """Wait until gamma has received `count` records of beta."""
         self.driver.until(lambda: len(self.gamma.of(StreamRecordReceived, "beta")) == count)
 
     def ask(self, count: int, boot: str = "b1") -> None:
-        """Let alpha fetch through gamma until it was told `count` records of beta."""
+        """Fetch through gamma until alpha has received `count` records of beta."""
         self.driver.until(
             lambda: len(self.alpha.of(StreamRecordReceived, "beta")) == count,
             lambda: self.alpha.fetch("beta", boot, via="gamma"),
         )
 
 
-def test_a_stream_is_followed_through_a_third_host(driver: Driver) -> None:
+def test_stream_can_be_fetched_through_a_third_host(driver: Driver) -> None:
     three = Triangle(driver)
     load(driver, three.alpha, "beta", "", via="gamma")  # alpha does not know its boot
     three.beta.record(1, 2)
@@ -773,24 +805,24 @@ def test_a_stream_is_followed_through_a_third_host(driver: Driver) -> None:
     assert {got.incarnation for got in three.alpha.of(StreamRecordReceived)} == {"b1"}
 
 
-def test_a_third_host_knows_of_a_new_agent(driver: Driver) -> None:
+def test_fetch_through_a_third_host_returns_the_new_incarnation(driver: Driver) -> None:
     three = Triangle(driver)
     load(driver, three.alpha, "beta", "b1", via="gamma")
     three.beta.close()
     again = driver.agent("beta", boot="b2", deaf_to=["alpha"])
-    again.lists["beta"] = a_list(0)
+    again.lists["beta"] = make_snapshot(0)
     driver.until(lambda: three.gamma.of(HeartbeatReceived)[-1].incarnation == "b2", again.tick)
     load(driver, three.gamma, "beta", "b2")
-    three.gamma.lists["beta"] = a_list(5)
+    three.gamma.lists["beta"] = make_snapshot(5)
     load(driver, three.alpha, "beta", "b1", via="gamma")
-    assert three.alpha.of(SnapshotReceived)[-1] == SnapshotReceived("beta", "b2", a_list(5))
+    assert three.alpha.of(SnapshotReceived)[-1] == SnapshotReceived("beta", "b2", make_snapshot(5))
     again.record(1)
     three.told(1)
     three.ask(1, "b2")
     assert three.alpha.story()[-1] == "got 1"
 
 
-def test_a_third_host_that_has_no_list_says_not_yet(driver: Driver) -> None:
+def test_third_host_without_a_snapshot_responds_with_nothing_yet(driver: Driver) -> None:
     gamma = driver.agent("gamma")
     alpha = driver.puppet("alpha", gamma)
     alpha.ask("gamma", CODEC.encode(StreamRequest(1, "beta", "b1")))
@@ -798,7 +830,7 @@ def test_a_third_host_that_has_no_list_says_not_yet(driver: Driver) -> None:
     assert alpha.answers == [NothingYet(1, "beta")]
 
 
-def test_an_answer_about_a_peer_counts_only_from_whom_it_was_asked(
+def test_response_from_a_host_that_was_not_asked_is_dropped(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     gamma = driver.puppet("gamma", alpha)
@@ -807,20 +839,20 @@ def test_an_answer_about_a_peer_counts_only_from_whom_it_was_asked(
     count = len(gamma.asks)
     driver.until(lambda: len(gamma.asks) > count, lambda: alpha.fetch("gamma", "b1"))
     gamma.asks.append(beta.asks[-1])  # the number of what beta was asked
-    gamma.give_list(9, address="beta")
+    gamma.reply_with_snapshot(9, address="beta")
     driver.until(lambda: dropped(alpha, "late response"))
     assert alpha.of(SnapshotReceived) == []
 
 
-# --- strangers and nonsense ------------------------------------------------------------------
+# --- unknown senders and invalid input -------------------------------------------------------
 
 
-def test_a_stranger_gets_no_answer_and_is_counted_under_no_name(
+def test_request_from_an_unknown_sender_is_dropped_and_counted(
     driver: Driver, alpha: Agent
 ) -> None:
-    alpha.lists["alpha"] = a_list(0)
-    driver.stranger_asks(CODEC.encode(StreamRequest(1, "alpha", "b1")))
-    driver.stranger_asks(b"nonsense")
+    alpha.lists["alpha"] = make_snapshot(0)
+    driver.request_as_unknown_host(CODEC.encode(StreamRequest(1, "alpha", "b1")))
+    driver.request_as_unknown_host(b"nonsense")
     driver.until(lambda: dropped(alpha, "unknown sender", peer="") == 2)
     assert list(alpha.bus.counts) == [("", "unknown sender")]
 
@@ -843,7 +875,9 @@ def test_a_peer_with_another_bus_version_is_rejected_until_the_versions_match(
     assert not alpha.bus.version_errors
 
 
-def test_nonsense_is_dropped_and_counted(driver: Driver, alpha: Agent, beta: Puppet) -> None:
+def test_invalid_messages_are_dropped_and_counted_by_reason(
+    driver: Driver, alpha: Agent, beta: Puppet
+) -> None:
     followed(driver, alpha, beta)
     beta.tell(b"nonsense")
     beta.tell(
@@ -853,7 +887,7 @@ def test_nonsense_is_dropped_and_counted(driver: Driver, alpha: Agent, beta: Pup
     beta.tell(CODEC.encode(StreamRequest(1, "alpha", "b1")))
     beta.record(1, boot="b7")
     beta.reply(CODEC.encode(StreamRequest(1, "alpha", "b1")))
-    beta.reply(CODEC.encode(SnapshotReply(1, "omega", "b1", 1, a_list(1))))
+    beta.reply(CODEC.encode(SnapshotReply(1, "omega", "b1", 1, make_snapshot(1))))
     beta.ask(
         "alpha",
         CODEC.encode(HeartbeatEnvelope("b1", 0, 0, Heartbeat(99, SupvisorsState.OPERATION))),
@@ -875,7 +909,9 @@ def test_nonsense_is_dropped_and_counted(driver: Driver, alpha: Agent, beta: Pup
     assert len(alpha.facts) == facts
 
 
-def test_a_flood_before_the_list_is_bounded(driver: Driver, alpha: Agent, beta: Puppet) -> None:
+def test_buffer_for_records_that_precede_the_snapshot_is_bounded(
+    driver: Driver, alpha: Agent, beta: Puppet
+) -> None:
     met(driver, alpha, beta)
     numbers = range(2, EARLY_RECORDS_MAX + 12)
     for number in numbers:
@@ -891,7 +927,7 @@ def test_a_flood_before_the_list_is_bounded(driver: Driver, alpha: Agent, beta: 
         )
     )
     ask(driver, alpha, beta)
-    beta.give_list(1)
+    beta.reply_with_snapshot(1)
     met(driver, alpha, beta, seq=numbers[-1])
     driver.until(lambda: alpha.of(StreamGap))
     assert len(alpha.of(StreamRecordReceived)) == EARLY_RECORDS_MAX

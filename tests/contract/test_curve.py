@@ -1,4 +1,4 @@
-"""CURVE between agents: who is let in, who it is that speaks, and what is told of the others."""
+"""CURVE authentication between agents: accepted keys, sender identity and logged rejections."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def pair() -> tuple[str, str]:
     return public.decode(), secret.decode()
 
 
-class Heard(Log):
+class RecordingLog(Log):
     """A log that keeps its lines."""
 
     def __init__(self) -> None:
@@ -46,12 +46,12 @@ class Heard(Log):
 
 
 class Host:
-    """One agent's end."""
+    """The keys, sockets and log of one host."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.keys = Keys(*pair(), peers={}, clients={})
-        self.log = Heard()
+        self.log = RecordingLog()
         self.context: zmq.Context[Any] = zmq.Context()
         self.sockets: list[Socket] = []
         self._security: CurveSecurity | None = None
@@ -63,19 +63,19 @@ class Host:
         return self._security
 
     def knows(self, *others: Host) -> None:
-        """Put the keys of these in force, and no others."""
+        """Trust the keys of exactly these hosts."""
         self.keys = replace(self.keys, peers={other.name: other.keys.public for other in others})
         if self._security is not None:
             self._security.reload(self.keys)
 
     def bound(self, kind: int = zmq.ROUTER) -> tuple[Socket, int]:
-        """Return a socket that was armed and bound, and its port."""
+        """Return a bound CURVE server socket and its port."""
         socket = self.socket(kind)
         self.security.server(socket)
         return socket, socket.bind_to_random_port("tcp://127.0.0.1")
 
     def connected(self, peer: str, port: int, kind: int = zmq.DEALER) -> Socket:
-        """Return a socket that was armed for a peer and connected."""
+        """Return a CURVE client socket that connects to the peer."""
         socket = self.socket(kind)
         self.security.client(socket, peer)
         socket.connect(f"tcp://127.0.0.1:{port}")
@@ -90,7 +90,7 @@ class Host:
         self.sockets.append(socket)
         return socket
 
-    def has_said(self, *words: str) -> bool:
+    def has_logged(self, *words: str) -> bool:
         return any(all(word in said for word in words) for said in self.log.lines)
 
     def close(self) -> None:
@@ -140,10 +140,10 @@ async def is_quiet(socket: Socket) -> bool:
     return not socket.poll(0)
 
 
-async def said_to(server: Socket, client: Socket) -> zmq.Frame:
-    """Send until it arrives; return the frame as the server got it.
+async def send_until_received(server: Socket, client: Socket) -> zmq.Frame:
+    """Send until a message arrives, and return the frame that the server received.
 
-    What is sent while a connection is made anew is lost with the old one.
+    A message sent during a reconnection is lost with the old connection.
     """
     async with asyncio.timeout(TIMEOUT_S):
         while True:
@@ -158,24 +158,24 @@ def run(test: Callable[[], Any]) -> None:
     asyncio.run(test())
 
 
-def test_it_is_what_the_mesh_expects() -> None:
+def test_curve_security_implements_the_socket_security_protocol() -> None:
     contract: type[SecurityContract] = CurveSecurity
     assert contract is CurveSecurity
 
 
-def test_the_right_key_is_let_in_and_named() -> None:
+def test_known_key_is_accepted_and_identifies_the_sender() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             router, port = alpha.bound()
             dealer = beta.connected("alpha", port)
-            assert alpha.security.sender(await said_to(router, dealer)) == "beta"
+            assert alpha.security.sender(await send_until_received(router, dealer)) == "beta"
             assert (alpha.log.lines, beta.log.lines) == ([], [])
             assert alpha.security.refused == 0
 
     run(test)
 
 
-def test_the_sender_is_who_the_key_says_and_not_who_the_message_says() -> None:
+def test_routing_id_cannot_forge_the_sender() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             router, port = alpha.bound()
@@ -191,7 +191,7 @@ def test_the_sender_is_who_the_key_says_and_not_who_the_message_says() -> None:
     run(test)
 
 
-def test_what_came_without_a_key_has_no_sender() -> None:
+def test_unauthenticated_message_has_no_sender() -> None:
     async def test() -> None:
         async with hosts() as (alpha, _):
             one = alpha.socket(zmq.PAIR)
@@ -204,7 +204,7 @@ def test_what_came_without_a_key_has_no_sender() -> None:
     run(test)
 
 
-def test_a_publisher_reaches_who_holds_its_key() -> None:
+def test_authenticated_subscriber_receives_broadcasts() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             publisher, port = alpha.bound(zmq.PUB)
@@ -219,7 +219,7 @@ def test_a_publisher_reaches_who_holds_its_key() -> None:
     run(test)
 
 
-def test_an_unknown_key_is_refused_and_told_on_both_sides() -> None:
+def test_unknown_key_is_rejected_and_logged_on_both_hosts() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             alpha.knows()
@@ -243,7 +243,7 @@ def test_an_unknown_key_is_refused_and_told_on_both_sides() -> None:
                     ],
                 )
             ]
-            assert beta.has_said(
+            assert beta.has_logged(
                 "another host rejected this host's key address=alpha",
                 f"on that host: supvisors keys add beta '{beta.keys.public}'",
             )
@@ -253,7 +253,7 @@ def test_an_unknown_key_is_refused_and_told_on_both_sides() -> None:
     run(test)
 
 
-def test_a_key_that_is_added_later_is_enough() -> None:
+def test_rejected_client_connects_after_the_server_adds_its_key() -> None:
     """libzmq alone would never try again."""
 
     async def test() -> None:
@@ -263,12 +263,12 @@ def test_a_key_that_is_added_later_is_enough() -> None:
             dealer = beta.connected("alpha", port)
             await until(lambda: alpha.security.refused)
             alpha.knows(beta)
-            assert alpha.security.sender(await said_to(router, dealer)) == "beta"
+            assert alpha.security.sender(await send_until_received(router, dealer)) == "beta"
 
     run(test)
 
 
-def test_a_wrong_key_of_the_server_is_told_on_both_sides() -> None:
+def test_wrong_server_key_is_logged_on_both_hosts() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             beta.keys = replace(beta.keys, peers={"alpha": pair()[0]})
@@ -276,30 +276,30 @@ def test_a_wrong_key_of_the_server_is_told_on_both_sides() -> None:
             dealer = beta.connected("alpha", port)
             dealer.send(b"hello")
             await until(lambda: alpha.log.lines and beta.log.lines)
-            assert alpha.has_said(
+            assert alpha.has_logged(
                 "an incoming connection used a wrong key for this host",
                 f"supvisors keys add alpha '{alpha.keys.public}'",
             )
-            assert beta.has_said(
+            assert beta.has_logged(
                 "another host aborted the handshake: either the key stored for it on this host is "
                 "wrong, or it has no key address=alpha",
                 "supvisors keys add alpha KEY",
             )
             assert await is_quiet(router)
             beta.knows(alpha)
-            assert alpha.security.sender(await said_to(router, dealer)) == "beta"
+            assert alpha.security.sender(await send_until_received(router, dealer)) == "beta"
 
     run(test)
 
 
-def test_a_peer_that_changes_its_key_is_reached_with_either() -> None:
-    """And only when it was reached with the new one is it said that it has changed over."""
+def test_client_connects_with_the_old_or_new_server_key_during_a_rotation() -> None:
+    """The rotation is reported only after a connection with the new key has succeeded."""
 
     async def test() -> None:
         async with hosts() as (alpha, beta):
             old = alpha.keys
             new = pair()
-            beta.keys = replace(beta.keys, coming={"alpha": new[0]})
+            beta.keys = replace(beta.keys, pending={"alpha": new[0]})
             beta.security.reload(beta.keys)
             router, port = alpha.bound()
             dealers: list[Socket] = []
@@ -315,7 +315,7 @@ def test_a_peer_that_changes_its_key_is_reached_with_either() -> None:
 
             connect()
             await until(lambda: dealers[0].poll(0, zmq.POLLOUT))
-            assert beta.security.changed_over() == {}
+            assert beta.security.pop_rotated_keys() == {}
 
             router.close()
             alpha.keys = replace(old, public=new[0], secret=new[1])
@@ -323,29 +323,29 @@ def test_a_peer_that_changes_its_key_is_reached_with_either() -> None:
             router = alpha.socket(zmq.ROUTER)
             alpha.security.server(router)
             await until(lambda: bound_again(router, port))
-            await until(lambda: beta.security.changed_over() == {"alpha": new[0]})
-            assert alpha.security.sender(await said_to(router, dealers[0])) == "beta"
+            await until(lambda: beta.security.pop_rotated_keys() == {"alpha": new[0]})
+            assert alpha.security.sender(await send_until_received(router, dealers[0])) == "beta"
             assert (alpha.log.lines, beta.log.lines) == ([], [])
 
     run(test)
 
 
-def test_a_peer_that_changes_its_key_is_let_in_with_either() -> None:
+def test_server_accepts_the_old_and_new_client_key_during_a_rotation() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             new = pair()
-            alpha.keys = replace(alpha.keys, coming={"beta": new[0]})
+            alpha.keys = replace(alpha.keys, pending={"beta": new[0]})
             router, port = alpha.bound()
             for keys in (beta.keys, replace(beta.keys, public=new[0], secret=new[1])):
                 beta.security.reload(keys)
                 dealer = beta.connected("alpha", port)
-                assert alpha.security.sender(await said_to(router, dealer)) == "beta"
+                assert alpha.security.sender(await send_until_received(router, dealer)) == "beta"
                 dealer.close()
 
     run(test)
 
 
-def test_without_the_key_of_a_peer_nothing_is_said_to_it_in_the_clear() -> None:
+def test_client_without_the_server_key_sends_no_plaintext() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             beta.knows()
@@ -354,7 +354,7 @@ def test_without_the_key_of_a_peer_nothing_is_said_to_it_in_the_clear() -> None:
             dealer = beta.connected("alpha", port)
             dealer.send(b"secret")
             await until(
-                lambda: beta.has_said(
+                lambda: beta.has_logged(
                     "cannot connect to a host because its public key is missing on this host",
                     "address=alpha",
                 )
@@ -365,45 +365,45 @@ def test_without_the_key_of_a_peer_nothing_is_said_to_it_in_the_clear() -> None:
     run(test)
 
 
-def test_the_key_of_a_peer_that_comes_later_is_enough() -> None:
+def test_client_connects_after_it_gets_the_server_key() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             beta.knows()
             router, port = alpha.bound()
             dealer = beta.connected("alpha", port)
             beta.knows(alpha)
-            assert alpha.security.sender(await said_to(router, dealer)) == "beta"
+            assert alpha.security.sender(await send_until_received(router, dealer)) == "beta"
 
     run(test)
 
 
-def test_who_connects_in_the_clear_is_refused_and_told() -> None:
+def test_plaintext_client_is_rejected_and_logged() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             router, port = alpha.bound()
             dealer = beta.socket(zmq.DEALER)
             dealer.connect(f"tcp://127.0.0.1:{port}")
             dealer.send(b"hello")
-            await until(lambda: alpha.has_said("supvisors keys init, then"))
+            await until(lambda: alpha.has_logged("supvisors keys init, then"))
             assert await is_quiet(router)
 
     run(test)
 
 
-def test_a_peer_that_leaves_the_clear_is_found_again() -> None:
-    """An agent that gets its keys is started anew; its peers were started before it."""
+def test_client_reconnects_after_the_server_enables_keys() -> None:
+    """An agent restarts when it gets its keys, while its peers keep running."""
 
     async def test() -> None:
         async with hosts() as (alpha, beta):
             clear = alpha.socket(zmq.ROUTER)
             port = clear.bind_to_random_port("tcp://127.0.0.1")
             dealer = beta.connected("alpha", port)
-            await until(lambda: beta.has_said("address=alpha", "supvisors keys init"))
+            await until(lambda: beta.has_logged("address=alpha", "supvisors keys init"))
             clear.close()
             router = alpha.socket(zmq.ROUTER)
             alpha.security.server(router)
             await until(lambda: is_bound(router, port))
-            assert alpha.security.sender(await said_to(router, dealer)) == "beta"
+            assert alpha.security.sender(await send_until_received(router, dealer)) == "beta"
 
     run(test)
 
@@ -418,16 +418,16 @@ def is_bound(socket: Socket, port: int) -> bool:
     return True
 
 
-def test_a_removed_key_acts_at_once() -> None:
+def test_removing_a_key_takes_effect_immediately() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             router, port = alpha.bound()
             dealer = beta.connected("alpha", port)
-            before = await said_to(router, dealer)
+            before = await send_until_received(router, dealer)
             assert alpha.security.sender(before) == "beta"
             assert alpha.security.reload(replace(alpha.keys, peers={})) == {"beta"}
             assert alpha.security.sender(before) is None
-            assert alpha.security.sender(await said_to(router, dealer)) is None
+            assert alpha.security.sender(await send_until_received(router, dealer)) is None
             dealer.send(b"last")  # what was slow to arrive was said more than once
             while (await received(router))[-1].bytes != b"last":
                 pass
@@ -439,19 +439,19 @@ def test_a_removed_key_acts_at_once() -> None:
     run(test)
 
 
-def test_a_connection_made_with_a_replaced_key_is_nobodys() -> None:
+def test_connection_with_a_replaced_key_has_no_sender() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             router, port = alpha.bound()
             dealer = beta.connected("alpha", port)
-            await said_to(router, dealer)
+            await send_until_received(router, dealer)
             assert alpha.security.reload(replace(alpha.keys, peers={"beta": pair()[0]})) == {"beta"}
-            assert alpha.security.sender(await said_to(router, dealer)) is None
+            assert alpha.security.sender(await send_until_received(router, dealer)) is None
 
     run(test)
 
 
-def test_a_subscription_to_a_removed_peer_ends() -> None:
+def test_subscription_stops_while_the_key_of_the_peer_is_removed() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             publisher, port = alpha.bound(zmq.PUB)
@@ -475,7 +475,7 @@ def test_a_subscription_to_a_removed_peer_ends() -> None:
     run(test)
 
 
-def test_reload_names_whom_it_concerns() -> None:
+def test_reload_returns_the_peers_whose_key_was_removed_or_replaced() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             peers = {"beta": beta.keys.public, "gamma": pair()[0], "delta": pair()[0]}
@@ -487,14 +487,14 @@ def test_reload_names_whom_it_concerns() -> None:
     run(test)
 
 
-def test_the_key_of_an_event_client_does_not_open_the_bus() -> None:
+def test_event_client_key_is_rejected_on_the_bus() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             alpha.keys = replace(alpha.keys, peers={}, clients={"viewer": beta.keys.public})
             router, port = alpha.bound()
             beta.connected("alpha", port).send(b"hello")
             await until(
-                lambda: alpha.has_said(
+                lambda: alpha.has_logged(
                     "rejected a key that is not authorised for this port", "viewer"
                 )
             )
@@ -503,28 +503,28 @@ def test_the_key_of_an_event_client_does_not_open_the_bus() -> None:
     run(test)
 
 
-@pytest.mark.parametrize(("door", "opens"), [(b"events", True), (b"bus", False), (b"x", False)])
-def test_a_key_opens_the_door_that_it_was_given_for(door: bytes, opens: bool) -> None:
+@pytest.mark.parametrize(("domain", "opens"), [(b"events", True), (b"bus", False), (b"x", False)])
+def test_client_key_is_accepted_only_in_the_events_domain(domain: bytes, opens: bool) -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             assert EVENTS_DOMAIN == b"events"
             alpha.keys = replace(alpha.keys, peers={}, clients={"viewer": beta.keys.public})
             router = alpha.socket(zmq.ROUTER)
             alpha.security.server(router)
-            router.setsockopt(zmq.ZAP_DOMAIN, door)
+            router.setsockopt(zmq.ZAP_DOMAIN, domain)
             port = router.bind_to_random_port("tcp://127.0.0.1")
             dealer = beta.connected("alpha", port)
             dealer.send(b"hello")
             if opens:
                 assert (await received(router))[-1].get("User-Id") == "viewer"
-                assert alpha.security.sender(await said_to(router, dealer)) is None
+                assert alpha.security.sender(await send_until_received(router, dealer)) is None
             else:
                 assert await is_quiet(router)
 
     run(test)
 
 
-def test_without_its_handler_nobody_is_let_in() -> None:
+def test_all_connections_are_rejected_without_the_zap_handler() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             router, port = alpha.bound()
@@ -537,16 +537,16 @@ def test_without_its_handler_nobody_is_let_in() -> None:
     run(test)
 
 
-def test_a_handler_that_is_asked_rubbish_refuses_and_lives() -> None:
+def test_zap_handler_rejects_a_malformed_request_and_keeps_working() -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             router, port = alpha.bound()
-            asker = alpha.socket(zmq.REQ)
-            asker.connect(ZAP_ENDPOINT)
-            asker.send_multipart([b"1.0", b"7", b"bus", b"\xff", b"", b"CURVE", b"short"])
-            assert [frame.bytes for frame in await received(asker)][1:3] == [b"7", b"400"]
+            requester = alpha.socket(zmq.REQ)
+            requester.connect(ZAP_ENDPOINT)
+            requester.send_multipart([b"1.0", b"7", b"bus", b"\xff", b"", b"CURVE", b"short"])
+            assert [frame.bytes for frame in await received(requester)][1:3] == [b"7", b"400"]
             dealer = beta.connected("alpha", port)
-            assert alpha.security.sender(await said_to(router, dealer)) == "beta"
+            assert alpha.security.sender(await send_until_received(router, dealer)) == "beta"
 
     run(test)
 
@@ -561,7 +561,7 @@ def test_closing_leaves_no_reader_in_the_loop() -> None:
             assert watched.monitor._pair is not None
             file = int(watched.monitor._pair.FD)
             dealer.close()  # before its handshake, after which the monitor would rest
-            watched.monitor.rest()
+            watched.monitor.pause()
             assert watched.monitor.listens, "ZeroMQ would wait for ever to tell the end"
             await until(lambda: not watched.monitor.listens)
             assert not loop.remove_reader(file)
@@ -569,8 +569,8 @@ def test_closing_leaves_no_reader_in_the_loop() -> None:
     run(test)
 
 
-def test_a_crowd_of_keys_does_not_fill_the_log() -> None:
-    log = Heard()
+def test_logging_of_rejected_keys_is_rate_limited() -> None:
+    log = RecordingLog()
     now = 0.0
     complaints = HandshakeLog(log, lambda: now)
     for number in range(1000):

@@ -1,4 +1,4 @@
-"""Where agents listen: what is bound, and host names looked up without holding anybody up."""
+"""The addresses that agents bind, and the resolution of host names in background threads."""
 
 from __future__ import annotations
 
@@ -27,25 +27,27 @@ Result = Sequence[str] | OSError
         ("localhost.example.org", "*", False),
     ],
 )
-def test_what_is_bound(host: str, bound: str, is_loopback: bool) -> None:
+def test_bind_host_is_the_ip_address_or_else_all_interfaces(
+    host: str, bound: str, is_loopback: bool
+) -> None:
     endpoint = Endpoint("alpha", host, 65001)
     assert endpoint.bind_host == bound
     assert endpoint.is_loopback == is_loopback
-    assert endpoint.ask_port == 65003
+    assert endpoint.request_port == 65003
 
 
-def test_how_zeromq_writes_it() -> None:
+def test_url_puts_an_ipv6_address_in_brackets() -> None:
     assert url("127.0.0.1", 1) == "tcp://127.0.0.1:1"
     assert url("::1", 1) == "tcp://[::1]:1"
     assert url("*", 1) == "tcp://*:1"
 
 
-def test_a_name_is_no_literal() -> None:
+def test_literal_normalises_ip_addresses_and_rejects_host_names() -> None:
     assert literal("alpha") is None
     assert literal("0:0:0:0:0:0:0:1") == "::1"
 
 
-def test_the_system_knows_the_loopback_address() -> None:
+def test_system_lookup_resolves_the_loopback_address() -> None:
     assert system_lookup("127.0.0.1") == ["127.0.0.1"]
 
 
@@ -68,7 +70,7 @@ async def found(names: Resolver, *hosts: str) -> list[Result]:
     return [results[host] for host in hosts]
 
 
-def test_names_are_looked_up_beside_the_loop() -> None:
+def test_names_are_resolved_in_daemon_threads() -> None:
     threads = set()
 
     def lookup(host: str) -> list[str]:
@@ -91,7 +93,7 @@ def test_names_are_looked_up_beside_the_loop() -> None:
     assert all(thread.daemon for thread in threads)  # so the end of the process waits for none
 
 
-def test_few_names_are_looked_up_at_the_same_time() -> None:
+def test_number_of_concurrent_lookups_is_limited() -> None:
     may_end = threading.Event()
     running: list[str] = []
 
@@ -115,7 +117,7 @@ def test_few_names_are_looked_up_at_the_same_time() -> None:
     asyncio.run(look())
 
 
-def test_a_look_up_that_outlives_the_loop_is_let_be() -> None:
+def test_lookup_thread_exits_cleanly_after_the_event_loop_has_closed() -> None:
     may_end = threading.Event()
     threads: list[threading.Thread] = []
 

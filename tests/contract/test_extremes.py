@@ -1,4 +1,4 @@
-"""Every integer of every message at its extremes: the agent lives on, and peers understand it."""
+"""Extreme integers in any message neither crash an agent nor corrupt its output."""
 
 from __future__ import annotations
 
@@ -43,15 +43,15 @@ from supvisors.core.messages import (
     Batch,
     Call,
     CallResult,
-    Ending,
+    ClusterStop,
+    EventHistory,
     Fence,
+    HistoryQuery,
     HostLost,
     HostSets,
     LargeCall,
     Location,
-    Past,
-    PastEvent,
-    PastWanted,
+    PublishedEvent,
     Request,
     RosterEntry,
     TableFetch,
@@ -118,14 +118,14 @@ def samples() -> list[Any]:
         absences=(Absence("alpha", True, 1, NAME),),
         roster=(0, 0),
         endpoint=("localhost", 7000),
-        ending=Ending("restart", Cause(1, request=f"{NAME}#1")),
+        ending=ClusterStop("restart", Cause(1, request=f"{NAME}#1")),
         lease_s=10,
     )
     command = RunCommand(site.taps["alpha"].boot, 3)
     entry = RosterEntry("delta", 3, "localhost", 7000, "", 2, NAME)
     location = Location("shop:web", NAME, stopped_at=1)
     request = Request("rolling_restart", ("shop:web",), by=f"{NAME}#1")
-    event = PastEvent(1, ProcessEvent("shop", "web", S.RUNNING, True, 1, 7, NAME))
+    event = PublishedEvent(1, ProcessEvent("shop", "web", S.RUNNING, True, 1, 7, NAME))
     return [
         SnapshotReply(1, NAME, BOOT, 0, snapshot),
         SnapshotReply(1, NAME, BOOT, 0, replace(snapshot, roster=(entry,))),
@@ -142,8 +142,8 @@ def samples() -> list[Any]:
         ),
         CallEnvelope(Call("1", "renew", "", "", Vote(1, NAME, BOOT), BOOT, 2, 5)),
         CallResultEnvelope(CallResult("1")),
-        PastRequest(PastWanted(1, "alpha", BOOT, 0)),
-        PastReply(Past(1, NAME, ((BOOT, 1),), (event,))),
+        PastRequest(HistoryQuery(1, "alpha", BOOT, 0)),
+        PastReply(EventHistory(1, NAME, ((BOOT, 1),), (event,))),
         RelayRequest(1, msgspec.Raw(b"{}")),
         RelayReply(1, msgspec.Raw(b"{}")),
         TablePart(1, 0, 1, encode_message(TableState())),
@@ -190,19 +190,19 @@ def integers(kind: Any, field: Field = ("", "")) -> Iterator[Field]:
         yield from integers(hint, (kind.__name__, name))
 
 
-def bent(
+def mutated(
     value: Any, field: Field = ("", ""), extremes: tuple[int, ...] = EXTREMES
 ) -> Iterator[tuple[Field, Any]]:
-    """Yield a value again and again, each time with one of its integers at one extreme."""
+    """Yield copies of a value, each with one integer replaced by one extreme."""
     if type(value) is int:
         yield from ((field, extreme) for extreme in extremes)
     elif isinstance(value, tuple) and value:
-        for found, last in bent(value[-1], field, extremes):  # mixed tuples end in their integer
+        for found, last in mutated(value[-1], field, extremes):  # mixed tuples end in their integer
             yield found, (*value[:-1], last)
     kind: Any = type(value)
     parts = {name: getattr(value, name) for name in fields_of(kind)}
     for name, part in parts.items():
-        for found, other in bent(part, (kind.__name__, name), extremes):
+        for found, other in mutated(part, (kind.__name__, name), extremes):
             yield found, kind(**parts | {name: other})
 
 
@@ -210,7 +210,7 @@ SAMPLES: Final = samples()
 
 
 def after(envelope: Any) -> Member:
-    """Return a site that has heard an envelope."""
+    """Return a member that has sent the envelope."""
     member = Member(0)
     if not isinstance(envelope, SnapshotReply):
         member.say(SAMPLES[0])
@@ -220,16 +220,16 @@ def after(envelope: Any) -> Member:
     return member
 
 
-def test_the_samples_have_every_integer() -> None:
+def test_samples_cover_every_integer_field() -> None:
     expected = {*integers(Envelope), *integers(TableMessage)}
-    assert {field for sample in SAMPLES for field, _ in bent(sample)} == expected
+    assert {field for sample in SAMPLES for field, _ in mutated(sample)} == expected
 
 
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda s: type(getattr(s, "record", s)).__name__)
-def test_no_extreme_does_harm(sample: Any) -> None:
+def test_extreme_integer_neither_crashes_the_core_nor_corrupts_its_output(sample: Any) -> None:
     """`Member` raises where the core fails, or says anything that peers or clients refuse."""
     assert after(sample).dropped == {}
-    for _, envelope in bent(sample):
+    for _, envelope in mutated(sample):
         member = after(envelope)
         member.rest(5)  # until the statuses of addresses are published again
         # these count on from the highest numbers that are known
@@ -246,7 +246,7 @@ def test_extreme_numbers_of_runs_and_commands_are_rejected_and_counted() -> None
     for sample in SAMPLES:
         if isinstance(sample, TableMessage):
             continue
-        for field, envelope in bent(sample, extremes=(-1, NUMBER_MAX)):
+        for field, envelope in mutated(sample, extremes=(-1, NUMBER_MAX)):
             if field[0] in kinds or field == ("Cause", "timestamp"):
                 member.dropped.clear()
                 member.say(envelope)

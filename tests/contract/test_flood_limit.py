@@ -22,11 +22,11 @@ from supvisors.core.inputs import HeartbeatReceived
 from supvisors.core.messages import Heartbeat
 from supvisors.model import SupvisorsState
 from tests.contract.drivers import CODEC, MeshDriver, MeshPuppet
-from tests.contract.hub_hosts import DIRECTORS, HubHost, HubHosts
+from tests.contract.nats_hosts import DIRECTORS, NatsHost, NatsHosts
 from tests.contract.raw_user import RawUser
 from tests.live.cluster import pause
-from tests.live.hub import servers
 from tests.live.nats_flooder import allowed_subjects
+from tests.live.nats_setup import servers
 from tests.ports import free_port
 
 
@@ -72,13 +72,13 @@ def test_a_director_of_a_star_disconnects_a_flooding_member_for_a_while(
         ):
             dealer.setsockopt(zmq.LINGER, 0)
             dealer.setsockopt(zmq.ROUTING_ID, b"beta")
-            dealer.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].ask_port}")
+            dealer.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].request_port}")
             for _ in range(150):
                 if port == "requests":
                     dealer.send(b"")
                 else:
                     beta.tell(b"{")
-            driver.until(lambda: not beta.hearers)
+            driver.until(lambda: not beta.subscribers)
             assert alpha.bus.counts["beta", FLOODED] == 1
             assert alpha.bus.counts["beta", "invalid message format"] <= 100
             if port == "requests":
@@ -93,15 +93,17 @@ def test_a_director_of_a_star_disconnects_a_flooding_member_for_a_while(
 class Cluster:
     """A director, a member that keeps the limit, and a connection with the credential of `m`."""
 
-    hosts: HubHosts
-    hub: NatsServers
+    hosts: NatsHosts
+    nats_servers: NatsServers
     monitor_port: int
-    alpha: HubHost
-    other: HubHost
+    alpha: NatsHost
+    other: NatsHost
     flooder: RawUser
 
-    def start(self, name: str) -> HubHost:
-        return self.hosts.up(name, self.hub.urls, credentials=str(self.hub.seed_of(name)))
+    def start(self, name: str) -> NatsHost:
+        return self.hosts.up(
+            name, self.nats_servers.urls, credentials=str(self.nats_servers.seed_of(name))
+        )
 
     def connections(self) -> dict[str, Any]:
         """Return what the server reports about each connection, by name."""
@@ -119,7 +121,7 @@ class Cluster:
 
         self.hosts.until(lambda: self.hosts.subjects.answer("alpha", name) in subjects())
 
-    def wait_for_heartbeat(self, member: HubHost) -> None:
+    def wait_for_heartbeat(self, member: NatsHost) -> None:
         self.alpha.facts.clear()
         self.hosts.until(lambda: self.alpha.of(HeartbeatReceived, member.name), member.tick)
 
@@ -132,22 +134,24 @@ class Cluster:
 
     @property
     def subjects(self) -> list[str]:
-        return allowed_subjects(self.hosts.subjects.site, "m", DIRECTORS)
+        return allowed_subjects(self.hosts.subjects.cluster_name, "m", DIRECTORS)
 
 
 @pytest.fixture
-def cluster(hosts: HubHosts, tmp_path: Path) -> Iterator[Cluster]:
-    with servers(tmp_path, 1, started=False) as hub:
+def cluster(hosts: NatsHosts, tmp_path: Path) -> Iterator[Cluster]:
+    with servers(tmp_path, 1, started=False) as nats_servers:
         port = free_port()
-        users = hub.users(hosts.subjects.site, (*DIRECTORS, "m", "other", "new"), DIRECTORS)
-        hub.configure(f"{users}\nhttp: 127.0.0.1:{port}")
-        hub.start()
+        users = nats_servers.users(
+            hosts.subjects.cluster_name, (*DIRECTORS, "m", "other", "new"), DIRECTORS
+        )
+        nats_servers.configure(f"{users}\nhttp: 127.0.0.1:{port}")
+        nats_servers.start()
         alpha, other = (
-            hosts.up(name, hub.urls, credentials=str(hub.seed_of(name)))
+            hosts.up(name, nats_servers.urls, credentials=str(nats_servers.seed_of(name)))
             for name in ("alpha", "other")
         )
-        with closing(RawUser(hub.urls[0], hub.seed_of("m"))) as flooder:
-            made = Cluster(hosts, hub, port, alpha, other, flooder)
+        with closing(RawUser(nats_servers.urls[0], nats_servers.seed_of("m"))) as flooder:
+            made = Cluster(hosts, nats_servers, port, alpha, other, flooder)
             made.wait_for_heartbeat(other)
             yield made
 
@@ -181,7 +185,7 @@ def test_the_server_stops_delivering_a_flood(
 
 @pytest.mark.slow
 def test_a_member_is_received_again_after_a_single_burst(cluster: Cluster) -> None:
-    cluster.send([cluster.hosts.subjects.say("m", "rec")], MESSAGES_MAX + 1)
+    cluster.send([cluster.hosts.subjects.broadcast("m", "rec")], MESSAGES_MAX + 1)
     cluster.hosts.until(lambda: ("m", FLOODED) in cluster.alpha.bus.counts)
     cluster.wait_for_heartbeat(cluster.start("m"))
 
@@ -216,7 +220,7 @@ def test_directors_do_not_wait_for_the_backlog_of_members(
     alpha = cluster.alpha
     beta = cluster.start("beta")
     hosts.read(alpha)
-    cluster.send([hosts.subjects.say("m", "rec")], backlog)
+    cluster.send([hosts.subjects.broadcast("m", "rec")], backlog)
     cluster.wait_for_heartbeat(beta)
     assert hosts.lease(alpha).outcome == "done"
     assert sum(alpha.bus.counts.values()) < backlog
@@ -228,13 +232,13 @@ def test_silence_is_not_timed_while_a_backlog_delays_the_heartbeats_of_members(
 ) -> None:
     """The lease is renewed meanwhile, so the master could otherwise declare the members lost."""
     hosts = cluster.hosts
-    seed = str(cluster.hub.seed_of("beta"))
+    seed = str(cluster.nats_servers.seed_of("beta"))
     cluster.alpha.close()
-    beta = hosts.up("beta", cluster.hub.urls, credentials=seed, inactivity_s=2)
+    beta = hosts.up("beta", cluster.nats_servers.urls, credentials=seed, inactivity_s=2)
     monkeypatch.setattr(beta, "facts", SlowList())
     for number in range(1, 301):
         heartbeat = HeartbeatEnvelope("b1", 0, number, Heartbeat(number, SupvisorsState.OPERATION))
-        cluster.flooder.publish(hosts.subjects.say("m", "beat"), CODEC.encode(heartbeat))
+        cluster.flooder.publish(hosts.subjects.broadcast("m", "beat"), CODEC.encode(heartbeat))
     hosts.until(lambda: len(beta.links) > 1)
     assert all(link.is_up for link in beta.links)
     assert len(beta.of(HeartbeatReceived, "m")) < 300
@@ -259,7 +263,7 @@ def test_the_loss_of_only_the_members_connection_is_reported_and_repaired(
     alpha = cluster.alpha
     main_connection = cluster.connections()["alpha"]["cid"]
     while "alpha (members)" in cluster.connections():
-        cluster.send([hosts.subjects.say("m", "rec")], 40, bytes(1_000_000))
+        cluster.send([hosts.subjects.broadcast("m", "rec")], 40, bytes(1_000_000))
     hosts.until(lambda: len(alpha.links) == 3)
     assert [link.is_up for link in alpha.links] == [True, False, True]
     cluster.wait_for_heartbeat(cluster.other)

@@ -12,8 +12,10 @@ from supvisors.core.messages import Heartbeat, Vote
 from supvisors.model import SupvisorsState
 
 CODEC = Codec()
-BEAT = Heartbeat(7, SupvisorsState.OPERATION, vote=Vote(3, "alpha", "a1"), heard=("alpha",))
-FIRST = CODEC.encode(HeartbeatEnvelope("b1", 5, 1_800_000_000_000, BEAT))
+HEARTBEAT = Heartbeat(
+    7, SupvisorsState.OPERATION, vote=Vote(3, "alpha", "a1"), reachable=("alpha",)
+)
+FIRST = CODEC.encode(HeartbeatEnvelope("b1", 5, 1_800_000_000_000, HEARTBEAT))
 
 
 @pytest.fixture
@@ -24,7 +26,7 @@ def cache() -> HeartbeatCache:
 
 
 def test_a_heartbeat_with_only_new_numbers_is_not_decoded_again(cache: HeartbeatCache) -> None:
-    following = HeartbeatEnvelope("b1", 60, 1_800_000_001_000, replace(BEAT, number=8))
+    following = HeartbeatEnvelope("b1", 60, 1_800_000_001_000, replace(HEARTBEAT, number=8))
     first, second = (cache.decode("beta", data) for data in (FIRST, CODEC.encode(following)))
     assert isinstance(first, HeartbeatEnvelope)
     assert isinstance(second, HeartbeatEnvelope)
@@ -35,13 +37,15 @@ def test_a_heartbeat_with_only_new_numbers_is_not_decoded_again(cache: Heartbeat
 @pytest.mark.parametrize(
     "changed",
     [
-        HeartbeatEnvelope("b2", 5, 1, BEAT),
-        HeartbeatEnvelope("b1", 5, 1, replace(BEAT, vote=Vote(4, "alpha", "a1"))),
-        HeartbeatEnvelope("b1", 5, 1, replace(BEAT, table_batch=1)),
-        HeartbeatEnvelope("b1", 5, 1, replace(BEAT, heard=())),
+        HeartbeatEnvelope("b2", 5, 1, HEARTBEAT),
+        HeartbeatEnvelope("b1", 5, 1, replace(HEARTBEAT, vote=Vote(4, "alpha", "a1"))),
+        HeartbeatEnvelope("b1", 5, 1, replace(HEARTBEAT, table_batch=1)),
+        HeartbeatEnvelope("b1", 5, 1, replace(HEARTBEAT, reachable=())),
     ],
 )
-def test_any_other_change_is_noticed(cache: HeartbeatCache, changed: HeartbeatEnvelope) -> None:
+def test_heartbeat_is_decoded_again_when_any_other_field_changes(
+    cache: HeartbeatCache, changed: HeartbeatEnvelope
+) -> None:
     assert cache.decode("beta", CODEC.encode(changed)) == changed
 
 

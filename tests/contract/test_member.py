@@ -1,4 +1,4 @@
-"""No message of a member ends an agent, or parts it from the others."""
+"""No message from a member can crash an agent or separate it from its peers."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from supvisors.core.inputs import ProcessChanged
 from supvisors.core.messages import (
     Absence,
     Call,
+    EventHistory,
     Fence,
-    Past,
-    PastEvent,
+    PublishedEvent,
     Request,
     RpcAction,
     Vote,
@@ -37,7 +37,7 @@ NOT_ITS_OWN = (
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_whatever_it_says_the_others_live_on_and_are_understood(seed: int) -> None:
+def test_random_messages_neither_crash_the_core_nor_corrupt_its_output(seed: int) -> None:
     member = Member(seed)
     for number in range(100):
         member.send()
@@ -50,19 +50,19 @@ def test_whatever_it_says_the_others_live_on_and_are_understood(seed: int) -> No
 @pytest.mark.parametrize(
     "fields",
     [
-        {"obeyed": NUMBER_MAX},
+        {"followed_epoch": NUMBER_MAX},
         {"vote": Vote(NUMBER_MAX, NAME, BOOT), "leads": True},
         {"fences": (Fence("beta", NUMBER_MAX, fenced=True),)},
         {"absences": (Absence(LOCAL, absent=True, stamp=NUMBER_MAX, by=NAME),)},
     ],
 )
-def test_a_number_after_which_nothing_would_count_is_refused(fields: dict[str, object]) -> None:
+def test_heartbeat_with_a_maximum_counter_is_rejected(fields: dict[str, object]) -> None:
     member = Member(0)
     member.heartbeat(**fields)
     assert member.dropped == {TOO_FAR: 1}
 
 
-def test_nobody_is_waited_for_as_long_as_it_pleases() -> None:
+def test_excessive_grace_period_or_call_timeout_is_rejected() -> None:
     member = Member(0)
     member.heartbeat(leaving="agent", grace_s=WAIT_MAX_S + 1)
     call = Call("gamma-1", "stop", "shop:web", "", None, BOOT, 1, WAIT_MAX_S + 1)
@@ -84,7 +84,7 @@ def test_a_lease_longer_than_any_self_fence_is_rejected() -> None:
         {"state": ProcessState.EXITED, "exit": ExitFacts(spawn_error="x" * 60_000)},
     ],
 )
-def test_what_is_kept_of_every_event_is_short(fields: dict[str, Any]) -> None:
+def test_event_with_an_oversized_text_is_rejected(fields: dict[str, Any]) -> None:
     member = Member(0)
     change = ProcessChanged(NAME, "tap-1", 1, 0, "shop", "web", ProcessState.RUNNING)
     member.say(RecordEnvelope(BOOT, 1, replace(change, **fields)))
@@ -92,7 +92,7 @@ def test_what_is_kept_of_every_event_is_short(fields: dict[str, Any]) -> None:
     assert reason.endswith("too long")
 
 
-def test_a_wish_of_the_far_future_does_not_deafen_to_later_ones() -> None:
+def test_desired_state_with_a_far_future_timestamp_is_rejected() -> None:
     member = Member(0)
     wish = DesiredState("shop:web", stop=Cause(NUMBER_MAX))
     member.say(RecordEnvelope(BOOT, 1, wish))
@@ -120,14 +120,14 @@ def call(verb: RpcAction, by: str, **fields: Any) -> CallEnvelope:
     ],
     ids=["stop", "start", "as master", "request"],
 )
-def test_nothing_is_ordered_in_the_name_of_another(say: Callable[[str], Any]) -> None:
+def test_command_in_the_name_of_another_host_is_rejected(say: Callable[[str], Any]) -> None:
     for by, dropped in ((LOCAL, {NOT_ITS_OWN: 1}), ("beta", {NOT_ITS_OWN: 1}), (NAME, {})):
         member = Member(0)
         member.say(say(by))
         assert member.dropped == dropped, by
 
 
-def test_what_it_keeps_of_others_may_name_them() -> None:
+def test_replicated_records_may_name_another_host_as_their_author() -> None:
     member = Member(0)
     member.heartbeat(fences=(Fence("delta", 0, fenced=True, by="beta"),))
     stop = DesiredState("shop:web", stop=Cause(10**9, CauseKind.STOP, "beta#1"))
@@ -140,8 +140,8 @@ def test_what_it_keeps_of_others_may_name_them() -> None:
 @pytest.mark.parametrize(
     "fields", [{"pid": 2**31}, {"now_s": 2**53}, {"state": ProcessState.FATAL}]
 )
-def test_an_event_of_the_past_that_clients_would_refuse_is_dropped(fields: dict[str, Any]) -> None:
+def test_history_event_that_clients_would_reject_is_dropped(fields: dict[str, Any]) -> None:
     member = Member(0)
     body = replace(ProcessEvent("shop", "web", ProcessState.RUNNING, True, 1, 7, NAME), **fields)
-    member.say(PastReply(Past(1, NAME, events=(PastEvent(1, body),))))
+    member.say(PastReply(EventHistory(1, NAME, events=(PublishedEvent(1, body),))))
     assert len(member.dropped) == 1

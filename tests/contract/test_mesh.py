@@ -1,5 +1,4 @@
-"""What the mesh promises beside the contract: who may listen where, ports that are taken,
-names that move, a share for each peer, and hearers that are sent away."""
+"""Behaviour that is specific to the ZeroMQ transport: binding, name resolution and fair reading."""
 
 from __future__ import annotations
 
@@ -16,7 +15,7 @@ from supvisors.bus import LocalAgent
 from supvisors.bus.codec import STREAM_BYTES_MAX, HeartbeatEnvelope, NothingYet, StreamRequest
 from supvisors.bus.endpoint import Endpoint, Resolver
 from supvisors.bus.zmq.engine import ZmqEngine
-from supvisors.bus.zmq.peer_link import LocalEnd, PeerLink
+from supvisors.bus.zmq.peer_link import LocalLinkConfig, PeerLink
 from supvisors.bus.zmq.sockets import BATCH, BusPortInUseError, SocketReader, SocketSecurity
 from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
 from supvisors.core.inputs import (
@@ -29,7 +28,7 @@ from supvisors.core.inputs import (
 from supvisors.core.messages import Heartbeat, RosterEntry
 from supvisors.model import ProcessInfo, ProcessState, SupvisorsState
 from supvisors.system.log import Log, line
-from tests.contract.drivers import CODEC, TIMEOUT_S, MeshDriver, a_list
+from tests.contract.drivers import CODEC, TIMEOUT_S, MeshDriver, make_snapshot
 
 pytestmark = pytest.mark.slow  # handshakes take their time
 
@@ -48,7 +47,7 @@ class Lines(Log):
 
 
 class Open:
-    """Lets everybody in under one name, and says who was asked for."""
+    """A fake `SocketSecurity` that attributes every message to one name and records its calls."""
 
     def __init__(self, name: str | None = None) -> None:
         self.name = name
@@ -83,11 +82,11 @@ def made(
     security: SocketSecurity | None = None,
     **how: Any,
 ) -> ZmqTransport:
-    """Return a mesh of its own, made on the loop."""
+    """Create a transport inside the driver's event loop."""
 
     async def make() -> ZmqTransport:
         return ZmqTransport(
-            LocalEnd(driver.context, own, security),
+            LocalLinkConfig(driver.context, own, security),
             peers,
             LocalAgent("b1", lambda *_: None, lambda _: None),
             driver.log,
@@ -105,7 +104,7 @@ def made(
         ("alpha", "beta", ("alpha", "beta")),
     ],
 )
-def test_without_keys_it_runs_on_the_loopback_network_only(
+def test_transport_without_keys_rejects_hosts_outside_the_loopback_network(
     driver: MeshDriver, own: str, peer: str, hosts: tuple[str, ...]
 ) -> None:
     with pytest.raises(
@@ -115,7 +114,7 @@ def test_without_keys_it_runs_on_the_loopback_network_only(
     assert caught.value.hosts == hosts
 
 
-def test_an_address_without_peers_opens_nothing(driver: MeshDriver) -> None:
+def test_host_without_peers_opens_no_port(driver: MeshDriver) -> None:
     end = driver.ends["alpha"]
     mesh = made(driver, Endpoint("alpha", "some-host", end.port), [])
     driver.run(lambda: mesh.tick(Heartbeat(1, SupvisorsState.OPERATION)))
@@ -139,24 +138,24 @@ def test_links_to_its_first_peer_once_its_own_port_is_free(driver: MeshDriver, o
     puppet = driver.puppet("beta")
 
     def tick() -> None:
-        driver.run(engine.look)
+        driver.run(engine.poll)
         driver.run(lambda: engine.bus.tick(Heartbeat(1, SupvisorsState.OPERATION)))
         puppet.tick()
 
     try:
         with socket.create_server((own.host, own.port + offset)):
-            driver.run(lambda: engine.change([RosterEntry("beta", 1, beta.host, beta.port)]))
+            driver.run(lambda: engine.update_roster([RosterEntry("beta", 1, beta.host, beta.port)]))
             tick()
-            (trouble,) = engine.troubles()
-            assert f"port {own.port + offset} (retrying" in trouble
+            (warning,) = engine.shared_warnings()
+            assert f"port {own.port + offset} (retrying" in warning
         driver.until(lambda: taken, tick)
-        assert engine.troubles() == []
+        assert engine.shared_warnings() == []
     finally:
         driver.run(engine.close)
 
 
 @pytest.mark.parametrize("offset", [0, 2])
-def test_a_port_that_is_taken_is_named(driver: MeshDriver, offset: int) -> None:
+def test_bind_error_names_the_port_in_use(driver: MeshDriver, offset: int) -> None:
     end = driver.ends["alpha"]
     with socket.socket() as other:
         other.bind((end.host, end.port + offset))
@@ -172,7 +171,7 @@ def test_a_port_that_is_taken_is_named(driver: MeshDriver, offset: int) -> None:
         driver.until(lambda: probe.connect_ex((end.host, end.port)) != 0)
 
 
-def test_a_host_name_is_looked_up_until_it_is_found(driver: MeshDriver) -> None:
+def test_host_name_lookup_is_retried_until_it_succeeds(driver: MeshDriver) -> None:
     answers: list[list[str] | None] = [None, []]
     asked: list[str] = []
 
@@ -190,7 +189,7 @@ def test_a_host_name_is_looked_up_until_it_is_found(driver: MeshDriver) -> None:
 
     async def make() -> ZmqTransport:
         return ZmqTransport(
-            LocalEnd(driver.context, driver.ends["alpha"], security),
+            LocalLinkConfig(driver.context, driver.ends["alpha"], security),
             [peer],
             LocalAgent("b1", lambda *_: None, taken.append),
             driver.log,
@@ -217,10 +216,10 @@ def test_a_host_name_is_looked_up_until_it_is_found(driver: MeshDriver) -> None:
 
 
 class Linked:
-    """A link to beta whose patience is short."""
+    """A link to beta with a short silence timeout."""
 
     def __init__(self, driver: MeshDriver, *ips: str) -> None:
-        self.heard: list[bytes] = []
+        self.received: list[bytes] = []
         self._driver = driver
         self._ips = ips
         driver.run(self._make)
@@ -228,47 +227,46 @@ class Linked:
     def _make(self) -> None:
         peer = Endpoint("beta", "beta.example.org", self._driver.ends["beta"].port)
         names = Resolver(lambda _host: self._ips)
-        local = LocalEnd(self._driver.context, self._driver.ends["alpha"], Open())
+        local = LocalLinkConfig(self._driver.context, self._driver.ends["alpha"], Open())
         self.link = PeerLink(local, peer, names, self._hear, self._hear, self._driver.log, 0.3)
         self.link.open()
 
     def _hear(self, _name: str, data: bytes) -> None:
-        self.heard.append(data)
+        self.received.append(data)
 
 
-def test_a_peer_that_is_silent_is_looked_up_again(driver: MeshDriver) -> None:
+def test_next_ip_address_is_tried_when_a_peer_is_silent(driver: MeshDriver) -> None:
     beta = driver.puppet("beta")
     linked = Linked(driver, "127.0.0.2", "127.0.0.1")
-    driver.until(lambda: linked.heard, lambda: beta.tell(TICK))
-    assert linked.heard[0] == TICK
+    driver.until(lambda: linked.received, lambda: beta.tell(TICK))
+    assert linked.received[0] == TICK
     assert isinstance(driver.log, Lines)
     ips = [text.rpartition("=")[2] for text in driver.log.lines]
     assert ips[:2] == ["127.0.0.2", "127.0.0.1"]
     driver.run(linked.link.close)
 
 
-def test_a_message_that_is_too_long_is_not_taken_and_the_peer_is_connected_anew(
+def test_oversized_message_is_dropped_and_the_link_reconnects(
     driver: MeshDriver,
 ) -> None:
     beta = driver.puppet("beta")
     linked = Linked(driver, "127.0.0.1")
-    driver.until(lambda: linked.heard, lambda: beta.tell(TICK))
+    driver.until(lambda: linked.received, lambda: beta.tell(TICK))
     beta.tell(b"x" * (STREAM_BYTES_MAX * 2))
     beta.tell(b"behind it")
-    driver.until(lambda: linked.heard[-1] == b"after it", lambda: beta.tell(b"after it"))
-    assert set(linked.heard) == {TICK, b"after it"}
+    driver.until(lambda: linked.received[-1] == b"after it", lambda: beta.tell(b"after it"))
+    assert set(linked.received) == {TICK, b"after it"}
     driver.run(linked.link.close)
 
 
-def test_who_asks_is_what_the_link_says(driver: MeshDriver) -> None:
-    """With keys the name that a sender gives itself means nothing."""
+def test_sender_is_identified_by_its_key_and_not_its_routing_id(driver: MeshDriver) -> None:
     asked: list[str] = []
     security = Open("gamma")
 
     async def make() -> ZmqTransport:
         peers = [driver.ends["beta"], driver.ends["gamma"]]
         return ZmqTransport(
-            LocalEnd(driver.context, driver.ends["alpha"], security),
+            LocalLinkConfig(driver.context, driver.ends["alpha"], security),
             peers,
             LocalAgent("b1", lambda address, _=None: asked.append(address), lambda _: None),
             driver.log,
@@ -286,33 +284,35 @@ def test_who_asks_is_what_the_link_says(driver: MeshDriver) -> None:
     driver.run(mesh.close)
 
 
-def test_an_agent_may_come_back_before_its_last_connection_is_gone(driver: MeshDriver) -> None:
+def test_restarted_agent_is_served_while_its_old_connection_is_still_open(
+    driver: MeshDriver,
+) -> None:
     driver.agent("alpha")
     with driver.context.socket(zmq.DEALER) as dead, driver.context.socket(zmq.DEALER) as alive:
         for number, dealer in enumerate((dead, alive)):
             dealer.setsockopt(zmq.ROUTING_ID, b"beta")
-            dealer.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].ask_port}")
+            dealer.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].request_port}")
             dealer.send(CODEC.encode(StreamRequest(number, "alpha", "b1")))
             driver.until(lambda dealer=dealer: dealer.poll(0))  # type: ignore[misc]
             assert CODEC.decode(dealer.recv()) == NothingYet(number, "alpha")
 
 
-def test_a_message_of_more_than_one_frame_is_none(driver: MeshDriver) -> None:
+def test_multipart_message_is_dropped_and_counted(driver: MeshDriver) -> None:
     alpha = driver.agent("alpha")
     beta = driver.puppet("beta", alpha)
     beta._publisher.send_multipart([TICK, TICK])  # type: ignore[attr-defined]
     driver.until(lambda: alpha.bus.counts == {("beta", "invalid message format"): 1})
     with driver.context.socket(zmq.DEALER) as dealer:
         dealer.setsockopt(zmq.ROUTING_ID, b"beta")
-        dealer.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].ask_port}")
+        dealer.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].request_port}")
         dealer.send_multipart([TICK, TICK])
         driver.until(lambda: alpha.bus.counts.get(("", "invalid message format")))
 
 
-def test_a_record_that_is_too_long_is_fetched_as_a_list(driver: MeshDriver) -> None:
+def test_oversized_record_causes_a_gap_that_a_fetch_fills(driver: MeshDriver) -> None:
     alpha = driver.agent("alpha")
     beta = driver.agent("beta")
-    beta.lists["beta"] = a_list(0)
+    beta.lists["beta"] = make_snapshot(0)
     driver.until(lambda: alpha.of(HeartbeatReceived), beta.tick)
     driver.until(lambda: alpha.of(SnapshotReceived), lambda: alpha.fetch("beta", "b1"))
     info = ProcessInfo("g", "n" * 1000, ProcessState.RUNNING)
@@ -322,7 +322,7 @@ def test_a_record_that_is_too_long_is_fetched_as_a_list(driver: MeshDriver) -> N
     driver.until(lambda: alpha.of(StreamRecordReceived), lambda: alpha.fetch("beta", "b1"))
 
 
-def test_what_is_dropped_is_told_ever_less_often(driver: MeshDriver) -> None:
+def test_dropped_messages_are_logged_at_powers_of_ten(driver: MeshDriver) -> None:
     alpha = driver.agent("alpha")
     beta = driver.puppet("beta", alpha)
     for number in range(1, 121):
@@ -336,7 +336,7 @@ def test_what_is_dropped_is_told_ever_less_often(driver: MeshDriver) -> None:
     ]
 
 
-def test_who_is_sent_away_hears_nothing_more(driver: MeshDriver) -> None:
+def test_rebinding_the_publisher_disconnects_existing_subscribers(driver: MeshDriver) -> None:
     alpha = driver.agent("alpha")
     beta = driver.agent("beta")
     with driver.context.socket(zmq.SUB) as stranger:
@@ -344,9 +344,9 @@ def test_who_is_sent_away_hears_nothing_more(driver: MeshDriver) -> None:
         stranger.subscribe(b"")
         stranger.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].port}")
         driver.until(lambda: beta.of(HeartbeatReceived, "alpha") and stranger.poll(0), alpha.tick)
-        # no beat of before is on its way to beta any more
+        # wait until beta has received all earlier heartbeats
         driver.until(
-            lambda: beta.of(HeartbeatReceived, "alpha")[-1].heartbeat.number == alpha._beats
+            lambda: beta.of(HeartbeatReceived, "alpha")[-1].heartbeat.number == alpha._heartbeats
         )
         assert isinstance(alpha.bus, ZmqTransport)
         driver.run(alpha.bus.rebind_publisher)
@@ -355,17 +355,17 @@ def test_who_is_sent_away_hears_nothing_more(driver: MeshDriver) -> None:
         count = len(beta.of(HeartbeatReceived, "alpha"))
         driver.until(lambda: len(beta.of(HeartbeatReceived, "alpha")) > count + 3, alpha.tick)
         last = [CODEC.decode(stranger.recv()) for _ in iter(partial(stranger.poll, 0), 0)]
-        heard = {
+        received = {
             envelope.heartbeat.number
             for envelope in last
             if isinstance(envelope, HeartbeatEnvelope)
         }
-        assert heard.isdisjoint(
+        assert received.isdisjoint(
             tick.heartbeat.number for tick in beta.of(HeartbeatReceived, "alpha")[count:]
         )
 
 
-def test_a_turn_of_the_loop_gives_each_peer_its_share(driver: MeshDriver) -> None:
+def test_flooded_socket_does_not_starve_other_sockets(driver: MeshDriver) -> None:
     taken: list[str] = []
     ends: list[SocketReader] = []
 
@@ -387,7 +387,7 @@ def test_a_turn_of_the_loop_gives_each_peer_its_share(driver: MeshDriver) -> Non
         driver.run(end.close)
 
 
-def test_a_reader_that_is_closed_by_what_it_reads_reads_no_more(driver: MeshDriver) -> None:
+def test_reader_closed_by_its_callback_stops_reading(driver: MeshDriver) -> None:
     taken: list[bytes] = []
     readers: list[SocketReader] = []
 
@@ -413,8 +413,7 @@ def test_a_reader_that_is_closed_by_what_it_reads_reads_no_more(driver: MeshDriv
     readers[0].close()
 
 
-def test_everybody_is_let_go_of_at_once(driver: MeshDriver) -> None:
-    """A peer that is not there does not hold up the end."""
+def test_close_does_not_wait_for_an_unreachable_peer(driver: MeshDriver) -> None:
     alpha = driver.agent("alpha")
     alpha.tick()
     alpha.fetch("beta", "b1")
@@ -423,18 +422,18 @@ def test_everybody_is_let_go_of_at_once(driver: MeshDriver) -> None:
     assert driver.loop.time() - before < TIMEOUT_S / 10
 
 
-def test_an_error_of_ours_costs_one_message_and_names_its_sender(driver: MeshDriver) -> None:
-    heard: list[Any] = []
+def test_internal_error_drops_one_message_and_logs_its_sender(driver: MeshDriver) -> None:
+    received: list[Any] = []
 
     def take(fact: Any) -> None:
-        heard.append(fact)
-        if len(heard) == 1:
+        received.append(fact)
+        if len(received) == 1:
             raise ValueError("what it said")
 
     async def make() -> ZmqTransport:
         ends = driver.ends
         return ZmqTransport(
-            LocalEnd(driver.context, ends["alpha"]),
+            LocalLinkConfig(driver.context, ends["alpha"]),
             [ends["beta"]],
             LocalAgent("b1", lambda *_: None, take),
             driver.log,
@@ -442,7 +441,7 @@ def test_an_error_of_ours_costs_one_message_and_names_its_sender(driver: MeshDri
 
     mesh = driver.loop.run_until_complete(make())
     beta = driver.puppet("beta")
-    driver.until(lambda: len(heard) > 1, beta.tick)
+    driver.until(lambda: len(received) > 1, beta.tick)
     reason = "they caused an internal error (see the agent's log)"
     assert mesh.counts["beta", reason] == 1
     assert isinstance(driver.log, Lines)

@@ -1,5 +1,4 @@
-"""The mesh between processes: one that is frozen costs the others neither time nor memory, and
-takes part again when it thaws; a network that comes up late is waited for."""
+"""The ZeroMQ transport between real processes, with a frozen peer or a network that starts late."""
 
 from __future__ import annotations
 
@@ -14,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.bus import allowance
+from supvisors.bus import token_bucket
 from supvisors.bus.validation import NAME_LENGTH_MAX
 from supvisors.core.inputs import (
     GroupsReset,
@@ -23,7 +22,7 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
 )
 from supvisors.model import ProcessInfo, ProcessState
-from tests.contract.drivers import TIMEOUT_S, Agent, MeshDriver, a_list
+from tests.contract.drivers import TIMEOUT_S, Agent, MeshDriver, make_snapshot
 from tests.ports import internal_port
 
 pytestmark = pytest.mark.slow
@@ -57,14 +56,14 @@ def driver() -> Iterator[MeshDriver]:
     driver.close()
 
 
-def test_a_frozen_peer_costs_the_others_nothing(
+def test_frozen_peer_neither_blocks_the_sender_nor_exhausts_its_memory(
     driver: MeshDriver, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(allowance, "BYTES_PER_S", 10**12)  # gamma hears all of the flood
+    monkeypatch.setattr(token_bucket, "BYTES_PER_S", 10**12)  # gamma hears all of the flood
     monkeypatch.setattr("supvisors.bus.zmq.transport.LINGER_MS", LINGER_MS)
     alpha = driver.agent("alpha")
     gamma = driver.agent("gamma")
-    alpha.lists["alpha"] = a_list(0)
+    alpha.lists["alpha"] = make_snapshot(0)
     ends = [driver.ends[name] for name in ("beta", "alpha", "gamma")]
     words = [word for end in ends for word in (end.name, end.port)]
     with running(tmp_path / "beta", sys.executable, PROGRAM, *words) as beta:
@@ -128,7 +127,7 @@ read word
 
 
 @pytest.mark.needs("user-namespaces")
-def test_a_network_that_comes_up_late_is_waited_for(tmp_path: Path) -> None:
+def test_bind_is_retried_until_the_network_is_up(tmp_path: Path) -> None:
     """In a network of its own, whose only address comes when both agents run."""
     shell = ["unshare", "--user", "--map-root-user", "--net", "sh", "-c"]
     script = NETWORK.format(internal_port(), internal_port())

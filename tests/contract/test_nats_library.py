@@ -28,15 +28,15 @@ from supvisors.bus.nats.overrides import NatsMessage
 from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.cli.demo.servers import NatsServers
 from tests.contract.raw_user import TIMEOUT_S, RawUser
-from tests.journal.harness import Heard
-from tests.live.hub import servers
+from tests.journal.harness import RecordingLog
 from tests.live.nats_admin import use_tls
+from tests.live.nats_setup import servers
 
 pytestmark = pytest.mark.slow  # each test uses a server
 
 
 @pytest.fixture
-def hub(tmp_path: Path) -> Iterator[NatsServers]:
+def nats_servers(tmp_path: Path) -> Iterator[NatsServers]:
     """Return a server whose only user may publish nothing that begins with `Secret`."""
     with servers(tmp_path, 1, started=False) as made:
         user = '{user: u, password: p, permissions: {publish: {deny: "Secret.>"}}}'
@@ -62,8 +62,10 @@ async def library_client(url: str, errors: list[Exception] | None = None) -> Cli
     return client
 
 
-async def our_client(url: str, received: list[NatsMessage], log: Heard | None = None) -> NatsClient:
-    client = NatsClient(received.append, lambda: None, NatsWarnings(log or Heard()))
+async def our_client(
+    url: str, received: list[NatsMessage], log: RecordingLog | None = None
+) -> NatsClient:
+    client = NatsClient(received.append, lambda: None, NatsWarnings(log or RecordingLog()))
     await client.open(url, NatsOptions([url], "test"), "test")
     assert not client.ending
     return client
@@ -83,17 +85,17 @@ def private(client: Client, name: str) -> Any:
     [{"subject": "\xff"}, {"reply": "\xff"}, {"reply": "a\fb"}, {"headers": b"NATS/1.0"}],
     ids=["subject is not UTF-8", "reply is not UTF-8", "form feed in reply", "truncated header"],
 )
-def test_one_message_stops_the_library_from_reading(hub_url: str, poison: dict[str, Any]) -> None:
+def test_one_message_stops_the_library_from_reading(nats_url: str, poison: dict[str, Any]) -> None:
     async def run() -> None:
         prefix = secrets.token_hex()
         received: list[NatsMessage] = []
-        theirs = await library_client(hub_url)
-        ours = await our_client(hub_url, received)
+        theirs = await library_client(nats_url)
+        ours = await our_client(nats_url, received)
         subscription = await theirs.subscribe(f"{prefix}.*")
         await ours.subscribe_only([f"{prefix}.*"])
         await settle(theirs)
         await settle(ours.nats)
-        with closing(RawUser(hub_url)) as sender:
+        with closing(RawUser(nats_url)) as sender:
             subject = f"{prefix}.{poison.get('subject', 'a')}"
             sender.publish(subject, b"x", poison.get("reply", ""), poison.get("headers"))
             sender.publish(f"{prefix}.a", b"next")
@@ -107,14 +109,14 @@ def test_one_message_stops_the_library_from_reading(hub_url: str, poison: dict[s
     asyncio.run(run())
 
 
-def test_a_form_feed_makes_the_library_deliver_to_another_subscription(hub_url: str) -> None:
+def test_a_form_feed_makes_the_library_deliver_to_another_subscription(nats_url: str) -> None:
     async def run() -> Msg:
         prefix = secrets.token_hex()
-        client = await library_client(hub_url)
+        client = await library_client(nats_url)
         trusted = await client.subscribe(f"{prefix}.trusted.*")
         await client.subscribe(f"{prefix}.other.*")
         await settle(client)
-        with closing(RawUser(hub_url)) as sender:
+        with closing(RawUser(nats_url)) as sender:
             sender.publish(f"{prefix}.other.a\f1", b"forged")
             sender.settle()
         try:
@@ -125,12 +127,12 @@ def test_a_form_feed_makes_the_library_deliver_to_another_subscription(hub_url: 
     assert asyncio.run(run()).data == b"forged"
 
 
-def test_the_library_reports_a_denied_subject_in_lower_case(hub: NatsServers) -> None:
+def test_the_library_reports_a_denied_subject_in_lower_case(nats_servers: NatsServers) -> None:
     async def run() -> None:
         errors: list[Exception] = []
-        log = Heard()
-        theirs = await library_client(hub.urls[0], errors)
-        ours = await our_client(hub.urls[0], [], log)
+        log = RecordingLog()
+        theirs = await library_client(nats_servers.urls[0], errors)
+        ours = await our_client(nats_servers.urls[0], [], log)
         for client in (theirs, ours.nats):
             await client.publish("Secret.Host")
             await settle(client)
@@ -142,14 +144,16 @@ def test_the_library_reports_a_denied_subject_in_lower_case(hub: NatsServers) ->
     asyncio.run(run())
 
 
-def test_the_library_cannot_close_a_connection_to_a_frozen_server(hub: NatsServers) -> None:
+def test_the_library_cannot_close_a_connection_to_a_frozen_server(
+    nats_servers: NatsServers,
+) -> None:
     async def run() -> None:
-        theirs = await library_client(hub.urls[0])
-        ours = await our_client(hub.urls[0], [])
+        theirs = await library_client(nats_servers.urls[0])
+        ours = await our_client(nats_servers.urls[0], [])
         their_socket = private(theirs, "_transport")._io_writer.get_extra_info("socket")
         assert ours.nats.socket is not None
         our_socket = ours.nats.socket.get_extra_info("socket")
-        hub.processes[0].send_signal(signal.SIGSTOP)
+        nats_servers.processes[0].send_signal(signal.SIGSTOP)
         for client, sock in ((theirs, their_socket), (ours.nats, our_socket)):
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
             for _ in range(8):
@@ -159,7 +163,7 @@ def test_the_library_cannot_close_a_connection_to_a_frozen_server(hub: NatsServe
         await ours.abort()
         await until(lambda: our_socket.fileno() < 0)
         assert their_socket.fileno() >= 0
-        hub.kill()
+        nats_servers.kill()
         await until(lambda: their_socket.fileno() < 0)
 
     asyncio.run(run())
@@ -167,17 +171,17 @@ def test_the_library_cannot_close_a_connection_to_a_frozen_server(hub: NatsServe
 
 @pytest.mark.parametrize("is_patched", [False, True])
 def test_the_library_raises_in_a_background_task_after_a_reset(
-    hub: NatsServers, is_patched: bool
+    nats_servers: NatsServers, is_patched: bool
 ) -> None:
     async def run() -> BaseException | None:
-        url = hub.urls[0]
+        url = nats_servers.urls[0]
         client = (await our_client(url, [])).nats if is_patched else await library_client(url)
-        hub.processes[0].send_signal(signal.SIGSTOP)
+        nats_servers.processes[0].send_signal(signal.SIGSTOP)
         for _ in range(8):
             await client.publish("a", bytes(1_000_000))
         await until(lambda: client.pending_data_size == 0)  # the flusher now waits for the server
         await client.publish("a", b"pending")
-        hub.kill()
+        nats_servers.kill()
         tasks = [private(client, name) for name in ("_reading_task", "_flusher_task")]
         results = await asyncio.gather(*tasks, return_exceptions=True)
         with suppress(OSError):
@@ -212,7 +216,7 @@ def test_the_end_of_a_tls_connection_logs_a_warning_unless_it_is_filtered(
     if not is_filtered:
         monkeypatch.setattr(logging.getLogger("asyncio"), "filters", [])
 
-    async def lose_connection(hub: NatsServers, ca: str) -> None:
+    async def lose_connection(nats_servers: NatsServers, ca: str) -> None:
         closed = asyncio.Event()
 
         async def on_close() -> None:
@@ -220,13 +224,15 @@ def test_the_end_of_a_tls_connection_logs_a_warning_unless_it_is_filtered(
 
         client = Client()
         context = ssl.create_default_context(cafile=ca)
-        await client.connect(hub.urls, tls=context, allow_reconnect=False, closed_cb=on_close)
-        hub.processes[0].terminate()
+        await client.connect(
+            nats_servers.urls, tls=context, allow_reconnect=False, closed_cb=on_close
+        )
+        nats_servers.processes[0].terminate()
         await closed.wait()
 
-    with servers(tmp_path, 1, started=False) as hub:
-        authority = use_tls(hub)
-        hub.start()
-        RawUser(hub.urls[0]).close()
-        asyncio.run(lose_connection(hub, authority.ca))
+    with servers(tmp_path, 1, started=False) as nats_servers:
+        authority = use_tls(nats_servers)
+        nats_servers.start()
+        RawUser(nats_servers.urls[0]).close()
+        asyncio.run(lose_connection(nats_servers, authority.ca))
     assert ("eof_received" in caplog.text) != is_filtered

@@ -18,53 +18,57 @@ from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.inputs import TableStreamRead
 from supvisors.core.messages import Version
 from supvisors.core.outputs import ReadTableStream
-from tests.contract.hub_hosts import DIRECTORS, HubHost, HubHosts
+from tests.contract.nats_hosts import DIRECTORS, NatsHost, NatsHosts
 from tests.contract.raw_user import RawUser
 from tests.live.harness import TIMEOUT_S
-from tests.live.hub import servers
 from tests.live.nats_admin import connect, request
+from tests.live.nats_setup import servers
 
 pytestmark = pytest.mark.slow  # each test has a server
 
 
 @pytest.fixture
-def hub(tmp_path: Path, hosts: HubHosts) -> Iterator[NatsServers]:
+def nats_servers(tmp_path: Path, hosts: NatsHosts) -> Iterator[NatsServers]:
     with servers(tmp_path, 1, started=False) as made:
-        made.configure(made.users(hosts.subjects.site, (*DIRECTORS, "m"), DIRECTORS))
+        made.configure(made.users(hosts.subjects.cluster_name, (*DIRECTORS, "m"), DIRECTORS))
         made.start()
         yield made
 
 
-def director(hosts: HubHosts, hub: NatsServers) -> HubHost:
-    return hosts.up("alpha", hub.urls, credentials=str(hub.seed_of("alpha")))
+def director(hosts: NatsHosts, nats_servers: NatsServers) -> NatsHost:
+    return hosts.up("alpha", nats_servers.urls, credentials=str(nats_servers.seed_of("alpha")))
 
 
-def store_event(hosts: HubHosts, hub: NatsServers, number: int) -> None:
+def store_event(hosts: NatsHosts, nats_servers: NatsServers, number: int) -> None:
     subject = hosts.subjects.event("m", "b1")
     inbox = f"{hosts.subjects.inbox('m')}.x"
-    with closing(RawUser(hub.urls[0], hub.seed_of("m"))) as member:
+    with closing(RawUser(nats_servers.urls[0], nats_servers.seed_of("m"))) as member:
         hosts.until(lambda: b"seq" in member.request(subject, number, inbox))
 
 
-def add_consumer(hosts: HubHosts, hub: NatsServers) -> None:
+def add_consumer(hosts: NatsHosts, nats_servers: NatsServers) -> None:
     stream = hosts.subjects.event_stream
     body = {"stream_name": stream, "config": {"durable_name": "audit", "ack_policy": "explicit"}}
     subject = f"$JS.API.CONSUMER.CREATE.{stream}.audit"
-    hosts.until(lambda: "config" in request(hub, Role.OPERATOR, subject, body))
+    hosts.until(lambda: "config" in request(nats_servers, Role.OPERATOR, subject, body))
 
 
-def test_a_reader_can_subscribe_get_and_consume_events(hosts: HubHosts, hub: NatsServers) -> None:
+def test_a_reader_can_subscribe_get_and_consume_events(
+    hosts: NatsHosts, nats_servers: NatsServers
+) -> None:
     subjects = hosts.subjects
-    director(hosts, hub)
-    with closing(connect(hub, Role.READER)) as reader:
+    director(hosts, nats_servers)
+    with closing(connect(nats_servers, Role.READER)) as reader:
         reader.subscribe(subjects.all_events)
         for number in (1, 2):
-            store_event(hosts, hub, number)
-        hosts.until(lambda: (subjects.event("m", "b1"), b"2") in reader.heard, reader.pump)
-    add_consumer(hosts, hub)
+            store_event(hosts, nats_servers, number)
+        hosts.until(lambda: (subjects.event("m", "b1"), b"2") in reader.received, reader.pump)
+    add_consumer(hosts, nats_servers)
 
     async def read() -> None:
-        client = await nats.connect(hub.urls, nkeys_seed=str(hub.seed_of(Role.READER)))
+        client = await nats.connect(
+            nats_servers.urls, nkeys_seed=str(nats_servers.seed_of(Role.READER))
+        )
         async with client, asyncio.timeout(TIMEOUT_S):
             stream = client.jetstream(prefix=READER_API_PREFIX)
             assert (await stream.get_msg(subjects.event_stream, 1)).data == b"1"
@@ -79,7 +83,7 @@ def test_a_reader_can_subscribe_get_and_consume_events(hosts: HubHosts, hub: Nat
     asyncio.run(read())
 
 
-def test_a_reader_is_denied_everything_else(hosts: HubHosts, hub: NatsServers) -> None:
+def test_a_reader_is_denied_everything_else(hosts: NatsHosts, nats_servers: NatsServers) -> None:
     subjects = hosts.subjects
     private = subjects.lease_stream, subjects.table_stream
     changes = "STREAM.UPDATE", "STREAM.DELETE", "STREAM.PURGE", "STREAM.MSG.DELETE"
@@ -93,12 +97,18 @@ def test_a_reader_is_denied_everything_else(hosts: HubHosts, hub: NatsServers) -
     publications = [
         *(f"{prefix}.{call}" for prefix in ("$JS.API", READER_API_PREFIX) for call in calls),
         subjects.event("m", "b1"),
-        subjects.say("m", "beat"),
+        subjects.broadcast("m", "beat"),
         subjects.key("master"),
         "$SYS.REQ.SERVER.PING",
     ]
-    subscriptions = [">", subjects.say("*", "*"), subjects.key(">"), subjects.table("*"), "$JS.>"]
-    with closing(connect(hub, Role.READER)) as reader:
+    subscriptions = [
+        ">",
+        subjects.broadcast("*", "*"),
+        subjects.key(">"),
+        subjects.table("*"),
+        "$JS.>",
+    ]
+    with closing(connect(nats_servers, Role.READER)) as reader:
         for subject in publications:
             reader.publish(subject, b"{}")
         reader.subscribe(*subscriptions)
@@ -106,27 +116,29 @@ def test_a_reader_is_denied_everything_else(hosts: HubHosts, hub: NatsServers) -
 
 
 def test_a_reader_cannot_direct_responses_to_hosts_or_into_the_stream(
-    hosts: HubHosts, hub: NatsServers
+    hosts: NatsHosts, nats_servers: NatsServers
 ) -> None:
     subjects = hosts.subjects
     stream = subjects.event_stream
-    director(hosts, hub)
-    store_event(hosts, hub, 1)
-    add_consumer(hosts, hub)
-    before = request(hub, Role.OPERATOR, api("INFO", stream))["state"]["messages"]
+    director(hosts, nats_servers)
+    store_event(hosts, nats_servers, 1)
+    add_consumer(hosts, nats_servers)
+    before = request(nats_servers, Role.OPERATOR, api("INFO", stream))["state"]["messages"]
     with (
-        closing(RawUser(hub.urls[0], hub.seed_of("beta"))) as beta,
-        closing(connect(hub, Role.READER)) as reader,
+        closing(RawUser(nats_servers.urls[0], nats_servers.seed_of("beta"))) as beta,
+        closing(connect(nats_servers, Role.READER)) as reader,
     ):
-        beta.subscribe(subjects.say("*", "*"))
+        beta.subscribe(subjects.broadcast("*", "*"))
         get = f"{READER_API_PREFIX}.STREAM.MSG.GET.{stream}"
-        for reply in (subjects.say("m", "beat"), subjects.event("m", "b1")):
+        for reply in (subjects.broadcast("m", "beat"), subjects.event("m", "b1")):
             reader.publish(get, b'{"seq": 1}', reply)
             reader.publish(f"{READER_API_PREFIX}.CONSUMER.MSG.NEXT.{stream}.audit", b"1", reply)
         hosts.until(lambda: b"message" in reader.request(get, {"seq": 1}, "_INBOX.x"))
-        assert request(hub, Role.OPERATOR, api("INFO", stream))["state"]["messages"] == before
+        assert (
+            request(nats_servers, Role.OPERATOR, api("INFO", stream))["state"]["messages"] == before
+        )
         beta.settle()
-    assert beta.heard == []
+    assert beta.received == []
 
 
 @pytest.mark.parametrize(
@@ -139,7 +151,7 @@ def test_a_reader_cannot_direct_responses_to_hosts_or_into_the_stream(
     ],
 )
 def test_the_operator_can_delete_what_a_warning_says_to_delete(
-    hosts: HubHosts, hub: NatsServers, kind: str, storage: str, warning: str
+    hosts: NatsHosts, nats_servers: NatsServers, kind: str, storage: str, warning: str
 ) -> None:
     subjects = hosts.subjects
     stream, subject = {
@@ -148,13 +160,15 @@ def test_the_operator_can_delete_what_a_warning_says_to_delete(
         "table": (subjects.table_stream, subjects.table("x")),
     }[kind]
     config = {"name": stream, "subjects": [subject], "storage": storage}
-    hosts.until(lambda: "config" in request(hub, Role.OPERATOR, api("CREATE", stream), config))
-    alpha = director(hosts, hub)
+    hosts.until(
+        lambda: "config" in request(nats_servers, Role.OPERATOR, api("CREATE", stream), config)
+    )
+    alpha = director(hosts, nats_servers)
 
     def read_table() -> None:
-        alpha.hub_facts.clear()
+        alpha.nats_facts.clear()
         hosts.run(lambda: alpha.engine.table_stream(ReadTableStream(1, Version(0, 0))))
-        hosts.until(lambda: any(isinstance(fact, TableStreamRead) for fact in alpha.hub_facts))
+        hosts.until(lambda: any(isinstance(fact, TableStreamRead) for fact in alpha.nats_facts))
 
     hosts.until(lambda: alpha.shown(warning), read_table)
     command = re.search(
@@ -162,46 +176,51 @@ def test_the_operator_can_delete_what_a_warning_says_to_delete(
     )
     assert command is not None
     named = f"KV_{command[2]}" if command[1] == "kv del" else command[2]
-    request(hub, Role.OPERATOR, api("DELETE", named))
+    request(nats_servers, Role.OPERATOR, api("DELETE", named))
     hosts.read(alpha)  # a director that finds no lease checks the streams at once
     hosts.until(lambda: not alpha.shown(warning), read_table)
 
 
 def test_the_operator_can_change_the_limits_of_the_event_stream(
-    hosts: HubHosts, hub: NatsServers
+    hosts: NatsHosts, nats_servers: NatsServers
 ) -> None:
     stream = hosts.subjects.event_stream
-    director(hosts, hub)
-    store_event(hosts, hub, 1)
-    config = request(hub, Role.OPERATOR, api("INFO", stream))["config"]
-    changed = request(hub, Role.OPERATOR, api("UPDATE", stream), {**config, "max_bytes": 2**20})
+    director(hosts, nats_servers)
+    store_event(hosts, nats_servers, 1)
+    config = request(nats_servers, Role.OPERATOR, api("INFO", stream))["config"]
+    changed = request(
+        nats_servers, Role.OPERATOR, api("UPDATE", stream), {**config, "max_bytes": 2**20}
+    )
     assert changed["config"]["max_bytes"] == 2**20
 
 
 def test_the_operator_can_neither_act_as_a_host_nor_listen_to_one(
-    hosts: HubHosts, hub: NatsServers
+    hosts: NatsHosts, nats_servers: NatsServers
 ) -> None:
     subjects = hosts.subjects
-    with closing(connect(hub, Role.OPERATOR)) as operator:
+    with closing(connect(nats_servers, Role.OPERATOR)) as operator:
         operator.publish(subjects.ask("m", "alpha"), b"")
-        operator.subscribe(subjects.say("*", "*"))
+        operator.subscribe(subjects.broadcast("*", "*"))
     assert len(operator.errors) == 2
 
 
 def test_a_reload_adds_the_system_user_without_disconnecting_hosts(
-    hosts: HubHosts, tmp_path: Path
+    hosts: NatsHosts, tmp_path: Path
 ) -> None:
-    with servers(tmp_path, 1, started=False) as hub:
-        users = hub.users(hosts.subjects.site, DIRECTORS, DIRECTORS)
-        hub.configure(re.sub(rf" *# (?:{'|'.join(Role)}) .*\n.*\n", "", users))
-        hub.start()
-        alpha = director(hosts, hub)
-        with closing(connect(hub, Role.SYSTEM)) as unknown:
+    with servers(tmp_path, 1, started=False) as nats_servers:
+        users = nats_servers.users(hosts.subjects.cluster_name, DIRECTORS, DIRECTORS)
+        nats_servers.configure(re.sub(rf" *# (?:{'|'.join(Role)}) .*\n.*\n", "", users))
+        nats_servers.start()
+        alpha = director(hosts, nats_servers)
+        with closing(connect(nats_servers, Role.SYSTEM)) as unknown:
             assert unknown.errors == ["-ERR 'Authorization Violation'"]
-        hub.configure(users)
-        hub.reload()
+        nats_servers.configure(users)
+        nats_servers.reload()
         hosts.until(
-            lambda: '"alpha"' in json.dumps(request(hub, Role.SYSTEM, "$SYS.REQ.SERVER.PING.CONNZ"))
+            lambda: (
+                '"alpha"'
+                in json.dumps(request(nats_servers, Role.SYSTEM, "$SYS.REQ.SERVER.PING.CONNZ"))
+            )
         )
         assert hosts.read(alpha).outcome == "done"
         assert len(alpha.links) == 1

@@ -1,4 +1,4 @@
-"""Numbers that only rise leave room above them."""
+"""Limits on counters and timestamps, which ensure that a higher value is always possible."""
 
 from __future__ import annotations
 
@@ -8,26 +8,34 @@ import pytest
 
 from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.messages import Absence, Fence
-from supvisors.core.plausibility import CENTURY_NS, DAY_NS, are_plausible, is_count, is_stamp
+from supvisors.core.plausibility import (
+    CENTURY_NS,
+    DAY_NS,
+    are_plausible,
+    is_plausible_counter,
+    is_plausible_timestamp,
+)
 from supvisors.core.records import Cause, DesiredState
 
 NOW_NS = time.time_ns()
 
 
 @pytest.mark.parametrize("wall_ns", [0, NOW_NS], ids=["1970", "today"])
-def test_what_a_site_comes_to_in_its_life_is_plausible(wall_ns: int) -> None:
-    assert is_count(50_000, wall_ns), "elections, also for a host whose clock began in 1970"
-    assert is_stamp(NOW_NS, wall_ns)
+def test_realistic_counters_and_timestamps_are_plausible(wall_ns: int) -> None:
+    assert is_plausible_counter(50_000, wall_ns), (
+        "elections, also for a host whose clock began in 1970"
+    )
+    assert is_plausible_timestamp(NOW_NS, wall_ns)
 
 
-def test_above_the_highest_there_is_room_a_moment_later() -> None:
+def test_plausibility_limits_rise_with_the_clock() -> None:
     count = (NOW_NS + DAY_NS) // 10**9
     stamp = NOW_NS + CENTURY_NS
-    assert is_count(count, NOW_NS)
-    assert not is_count(count + 1, NOW_NS)
-    assert is_count(count + 1, NOW_NS + 10**9)
-    assert not is_stamp(stamp + 1, NOW_NS)
-    assert is_stamp(stamp + 1, NOW_NS + 1)
+    assert is_plausible_counter(count, NOW_NS)
+    assert not is_plausible_counter(count + 1, NOW_NS)
+    assert is_plausible_counter(count + 1, NOW_NS + 10**9)
+    assert not is_plausible_timestamp(stamp + 1, NOW_NS)
+    assert is_plausible_timestamp(stamp + 1, NOW_NS + 1)
 
 
 @pytest.mark.parametrize(
@@ -38,5 +46,7 @@ def test_above_the_highest_there_is_room_a_moment_later() -> None:
         DesiredState("shop:web", move=Cause(NUMBER_MAX)),
     ],
 )
-def test_a_register_that_no_other_could_follow(register: Fence | Absence | DesiredState) -> None:
+def test_record_with_the_maximum_number_is_implausible(
+    register: Fence | Absence | DesiredState,
+) -> None:
     assert not are_plausible((register,), NOW_NS)

@@ -1,4 +1,4 @@
-"""Without keys, a peer that hangs up in the handshake does not end the agent that calls it."""
+"""Without keys, a peer that disconnects during the handshake does not crash the agent."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("then", ["answer", "close"])
-def test_the_question_about_one_connection_does_not_meet_the_next(then: str) -> None:
-    command = [sys.executable, "-m", "tests.contract.late_answer", then]
+def test_pending_zap_request_does_not_crash_the_next_connection(then: str) -> None:
+    command = [sys.executable, "-m", "tests.contract.late_zap_reply", then]
     root = Path(__file__).parents[2]
     ended = subprocess.run(command, cwd=root, capture_output=True, timeout=100, check=False)
     assert ended.returncode == 0, ended.stderr

@@ -1,5 +1,7 @@
-"""A stream over a network that loses, doubles, delays and reorders: what an inbox tells is a
-list, then the records after it in order and once, and in the end all that there is."""
+"""Streams over a network that loses, duplicates, delays and reorders messages.
+
+The receiver gets a snapshot, then each later record once and in order, and eventually catches up.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from hypothesis import strategies as st
 from supvisors.bus import LocalAgent
 from supvisors.bus.stream import StreamOutbox
 from supvisors.core.inputs import (
-    BusFact,
+    BusInput,
     HeartbeatReceived,
     PeerSnapshot,
     ProcessChanged,
@@ -23,14 +25,14 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import Heartbeat
 from supvisors.model import SupvisorsState
-from tests.contract.drivers import MemoryDriver, a_list, changed
+from tests.contract.drivers import MemoryDriver, changed, make_snapshot
 from tests.memory_bus import WAITING_MAX, MemoryTransport
 
-BEAT_S = 1.0
+HEARTBEAT_S = 1.0
 
 
-class Reality:
-    """Beta tells, and is started again; alpha fetches as a core does, and notes what it hears."""
+class StreamSimulation:
+    """Beta sends records and restarts; alpha fetches like a core and records its inputs."""
 
     def __init__(self, rng: random.Random, faults: float) -> None:
         self.driver = MemoryDriver()
@@ -38,7 +40,7 @@ class Reality:
         self.faults = faults
         self.network = self.driver.network
         self.network._rule = self.rule
-        self.facts: list[BusFact] = []
+        self.facts: list[BusInput] = []
         self.boots = 0
         self.seq = 0
         self.number = 0
@@ -65,7 +67,9 @@ class Reality:
         self.seq = 0
         boot = f"b{self.boots}"
         self.beta: MemoryTransport = self.network.attach(
-            "beta", ["alpha"], LocalAgent(boot, lambda *_: a_list(self.records), lambda _: None)
+            "beta",
+            ["alpha"],
+            LocalAgent(boot, lambda *_: make_snapshot(self.records), lambda _: None),
         )
 
     def record(self) -> None:
@@ -77,11 +81,11 @@ class Reality:
         self.beta.tick(Heartbeat(self.number, SupvisorsState.OPERATION))
         if self.wants:
             self.fetch()
-        self.network._schedule(BEAT_S, self.heartbeat)
+        self.network._schedule(HEARTBEAT_S, self.heartbeat)
 
     # --- alpha -----------------------------------------------------------------------------
 
-    def take(self, fact: BusFact) -> None:
+    def take(self, fact: BusInput) -> None:
         self.facts.append(fact)
         match fact:
             case HeartbeatReceived(incarnation=boot):
@@ -107,7 +111,7 @@ class Reality:
         return None
 
     def check(self) -> None:
-        """The facts of each boot: beats rise; a list, then records without a hole."""
+        """Check the order of heartbeats, snapshots and records in each incarnation."""
         boot = ""
         heartbeat = 0
         shown = None
@@ -133,33 +137,33 @@ class Reality:
 
 
 @given(st.integers(0, 2**32), st.sampled_from([0.0, 0.1, 0.5]))
-def test_a_stream_survives_any_network(seed: int, faults: float) -> None:
+def test_receiver_catches_up_in_order_on_an_unreliable_network(seed: int, faults: float) -> None:
     rng = random.Random(seed)
-    reality = Reality(rng, faults)
-    driver = reality.driver
+    simulation = StreamSimulation(rng, faults)
+    driver = simulation.driver
     for _ in range(rng.randrange(60)):
         for _ in range(rng.randrange(4)):
-            reality.record()
+            simulation.record()
         if rng.random() < 0.03:
-            reality.restart()
+            simulation.restart()
         end_s = driver.now_s + rng.uniform(0, 1)
         driver.until(lambda end_s=end_s: driver.now_s >= end_s)  # type: ignore[misc]
-    reality.faults = 0.0
-    end_s = driver.now_s + 20 * BEAT_S
+    simulation.faults = 0.0
+    end_s = driver.now_s + 20 * HEARTBEAT_S
     driver.until(lambda: driver.now_s >= end_s)
-    assert reality.heard_boot == f"b{reality.boots}"
-    assert reality.shown() == reality.records
-    reality.check()
+    assert simulation.heard_boot == f"b{simulation.boots}"
+    assert simulation.shown() == simulation.records
+    simulation.check()
 
 
-def test_the_same_seed_gives_the_same_facts() -> None:
-    def facts() -> list[BusFact]:
-        reality = Reality(random.Random(7), 0.5)
+def test_in_memory_network_is_deterministic_for_a_seed() -> None:
+    def facts() -> list[BusInput]:
+        simulation = StreamSimulation(random.Random(7), 0.5)
         for _ in range(50):
-            reality.record()
-            end_s = reality.driver.now_s + 0.5
-            reality.driver.until(lambda end_s=end_s: reality.driver.now_s >= end_s)  # type: ignore[misc]
-        return reality.facts
+            simulation.record()
+            end_s = simulation.driver.now_s + 0.5
+            simulation.driver.until(lambda end_s=end_s: simulation.driver.now_s >= end_s)  # type: ignore[misc]
+        return simulation.facts
 
     assert facts() == facts()
     assert len(facts()) > 50
@@ -181,11 +185,11 @@ def test_an_outbox_keeps_the_last_records() -> None:
 # --- an agent that is frozen -----------------------------------------------------------------
 
 
-def test_a_frozen_agent_takes_everything_in_order_when_it_thaws() -> None:
+def test_frozen_agent_receives_buffered_records_in_order_when_it_resumes() -> None:
     driver = MemoryDriver()
     alpha = driver.agent("alpha")
     beta = driver.agent("beta")
-    beta.lists["beta"] = a_list(0)
+    beta.lists["beta"] = make_snapshot(0)
     driver.until(lambda: alpha.of(HeartbeatReceived), beta.tick)
     alpha.fetch("beta", "b1")
     driver.until(lambda: alpha.of(SnapshotReceived))
@@ -206,7 +210,7 @@ def test_a_frozen_agent_takes_everything_in_order_when_it_thaws() -> None:
 
 
 @pytest.mark.parametrize("address", ["alpha", "beta"])
-def test_an_address_is_attached_once(address: str) -> None:
+def test_attaching_an_address_twice_is_an_error(address: str) -> None:
     driver = MemoryDriver()
     driver.agent(address)
     with pytest.raises(AssertionError, match="still attached"):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.bus.codec import ASK_BYTES_MAX, STREAM_BYTES_MAX, Codec
+from supvisors.bus.codec import REQUEST_BYTES_MAX, STREAM_BYTES_MAX, Codec
 from supvisors.bus.table_channel import TableChannel
 from supvisors.bus.validation import NAME_LENGTH_MAX, NUMBER_MAX
 from supvisors.core.inputs import TableMessageReceived
@@ -37,8 +37,10 @@ def deliver(sender: str, message: TableMessage) -> tuple[list[object], list[str]
     dropped: list[str] = []
     channel = TableChannel(["alpha"], lambda peer, _reason: dropped.append(peer))
     parts = channel.split(message, STREAM_BYTES_MAX)
-    assert all(len(Codec().encode(part)) <= ASK_BYTES_MAX for part in parts)
-    return [fact for part in reversed(parts) for fact in channel.take(sender, part, 0)], dropped
+    assert all(len(Codec().encode(part)) <= REQUEST_BYTES_MAX for part in parts)
+    return [
+        fact for part in reversed(parts) for fact in channel.handle_part(sender, part, 0)
+    ], dropped
 
 
 def test_batch_of_30000_records_arrives_whole() -> None:
@@ -47,7 +49,7 @@ def test_batch_of_30000_records_arrives_whole() -> None:
     assert deliver("alpha", update) == ([TableMessageReceived("alpha", update)], [])
 
 
-def test_host_that_is_no_director_may_only_fetch() -> None:
+def test_member_may_send_only_fetch_messages() -> None:
     fetch = TableFetch(EPOCH, NO_VERSION)
     assert deliver("beta", fetch) == ([TableMessageReceived("beta", fetch)], [])
     for message in (TableProbe(EPOCH), TableState(EPOCH), TableUpdate(EPOCH, Batch())):

@@ -98,15 +98,15 @@ class Parts:
         for address in self.addresses:
             self.addresses.put(address, AddressState.RUNNING)
             address.stream.boot = "1"
-        self.turn()
+        self.run_iteration()
 
-    def turn(self, *, is_tick: bool = False) -> list[Output]:
+    def run_iteration(self, *, is_tick: bool = False) -> list[Output]:
         """Run the steps that follow every input; return the outputs since the last turn."""
-        self.exchange.take_table_changes(self.table.take_changes())
-        self.exchange.take_reports(self.shared.reports.take_changes())
+        self.exchange.handle_table_changes(self.table.take_changes())
+        self.exchange.handle_reports(self.shared.reports.take_changes())
         self.exchange.advance(is_tick=is_tick)
         self._host_instructions.advance()
-        outputs = self.shared.outbox.take()
+        outputs = self.shared.outbox.drain()
         for output in outputs:
             if isinstance(output, InstructPlugin):
                 self.instructions = output.instructions
@@ -114,7 +114,7 @@ class Parts:
 
     def instruction(self, namespec: str) -> Instruction | None:
         """Run one loop iteration; return what the plugin knows about a program afterwards."""
-        self.turn()
+        self.run_iteration()
         return {each.namespec: each for each in self.instructions.programs}.get(namespec)
 
     def elect(self, name: str | None) -> None:

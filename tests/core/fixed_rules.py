@@ -1,4 +1,4 @@
-"""Rules that a test writes out one by one."""
+"""A rule book built from explicit rules, for tests."""
 
 from __future__ import annotations
 
@@ -11,11 +11,12 @@ _DEFAULT_PROCESS = ProcessRule()
 
 
 class FixedRules:
-    """Rules by name.
+    """Looks up rules by exact name.
 
     Args:
-        processes: by namespec.
-        applications: by name. One is also managed when a process of it has a rule.
+        processes: the process rules by namespec.
+        applications: the application rules by name. An application is also managed if one of its
+            processes has a rule.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""One real core, the master, among any number of peers that do as they are told."""
+"""A real master core among any number of simulated peers, for measuring costs."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ PROCESSES: Final = 30
 WALL_MS: Final = 1_800_000_000_000
 BOOT: Final = "0123456789abcdef"
 SECRET: Final = "5" * 64
-#: As long as those of a real site.
+#: The digests have the same lengths as in a real cluster.
 DIGESTS: Final = Digests(
     "0123456789ab.0123456789ab",
     "0123456789ab",
@@ -84,14 +84,14 @@ class AllManaged:
         return self._rule
 
 
-class LargeSite:
-    """A site in OPERATION whose hosts run `PROCESSES` managed programs each.
+class LargeCluster:
+    """A cluster in OPERATION in which each host runs `PROCESSES` managed programs.
 
     Args:
-        probe: is given every step that is worth a look.
-        is_same: all hosts run the same programs; else each has its own.
+        probe: wraps each step that is measured.
+        is_same: whether all hosts run the same programs instead of their own.
         group: returns the application of a host's n-th program.
-        is_running: the programs run already; else `deploy` lets the rules start them.
+        is_running: whether the programs already run. If not, `deploy` starts them.
         director_count: how many hosts are directors, or 0 for all.
     """
 
@@ -119,7 +119,7 @@ class LargeSite:
             rules=AllManaged(single=not is_same),
             incarnation=BOOT,
             digests=DIGESTS,
-            witness=SECRET,
+            probe_secret=SECRET,
         )
         self._now = 0.0
         self._number = 0
@@ -129,18 +129,18 @@ class LargeSite:
             for name in self.names
         }
         self.most_orders = 0
-        self._beating = self.names[1:]
-        self._beat = Heartbeat(
+        self._live_peers = self.names[1:]
+        self._heartbeat = Heartbeat(
             0,
             SupvisorsState.OPERATION,
             vote=Vote(1, self.names[0], BOOT),
-            obeyed=1,
+            followed_epoch=1,
             ready=True,
             digests=replace(DIGESTS, options=()),
-            witness=SECRET,
+            probe_secret=SECRET,
             peers=PeerSets(),
         )
-        self.said = self._beat
+        self.last_heartbeat = self._heartbeat
         self._states: deque[TableState] = deque()
         self._start()
 
@@ -148,7 +148,7 @@ class LargeSite:
         self._handle(Started())
         self._handle(self._taps[self.names[0]].loaded())
         self._second()
-        for name in self._beating:
+        for name in self._live_peers:
             listed = PeerSnapshot(
                 BOOT, 0, self._infos(name), tap_number=0, reports=self._taps[name].runs.reports()
             )
@@ -156,30 +156,32 @@ class LargeSite:
             self._probe("list", partial(self._decide, fact))
         if self._state is ProcessState.STOPPED:
             return
-        for _ in range(6):  # a master declares no loss before it had the quorum for so long
+        for _ in range(6):  # a master must have had the quorum this long before it declares a loss
             self._second()
             self._settle()
-        assert self.said.leads
-        assert self.said.state is SupvisorsState.OPERATION
+        assert self.last_heartbeat.leads
+        assert self.last_heartbeat.state is SupvisorsState.OPERATION
 
     # --- steps -----------------------------------------------------------------------------
 
     def ticks(self, count: int) -> None:
-        """Let seconds pass in which nothing happens."""
+        """Advance `count` seconds in which nothing changes."""
         for _ in range(count):
             self._second(tick="tick", heartbeat="unchanged beat")
 
-    def changed_beats(self) -> None:
-        """Let every peer say that the last host is late, then that it is not."""
-        self._beat = replace(self._beat, peers=PeerSets(late=str(len(self.names) - 1)))
+    def changed_heartbeats(self) -> None:
+        """Let every peer report the last host as late, and then as on time."""
+        self._heartbeat = replace(self._heartbeat, peers=PeerSets(late=str(len(self.names) - 1)))
         self._second(heartbeat="changed beat")
-        self._beat = replace(self._beat, peers=PeerSets())
+        self._heartbeat = replace(self._heartbeat, peers=PeerSets())
         self._number += 1
-        for name in self._beating:
-            self._probe("changed beat, decided alone", partial(self._decide, self._beat_of(name)))
+        for name in self._live_peers:
+            self._probe(
+                "changed beat, decided alone", partial(self._decide, self._heartbeat_of(name))
+            )
 
     def events(self, count: int) -> None:
-        """Let a process here, and one of a peer, stop and run again."""
+        """Stop and start a local process and a process of a peer."""
         for _ in range(count):
             self._seq += 1
             state = (ProcessState.RUNNING, ProcessState.STOPPING)[self._seq % 2]
@@ -189,19 +191,19 @@ class LargeSite:
             self._probe("event of a peer", partial(self._handle, record))
 
     def restart(self) -> int:
-        """Let an operator restart a fifth of all processes; return how many commands that took.
+        """Restart a fifth of all processes; return how many commands that took.
 
-        The step is one order, with its answer and the changes of its process.
+        The measured step is one command with its response and its process state changes.
         """
         request = Request("restart_application", ("app0",))
         self._handle(MasterRequest(1, request, wait=False))
-        return self._obey_all()
+        return self._execute_all()
 
     def deploy(self) -> int:
         """Let the rules start everything; return how many commands that took."""
         for _ in range(2):
             self._second()
-        return self._obey_all()
+        return self._execute_all()
 
     def crash(self, host_index: int = 1) -> int:
         """Let a process of a peer crash and be repaired; return how many commands that took."""
@@ -211,7 +213,7 @@ class LargeSite:
             group, name, ProcessState.EXITED, wall_ns=WALL_MS * 1_000_000, expected=False
         )
         self._handle(StreamRecordReceived(host, BOOT, change))
-        return self._obey_all()
+        return self._execute_all()
 
     def autorestart(self) -> None:
         """Let Supervisor restart a process of a peer, which needs no decision."""
@@ -223,7 +225,7 @@ class LargeSite:
             self._handle(StreamRecordReceived(host, BOOT, change))
             self._settle()
 
-    def _obey_all(self) -> int:
+    def _execute_all(self) -> int:
         """Execute all pending commands together, as under load, until none is left."""
         call_ids = set()  # a call that is repeated under its ID is still one command
         self._settle()
@@ -232,29 +234,29 @@ class LargeSite:
             for _ in range(len(self._orders)):
                 order = self._orders.popleft()
                 call_ids.add(order[1])
-                self._probe("order", partial(self._obey, *order))
+                self._probe("order", partial(self._execute, *order))
             self._settle()
         return len(call_ids)
 
     def _settle(self) -> None:
-        """Let the master take all turns that are due, and its batches be committed."""
+        """Run all wake-ups that are due, and commit the master's batches."""
         self.commit()
         while (due_s := self.core.deadline()) is not None and due_s <= self._now:
             self._handle(Wake())
             self.commit()
 
-    def _obey(
-        self, host: str, call_id: str, verb: str, namespec: str, run: RunCommand | None
+    def _execute(
+        self, host: str, call_id: str, action: str, namespec: str, run: RunCommand | None
     ) -> list[Output]:
         is_here = host == ""
         (group, _, name) = namespec.partition(":")
         answer = CallResultReceived(host, CallResult(call_id))
         outputs = self._handle(LocalResult(call_id, "", "") if is_here else answer)
-        state = ProcessState.RUNNING if verb == "start" else ProcessState.STOPPED
+        state = ProcessState.RUNNING if action == "start" else ProcessState.STOPPED
         tap = self._taps[host or self.names[0]]
         change = (
             tap.change(group, name, state, wall_ns=WALL_MS * 1_000_000 + tap.seq + 1, pid=1)
-            if tap.command(verb, namespec, run)
+            if tap.command(action, namespec, run)
             else tap.changed_reports()
         )
         if change is None:
@@ -264,32 +266,34 @@ class LargeSite:
         )
 
     def loss(self) -> None:
-        """Let the last host that beats fall silent; the step is the tick that declares it lost."""
-        self._beating.pop()
+        """Silence the last live host. The measured step is the tick that declares it lost."""
+        self._live_peers.pop()
         for _ in range(3):
             self._second()
-        unheard = (1 << len(self.names)) - (1 << len(self._beating) + 1)
-        self._beat = replace(self._beat, peers=PeerSets(unheard=f"x{unheard:x}"))
+        unreachable_mask = (1 << len(self.names)) - (1 << len(self._live_peers) + 1)
+        self._heartbeat = replace(
+            self._heartbeat, peers=PeerSets(unreachable=f"x{unreachable_mask:x}")
+        )
         self._second()
         outputs = self._second(tick="loss")
         records = [output.record for output in outputs if isinstance(output, AppendRecord)]
         assert [type(record) for record in records] == [HostLost], records
 
     @property
-    def beat_bytes(self) -> int:
-        """The length of the last beat of the core, as it travels."""
-        return len(Codec().encode(HeartbeatEnvelope(BOOT, 100_000, WALL_MS, self.said)))
+    def heartbeat_bytes(self) -> int:
+        """The encoded size of the core's last heartbeat, in bytes."""
+        return len(Codec().encode(HeartbeatEnvelope(BOOT, 100_000, WALL_MS, self.last_heartbeat)))
 
     # --- parts -----------------------------------------------------------------------------
 
     def _second(self, tick: str = "", heartbeat: str = "") -> list[Output]:
-        """Let a second pass; return what came of the tick."""
+        """Advance one second and return the outputs of the tick."""
         self._now += 1.0
         self._number += 1
         ms = WALL_MS + round(self._now * 1000)
         outputs = self._step(tick, LocalTick(self.names[0], ms, ms))
-        for name in self._beating:
-            self._step(heartbeat, self._beat_of(name))
+        for name in self._live_peers:
+            self._step(heartbeat, self._heartbeat_of(name))
         self._handle(Wake())
         return outputs + self.commit()
 
@@ -298,7 +302,7 @@ class LargeSite:
         outputs: list[Output] = []
         while self._states:
             state = self._states.popleft()
-            for name in self._beating[: self._voter_count - 1]:
+            for name in self._live_peers[: self._voter_count - 1]:
                 outputs += self._handle(TableMessageReceived(name, state))
         return outputs
 
@@ -307,19 +311,19 @@ class LargeSite:
 
     def _handle(self, input_: Input) -> list[Output]:
         outputs = self.core.handle(self._now, input_)
-        self.core.deadline()  # an agent asks after every turn
+        self.core.deadline()  # the agent calls this after every input
         self._states += acknowledgements(outputs)
         self._orders += _orders(outputs)
         if outputs and isinstance(outputs[-1], SendHeartbeat):
-            self.said = outputs[-1].heartbeat
+            self.last_heartbeat = outputs[-1].heartbeat
         return outputs
 
     def _decide(self, fact: Input) -> list[Output]:
         return self._handle(fact) + self._handle(Wake())
 
-    def _beat_of(self, name: str) -> HeartbeatReceived:
+    def _heartbeat_of(self, name: str) -> HeartbeatReceived:
         ms = WALL_MS + round(self._now * 1000)
-        return HeartbeatReceived(name, ms, ms, BOOT, replace(self._beat, number=self._number))
+        return HeartbeatReceived(name, ms, ms, BOOT, replace(self._heartbeat, number=self._number))
 
     def _infos(self, host: str) -> tuple[ProcessInfo, ...]:
         is_running = self._state is ProcessState.RUNNING
@@ -338,10 +342,10 @@ class LargeSite:
 
 
 def _orders(outputs: list[Output]) -> Iterator[tuple[str, str, str, str, RunCommand | None]]:
-    """Yield host, identity, verb, process and run of each order; the master's host is ''."""
+    """Yield (host, call ID, action, namespec, run) per command; the master's host is ''."""
     for output in outputs:
         if isinstance(output, RunLocal):
-            yield "", output.call_id, output.verb, output.namespec, output.run
+            yield "", output.call_id, output.action, output.namespec, output.run
         elif isinstance(output, SendCall):
             call = output.call
-            yield output.address, call.call_id, call.verb, call.namespec, call.run
+            yield output.address, call.call_id, call.action, call.namespec, call.run

@@ -1,4 +1,4 @@
-"""Real cores on links that lose nothing, and that follow each core's roster as an engine does."""
+"""A cluster of real cores on lossless links that follow each core's roster."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from supvisors.bus.validation import check_list
+from supvisors.bus.validation import check_snapshot
 from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.inputs import (
     CallReceived,
@@ -37,13 +37,13 @@ from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, ProcessSt
 from tests.core.fixed_rules import FixedRules
 from tests.core.taps import Tap
 
-#: As long as the ZeroMQ engine still talks with a removed address.
+#: How long the ZeroMQ engine keeps the link to a removed host.
 FAREWELL_S = 5
 WALL_MS = 1_700_000_000_000
 
 
 def entry(name: str, slot: int = 0, key: str = "") -> RosterEntry:
-    """Return the entry of a host that has its own name."""
+    """Return a roster entry whose network host name equals its name."""
     return RosterEntry(name, slot, name, 65001, key)
 
 
@@ -52,9 +52,9 @@ class Node:
     """One host.
 
     Attributes:
-        roster: as its disk has it.
-        unlinked_s: for a removed address, from when on it is heard no more.
-        asks: its requests for lists arrive.
+        roster: the roster as saved on its disk.
+        unlinked_s: for each removed host, the time at which the link to it closes.
+        asks: whether its snapshot requests are delivered.
     """
 
     core: Core
@@ -66,16 +66,17 @@ class Node:
     unlinked_s: dict[str, float] = field(default_factory=dict)
     outputs: list[Output] = field(default_factory=list)
 
-    def hears(self, name: str, now: float) -> bool:
+    def is_linked_to(self, name: str, now: float) -> bool:
         listed = any(each.name == name and not each.removed for each in self.roster)
         return self.is_up and (listed or now < self.unlinked_s.get(name, 0))
 
 
-class Linked:
-    """A cluster that has started with these hosts, and has a master.
+class LinkedCluster:
+    """A cluster that has started with the given hosts and elected a master.
 
     Args:
-        rules: by namespec; every host has these programs. By default `shop:web`, without a rank.
+        rules: the rules by namespec; every host has these programs. The default is `shop:web` with
+            start sequence 0.
     """
 
     def __init__(
@@ -99,7 +100,7 @@ class Linked:
         self.seconds(3)
 
     def start(self, name: str, roster: Sequence[RosterEntry] | None = None) -> None:
-        """Start an agent with a roster, by default with the one that it has kept."""
+        """Start an agent with `roster`, by default the one that it has saved."""
         before = self.nodes.get(name)
         roster = tuple(self.nodes[name].roster if roster is None else roster)
         if self._topology is Topology.STAR and name not in self._directors:
@@ -116,8 +117,8 @@ class Linked:
         )
         own = before.tap if before is not None else self._new_tap(name)
         self.nodes[name] = Node(core, own, boot, roster)
-        self.turn(name, Started(roster=roster))
-        self.turn(name, own.loaded())
+        self.handle_input(name, Started(roster=roster))
+        self.handle_input(name, own.loaded())
 
     def _new_tap(self, name: str) -> Tap:
         parts = (namespec.partition(":") for namespec in self._rules)
@@ -125,16 +126,16 @@ class Linked:
         return Tap(name, known=known, wall_ns=lambda: self._ms * 1_000_000)
 
     def seconds(self, count: int) -> None:
-        """Let seconds pass."""
+        """Advance `count` seconds, with a tick on every host each second."""
         for _ in range(count):
             self.now += 1
             for name in self.nodes:
-                self.turn(name, LocalTick(name, self._ms, self._ms))
+                self.handle_input(name, LocalTick(name, self._ms, self._ms))
             for name in self.nodes:
-                self.turn(name, Wake())
+                self.handle_input(name, Wake())
 
-    def turn(self, name: str, input_: Input) -> None:
-        """Let something happen at a host, and all that follows from it at once."""
+    def handle_input(self, name: str, input_: Input) -> None:
+        """Pass an input to a host, and deliver all resulting messages."""
         self._queue.append((name, input_))
         while self._queue:
             name, input_ = self._queue.popleft()
@@ -142,33 +143,33 @@ class Linked:
                 for output in self.nodes[name].core.handle(self.now, input_):
                     self._perform(name, output)
 
-    # --- what an operator does -------------------------------------------------------------
+    # --- operator commands -----------------------------------------------------------------
 
     def ask(self, at: str, wanted: Request) -> str:
-        """Give an order; return why it was refused, '' when it was done."""
+        """Send a request at host `at`; return the error message, or '' on success."""
         outputs = self.nodes[at].outputs
         count = len(outputs)
-        self.turn(at, MasterRequest("1", wanted, wait=False))
+        self.handle_input(at, MasterRequest("1", wanted, wait=False))
         (outcome,) = (each for each in outputs[count:] if isinstance(each, CompleteRequest))
         self.seconds(2)
         return outcome.text
 
     def add(self, at: str, name: str, **fields: object) -> str:
-        """Have an address added."""
+        """Add a host; return the error message, or '' on success."""
         added = replace(entry(name), **fields)  # type: ignore[arg-type]
         return self.ask(at, Request("add_address", (name,), entry=added))
 
     def join(self, at: str, name: str) -> None:
-        """Add an address, and start it with the roster of that host."""
+        """Add a host and start it with the roster of `at`."""
         assert self.add(at, name) == ""
         self.start(name, self.nodes[at].roster)
         self.seconds(3)
 
     def remove(self, at: str, name: str) -> str:
-        """Have an address removed."""
+        """Remove a host; return the error message, or '' on success."""
         return self.ask(at, Request("remove_address", (name,)))
 
-    # --- what is known ---------------------------------------------------------------------
+    # --- queries ---------------------------------------------------------------------------
 
     def view(self, name: str) -> ClusterView:
         return self.nodes[name].core.view()
@@ -178,7 +179,7 @@ class Linked:
         return {each.address_name: each.state.name for each in self.view(name).addresses}
 
     def agree(self, *names: str) -> str:
-        """Check that these hosts are the whole site and are well; return their master."""
+        """Assert that exactly these hosts form a healthy cluster; return their master."""
         for name in names:
             assert self.states(name) == dict.fromkeys(names, "RUNNING"), name
             assert self.view(name).warnings == (), (name, self.view(name).warnings)
@@ -198,7 +199,9 @@ class Linked:
         return [
             other
             for other, its in self.nodes.items()
-            if other != name and node.hears(other, self.now) and its.hears(name, self.now)
+            if other != name
+            and node.is_linked_to(other, self.now)
+            and its.is_linked_to(name, self.now)
         ]
 
     def _perform(self, name: str, output: Output) -> None:
@@ -207,15 +210,15 @@ class Linked:
         node.outputs.append(output)
         match output:
             case SendHeartbeat(heartbeat):
-                heard = HeartbeatReceived(name, self._ms, self._ms, node.boot, heartbeat)
-                self._queue += ((peer, heard) for peer in peers)
+                received = HeartbeatReceived(name, self._ms, self._ms, node.boot, heartbeat)
+                self._queue += ((peer, received) for peer in peers)
             case AppendRecord(record):
                 self._queue += ((p, StreamRecordReceived(name, node.boot, record)) for p in peers)
             case FetchStream(address, _, _, None, had) if address in peers and node.asks:
                 asked = self.nodes[address]
-                if (told := asked.core.peer_list(address, had)) is not None:
-                    check_list(told)
-                    self._queue.append((name, SnapshotReceived(address, asked.boot, told)))
+                if (snapshot := asked.core.peer_list(address, had)) is not None:
+                    check_snapshot(snapshot)
+                    self._queue.append((name, SnapshotReceived(address, asked.boot, snapshot)))
             case SendCall(address, call) if address in peers:
                 self._queue.append((address, CallReceived(name, call)))
             case SendCallResult(address, answer) if address in peers:

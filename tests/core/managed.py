@@ -1,4 +1,4 @@
-"""A master among peers whose supervisords do as they are told, or fail as a test wants."""
+"""A master core with simulated supervisords that execute its commands or fail on demand."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from supvisors.core.messages import CallResult, Heartbeat, Request, RequestActio
 from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunLocal, SendCall
 from supvisors.core.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
-from supvisors.core.view import Wanted, Why
+from supvisors.core.view import IntentState, ProcessExplanation
 from supvisors.model import (
     BY_COMMAND,
     ApplicationRule,
@@ -37,18 +37,18 @@ from tests.core.stage import LOCAL, Peer, Stage
 from tests.core.taps import Tap
 
 S = ProcessState
-#: What a supervisord tells of an order: of a start, of a stop.
-WELL: Mapping[str, tuple[S, ...]] = {
+#: The states that a supervisord reports after a successful start or stop.
+SUCCESS_STATES: Mapping[str, tuple[S, ...]] = {
     "start": (S.STARTING, S.RUNNING),
     "stop": (S.STOPPING, S.STOPPED),
 }
 
 
 @dataclass(frozen=True)
-class Told:
-    """One order to one supervisord."""
+class SentCommand:
+    """One command that the core sent to a supervisord."""
 
-    verb: str
+    action: str
     namespec: str
     address: str
     call_id: str
@@ -58,26 +58,27 @@ class Told:
 
     @property
     def words(self) -> str:
-        return f"{self.verb} {self.namespec} at {self.address}"
+        return f"{self.action} {self.namespec} at {self.address}"
 
 
-class Managed(Stage):
-    """See the card.
+class ManagedCluster(Stage):
+    """The master alpha and its peers. Commands stay pending until the test executes them.
 
     Args:
-        rules: by namespec: every host knows these programs.
-        applications: their rules, by default of rank 1.
-        only: for some programs, the hosts that know them.
-        plain: programs that no rule names.
-        directors: who may lead, none for all.
-        started: what was kept.
+        rules: the process rules by namespec. Every host has these programs.
+        applications: the application rules. The default has start sequence 1.
+        only: for programs that exist on some hosts only, those hosts.
+        plain: the namespecs of programs without a rule.
+        waits: whether to leave the election to the test, which then calls `meet`.
+        directors: the hosts that can become master; empty for all.
+        started: the saved state with which the agent starts.
 
     Attributes:
-        answers: for some namespecs, or `namespec at address`, what becomes of a start in the place
-            of RUNNING.
-        refuses: for some namespecs, or `namespec at address`, the fault of an order.
-        mute: namespecs whose orders nobody answers and nothing comes of.
-        done: every order that was obeyed, in order.
+        answers: the states that follow a start instead of STARTING and RUNNING, by namespec or by
+            "namespec at address".
+        refuses: the fault with which a command is rejected, with the same keys.
+        mute: the namespecs whose commands are dropped without a response.
+        done: the executed commands, in order.
     """
 
     def __init__(
@@ -106,7 +107,7 @@ class Managed(Stage):
             )
             for address in (LOCAL, *peers)
         }
-        heartbeat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
+        heartbeat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, reachable=(LOCAL,))
         actors = {name: Peer(name, heartbeat, self.taps[name]) for name in peers}
         options = CoreOptions(PeerLimits(), quorum, directors, policy or Policy())
         core = Core(
@@ -121,47 +122,51 @@ class Managed(Stage):
         self.answers: dict[str, tuple[S, ...]] = {}
         self.refuses: dict[str, str] = {}
         self.mute: set[str] = set()
-        self.done: list[Told] = []
+        self.done: list[SentCommand] = []
         self._wall_ns = 0
         self._request = 0
-        self._direct_commands: list[Told] = []
+        self._direct_commands: list[SentCommand] = []
         self._asked: set[str] = set()
-        self.turn(started or Started())
-        self.turn(self.taps[LOCAL].loaded())
+        self.handle_input(started or Started())
+        self.handle_input(self.taps[LOCAL].loaded())
         if not waits:
             self.meet()
 
     def meet(self) -> None:
-        """Let all peers be RUNNING, and alpha lead in epoch 1."""
+        """Bring all peers to RUNNING and make alpha the master in epoch 1."""
         self.seconds(1)
         for peer in self.peers.values():
             if peer.heartbeats:
-                self.turn(peer.fetched())
+                self.handle_input(peer.fetched())
         vote = Vote(1, LOCAL, "1")
         for peer in self.peers.values():
-            peer.heartbeat = replace(peer.heartbeat, vote=vote, obeyed=1)
+            peer.heartbeat = replace(peer.heartbeat, vote=vote, followed_epoch=1)
         self.seconds(1)
         assert self.core.view().master == LOCAL
 
-    def turn(self, input_: Input) -> list[Output]:
+    def handle_input(self, input_: Input) -> list[Output]:
         """Handle an input, and then the wake-ups that are due at once."""
-        outputs = super().turn(input_)
+        outputs = super().handle_input(input_)
         wake_count = 0
         while (due_s := self.core.deadline()) is not None and due_s <= self.now:
             wake_count += 1
             assert wake_count < 1000, "the core keeps asking for a wake-up at once"
-            outputs = outputs + super().turn(Wake())
+            outputs = outputs + super().handle_input(Wake())
         for output in outputs:
             if isinstance(output, RunLocal):
-                told = (output.verb, output.namespec, LOCAL, output.call_id)
-                self._direct_commands.append(Told(*told, output.cause, output.argument, output.run))
+                sent = (output.action, output.namespec, LOCAL, output.call_id)
+                self._direct_commands.append(
+                    SentCommand(*sent, output.cause, output.argument, output.run)
+                )
             elif isinstance(output, InstructPlugin):
                 self._instruct(output.instructions)
             elif isinstance(output, SendCall) and output.call.call_id not in self._asked:
                 call = output.call
-                self._asked.add(call.call_id)  # a peer does it once, however often it is asked
-                where = (call.verb, call.namespec, output.address, call.call_id)
-                self._direct_commands.append(Told(*where, call.cause, call.argument, call.run))
+                self._asked.add(call.call_id)  # a peer executes a retried call only once
+                where = (call.action, call.namespec, output.address, call.call_id)
+                self._direct_commands.append(
+                    SentCommand(*where, call.cause, call.argument, call.run)
+                )
         return outputs
 
     def _instruct(self, instructions: Instructions) -> None:
@@ -171,78 +176,78 @@ class Managed(Stage):
             if peer.heartbeats:
                 peer.tap.runs.instruct(Instructions(instructions.timestamp))
 
-    # --- what supervisords do --------------------------------------------------------------
+    # --- simulated supervisords ------------------------------------------------------------
 
-    def obey(self) -> list[str]:
-        """Let every order be done, and those that follow; return them in words, in order."""
+    def execute_all(self) -> list[str]:
+        """Execute pending commands until none is left; return their descriptions in order."""
         begin = len(self.done)
         while self._direct_commands:
-            told = self._direct_commands.pop(0)
-            if told.namespec in self.mute:
+            sent = self._direct_commands.pop(0)
+            if sent.namespec in self.mute:
                 continue
-            self.done.append(told)
-            self._obey(told)
-        return [told.words for told in self.done[begin:]]
+            self.done.append(sent)
+            self._execute(sent)
+        return [sent.words for sent in self.done[begin:]]
 
-    def live(self, seconds: int) -> list[str]:
-        """Let seconds pass, with every order done within one; return them in words, in order."""
+    def run_for(self, seconds: int) -> list[str]:
+        """Advance `seconds`, executing commands each second; return their descriptions."""
         done: list[str] = []
         for _ in range(seconds):
             self.seconds(1)
-            done += self.obey()
+            done += self.execute_all()
         return done
 
-    def drop_orders(self) -> None:
-        """Let the network lose what is ordered, and each repetition of it."""
+    def drop_commands(self) -> None:
+        """Drop the pending commands and all their retries, as a network fault would."""
         self._direct_commands.clear()
 
-    def obey_unanswered(self) -> None:
+    def execute_without_response(self) -> None:
         """Execute the first command, and drop its response."""
-        told = self._direct_commands.pop(0)
-        assert self.taps[told.address].command(told.verb, told.namespec, told.run)
-        self._change_states(told)
+        sent = self._direct_commands.pop(0)
+        assert self.taps[sent.address].command(sent.action, sent.namespec, sent.run)
+        self._change_states(sent)
 
     def pending(self) -> list[str]:
-        """Return the orders that were not obeyed yet, in words."""
-        return [told.words for told in self._direct_commands]
+        """Return the descriptions of the commands that have not been executed yet."""
+        return [sent.words for sent in self._direct_commands]
 
-    def obey_first(self) -> str:
-        """Let the first order be done."""
-        told = self._direct_commands.pop(0)
-        self.done.append(told)
-        self._obey(told)
-        return told.words
+    def execute_first(self) -> str:
+        """Execute the first pending command and return its description."""
+        sent = self._direct_commands.pop(0)
+        self.done.append(sent)
+        self._execute(sent)
+        return sent.words
 
-    def _obey(self, told: Told) -> None:
-        anywhere = self.refuses.get(told.namespec, "")
-        fault = self.refuses.get(f"{told.namespec} at {told.address}", anywhere)
-        answer = CallResult(told.call_id, fault, f"{told.namespec} refused" if fault else "")
-        if told.address == LOCAL:
-            self.turn(LocalResult(answer.call_id, answer.fault, answer.text))
+    def _execute(self, sent: SentCommand) -> None:
+        anywhere = self.refuses.get(sent.namespec, "")
+        fault = self.refuses.get(f"{sent.namespec} at {sent.address}", anywhere)
+        answer = CallResult(sent.call_id, fault, f"{sent.namespec} refused" if fault else "")
+        if sent.address == LOCAL:
+            self.handle_input(LocalResult(answer.call_id, answer.fault, answer.text))
         else:
-            self.turn(CallResultReceived(told.address, answer))
-        if told.verb not in (*WELL, "cancel") or (fault and told.run is None):
+            self.handle_input(CallResultReceived(sent.address, answer))
+        if sent.action not in (*SUCCESS_STATES, "cancel") or (fault and sent.run is None):
             return
-        tap = self.taps[told.address]
-        if fault and told.verb != "start":
+        tap = self.taps[sent.address]
+        if fault and sent.action != "start":
             return
-        acts = tap.command(told.verb, told.namespec, told.run)
+        acts = tap.command(sent.action, sent.namespec, sent.run)
         if acts and fault:
-            tap.runs.gave_up(told.namespec, answer.text)
-            tap.runs.gone(told.namespec)
+            tap.runs.gave_up(sent.namespec, answer.text)
+            tap.runs.gone(sent.namespec)
         elif acts:
-            self._change_states(told)
+            self._change_states(sent)
         if (record := tap.changed_reports()) is not None:
-            self.hear(told.address, record)
+            self.deliver(sent.address, record)
 
-    def _change_states(self, told: Told) -> None:
-        states = WELL[told.verb]
-        if told.verb == "start":
-            states = self.answers.get(told.namespec, states)
-            states = self.answers.get(f"{told.namespec} at {told.address}", states)
-        self.tell(told.namespec, told.address, *states, cause=told.cause)
+    def _change_states(self, sent: SentCommand) -> None:
+        states = SUCCESS_STATES[sent.action]
+        if sent.action == "start":
+            states = self.answers.get(sent.namespec, states)
+            states = self.answers.get(f"{sent.namespec} at {sent.address}", states)
+        self.report_states(sent.namespec, sent.address, *states, cause=sent.cause)
 
-    def tell(
+    def report_states(
         self,
         namespec: str,
         address: str,
@@ -252,7 +257,7 @@ class Managed(Stage):
         again: bool = False,
         exit_facts: ExitFacts | None = None,
     ) -> None:
-        """Let a supervisord tell changes of a process."""
+        """Report a sequence of states of a process from the supervisord on `address`."""
         group, _, name = namespec.partition(":")
         for state in states:
             self._wall_ns = max(self._wall_ns + 1_000_000, round(self.now * 1e9))
@@ -266,11 +271,11 @@ class Managed(Stage):
                 again=again,
                 exit_facts=exit_facts,
             )
-            self.hear(address, change)
+            self.deliver(address, change)
 
-    def hear(self, address: str, record: TapRecord) -> None:
+    def deliver(self, address: str, record: TapRecord) -> None:
         """Deliver a record of a supervisord."""
-        self.turn(record if address == LOCAL else self.peers[address].got(record))
+        self.handle_input(record if address == LOCAL else self.peers[address].got(record))
 
     def remove_group(self, address: str, group: str = "shop") -> None:
         """Stop a group and remove it, as the first half of `supervisorctl update` does."""
@@ -278,14 +283,14 @@ class Managed(Stage):
         for info in list(tap.known.values()):
             if info.group == group and info.state is S.RUNNING:
                 tap.runs.stop_locally(info.namespec, "update")
-                self.tell(info.namespec, address, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-        self.hear(address, tap.remove(group, caller="update"))
+                self.report_states(info.namespec, address, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+        self.deliver(address, tap.remove(group, caller="update"))
 
     def update(self, address: str, names: Sequence[str], group: str = "shop") -> None:
         """Run `supervisorctl update` for a group that has these programs from now on."""
         self.remove_group(address, group)
         infos = [ProcessInfo(group, name, S.STOPPED) for name in names]
-        self.hear(address, self.taps[address].add(group, infos))
+        self.deliver(address, self.taps[address].add(group, infos))
 
     def come_back(self, address: str, boot: str = "b2") -> None:
         """Let a host come back with a new supervisord, which has started nothing."""
@@ -300,10 +305,10 @@ class Managed(Stage):
         """Make a host reachable again, with whatever it runs."""
         self.peers[address].heartbeats = True
         self.seconds(1)
-        self.turn(self.peers[address].fetched())
+        self.handle_input(self.peers[address].fetched())
 
     def lose(self, address: str) -> None:
-        """Let a host be lost, and all that its silence brings about happen."""
+        """Stop a host's heartbeats and advance until it is declared lost."""
         self.peers[address].heartbeats = False
         self.seconds(6)
 
@@ -311,7 +316,7 @@ class Managed(Stage):
 
     def ask_master(
         self,
-        verb: RequestAction,
+        action: RequestAction,
         *names: str,
         strategy: str = "",
         wait: bool = True,
@@ -319,44 +324,46 @@ class Managed(Stage):
         argument: str = "",
         address: str = "",
     ) -> int:
-        """Let an operator want something of the master; return the request."""
+        """Send an operator's request to the master and return its ID."""
         self._request += 1
-        wanted = Request(verb, names, strategy, argument, k, address=address)
-        self.turn(MasterRequest(self._request, wanted, wait))
+        wanted = Request(action, names, strategy, argument, k, address=address)
+        self.handle_input(MasterRequest(self._request, wanted, wait))
         return self._request
 
     def apply_rules(self, rules: RuleBook) -> None:
         """Store other rules, as `supvisors rules apply` does."""
         digest = str(len(self.books))
         self.books[digest] = rules
-        self.turn(MasterRequest(0, Request("apply_rules", rules=RulesRecord(digest=digest))))
+        self.handle_input(
+            MasterRequest(0, Request("apply_rules", rules=RulesRecord(digest=digest)))
+        )
 
-    def wish(self, wanted: Wanted, *names: str) -> None:
-        """Let an operator stop, disable or enable processes, or drain or undrain a host."""
-        verbs: dict[Wanted, RequestAction] = {
+    def set_intent(self, wanted: IntentState, *names: str) -> None:
+        """Stop, disable or enable processes, or drain or undrain a host."""
+        actions: dict[IntentState, RequestAction] = {
             "auto": "undrain" if names[0] in self.taps else "enable",
             "stopped": "stop_process",
             "disabled": "disable",
             "drained": "drain",
         }
-        self.ask_master(verbs[wanted], *names)
+        self.ask_master(actions[wanted], *names)
 
     def response(self, request: int) -> CompleteRequest | None:
-        """Return what an operator was told, None while he waits."""
+        """Return the response to a request, or None while it is pending."""
         found = [o for o in self.outputs if isinstance(o, CompleteRequest) and o.request == request]
         assert len(found) <= 1, f"{request} was answered twice: {found}"
         return found[0] if found else None
 
-    # --- what is shown ---------------------------------------------------------------------
+    # --- queries ---------------------------------------------------------------------------
 
     def where(self, namespec: str) -> tuple[str, ...]:
-        """Return where a process is."""
+        """Return the hosts on which a process is present."""
         return self.status(namespec).addresses
 
     def status(self, namespec: str) -> ProcessStatus:
         return self.why(namespec).status
 
-    def why(self, namespec: str) -> Why:
+    def why(self, namespec: str) -> ProcessExplanation:
         found = self.core.why(namespec)
         assert found is not None, namespec
         return found
@@ -382,7 +389,7 @@ def _known(
 
 
 def ranks(**numbers: int) -> dict[str, ProcessRule]:
-    """Return rules of required processes of `shop` by their start ranks."""
+    """Return rules for required programs of `shop`, given as name=start_sequence."""
     return {
         f"shop:{name}": ProcessRule(required=True, start_sequence=number)
         for name, number in numbers.items()

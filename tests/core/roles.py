@@ -1,4 +1,4 @@
-"""The core of alpha as a director or as a member, among peers that do as they are told."""
+"""Runs alpha's core as a director or a member among scripted peers."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ DOWN = NatsLink(is_up=False)
 
 @dataclass
 class Key:
-    """The key of the lease in its bucket."""
+    """A fake of the lease key in its NATS bucket."""
 
     revision: int = 0
     value: LeaseValue | None = None
 
     def perform(self, operation: LeaseOutput) -> LeaseResult:
-        """Read, or compare and set."""
+        """Perform a read or a compare-and-set write."""
         if isinstance(operation, ReadLease):
             return LeaseResult(operation.number, "done", self.revision, self.value)
         if operation.revision != self.revision:
@@ -40,11 +40,11 @@ class Key:
 
 @dataclass
 class RoleStage(Stage):
-    """A stage whose servers answer at once.
+    """A `Stage` with fake NATS servers that respond immediately.
 
     Attributes:
         own: the supervisord of alpha.
-        answers: they do; else `unanswered` gets the operations.
+        answers: whether lease operations get a response. If not, they are added to `unanswered`.
     """
 
     own: Tap = field(default_factory=lambda: tap(LOCAL, web="STOPPED"))
@@ -53,37 +53,37 @@ class RoleStage(Stage):
     answers: bool = True
     unanswered: list[LeaseOutput] = field(default_factory=list)
 
-    def turn(self, input_: Input) -> list[Output]:
-        outputs = super().turn(input_)
+    def handle_input(self, input_: Input) -> list[Output]:
+        outputs = super().handle_input(input_)
         for operation in [o for o in outputs if isinstance(o, LeaseOutput | TableStreamOutput)]:
             if isinstance(operation, TableStreamOutput):
-                outputs += self.turn(self.stream.perform(operation))
+                outputs += self.handle_input(self.stream.perform(operation))
             elif self.answers:
-                outputs += self.turn(self.key.perform(operation))
+                outputs += self.handle_input(self.key.perform(operation))
             else:
                 self.unanswered.append(operation)
         return outputs
 
-    def hush(self, *names: str) -> None:
-        """Let these peers beat no more."""
+    def silence(self, *names: str) -> None:
+        """Stop the heartbeats of the given peers."""
         for name in names:
             self.peers[name].heartbeats = False
 
-    def say(self, name: str, **fields: object) -> None:
-        """Let a peer say something else from its next beat on."""
+    def set_heartbeat(self, name: str, **fields: object) -> None:
+        """Change fields of a peer's future heartbeats."""
         self.peers[name].heartbeat = replace(self.peers[name].heartbeat, **fields)  # type: ignore[arg-type]
 
 
 def _stage(names: tuple[str, ...], options: CoreOptions, rules: RuleBook = NO_RULES) -> RoleStage:
-    heartbeat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
+    heartbeat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, reachable=(LOCAL,))
     peers = {
         name: Peer(name, heartbeat, tap(name, web="STOPPED")) for name in names if name != LOCAL
     }
     made = RoleStage(Core(names, LOCAL, options, rules=rules, incarnation="1"), peers)
-    made.turn(Started())
-    if options.topology is Topology.HUB:
-        made.turn(UP)
-    made.turn(made.own.loaded())
+    made.handle_input(Started())
+    if options.topology is Topology.NATS:
+        made.handle_input(UP)
+    made.handle_input(made.own.loaded())
     return made
 
 
@@ -102,9 +102,9 @@ def director(
     made = _stage(names, options, rules)
     made.seconds(1)
     for peer in made.peers.values():
-        made.turn(peer.fetched())
+        made.handle_input(peer.fetched())
     made.seconds(1)
-    if topology is not Topology.HUB:
+    if topology is not Topology.NATS:
         made.follow()
     made.seconds(limits.inactivity_ticks + 1)
     made.follow()
@@ -114,7 +114,7 @@ def director(
 
 
 def member(topology: Topology, rules: RuleBook = NO_RULES) -> RoleStage:
-    """Return alpha as a member that hears beta, gamma and delta, of which none leads yet."""
+    """Return alpha as a member of the directors beta, gamma and delta, with no master yet."""
     names = ("beta", "gamma", "delta")
     made = _stage((*names, LOCAL), CoreOptions(directors=names, topology=topology), rules)
     made.seconds(6)

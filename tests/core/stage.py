@@ -1,4 +1,4 @@
-"""A core among peers that do as they are told."""
+"""Runs one real core among scripted peers."""
 
 from __future__ import annotations
 
@@ -46,11 +46,12 @@ S = SupvisorsState
 
 @dataclass
 class Peer:
-    """One peer: its next beat is `heartbeat` with the next number.
+    """A scripted peer.
 
     Attributes:
-        heartbeats: it beats at every second.
-        saves: while it beats, it acknowledges the batches of the table at once.
+        heartbeat: the template for its heartbeats, which are numbered when they are sent.
+        heartbeats: whether it sends a heartbeat every second.
+        saves: whether it acknowledges table batches at once, as long as it sends heartbeats.
     """
 
     name: str
@@ -79,10 +80,10 @@ class Peer:
 
 @dataclass
 class Stage:
-    """The core of `alpha`.
+    """The core of alpha, its scripted peers and a simulated clock.
 
     Attributes:
-        outputs: of all turns since `forget`.
+        outputs: all outputs since the last call of `forget`.
     """
 
     core: Core
@@ -90,8 +91,8 @@ class Stage:
     now: float = 0.0
     outputs: list[Output] = field(default_factory=list)
 
-    def turn(self, input_: Input) -> list[Output]:
-        """Let it happen; return what came of it."""
+    def handle_input(self, input_: Input) -> list[Output]:
+        """Pass an input to the core, acknowledge its table batches, and return the outputs."""
         outputs = self.core.handle(self.now, input_)
         self.outputs += outputs
         for state in acknowledgements(outputs):
@@ -101,36 +102,42 @@ class Stage:
         return outputs
 
     def _acknowledge(self, received: TableMessageReceived) -> list[Output]:
-        return Stage.turn(self, received)  # a subclass handles these outputs with the others
+        return Stage.handle_input(
+            self, received
+        )  # a subclass handles these outputs with the others
 
     def seconds(self, count: int) -> list[Output]:
-        """Let seconds pass, with a beat of everybody who beats at each."""
+        """Advance `count` seconds, each with a local tick and the peers' heartbeats."""
         outputs: list[Output] = []
         for _ in range(count):
             self.now += 1.0
             ms = round(self.now * 1000)
-            outputs += self.turn(LocalTick(LOCAL, ms, ms))
+            outputs += self.handle_input(LocalTick(LOCAL, ms, ms))
             for peer in self.peers.values():
                 if peer.heartbeats:
-                    outputs += self.turn(peer.ticked(ms))
+                    outputs += self.handle_input(peer.ticked(ms))
         return outputs
 
     def elect(self, master: str, epoch: int) -> None:
-        """Let all peers follow one of them from their next beats on."""
+        """Make all peers follow the peer `master`, starting with their next heartbeats."""
         vote = Vote(epoch, master, self.peers[master].boot)
         for name, peer in self.peers.items():
-            peer.heartbeat = replace(peer.heartbeat, vote=vote, leads=name == master, obeyed=epoch)
+            peer.heartbeat = replace(
+                peer.heartbeat, vote=vote, leads=name == master, followed_epoch=epoch
+            )
 
     def follow(self) -> None:
-        """Let all peers follow alpha, which leads, from their next beats on."""
+        """Make all peers follow the master alpha, starting with their next heartbeats."""
         vote = Vote(self.core.view().epoch, LOCAL, "1")
         for peer in self.peers.values():
-            peer.heartbeat = replace(peer.heartbeat, vote=vote, leads=False, obeyed=vote.epoch)
+            peer.heartbeat = replace(
+                peer.heartbeat, vote=vote, leads=False, followed_epoch=vote.epoch
+            )
 
     def forget(self) -> None:
         self.outputs.clear()
 
-    # --- what is known ---------------------------------------------------------------------
+    # --- queries ---------------------------------------------------------------------------
 
     def state(self, name: str) -> AddressState:
         (found,) = (a.state for a in self.core.view().addresses if a.address_name == name)
@@ -154,7 +161,7 @@ def acknowledgements(outputs: Sequence[Output]) -> list[TableState]:
 
 
 def shared_of(*peers: str) -> Shared:
-    """Return the shared value of a core of alpha, for a test of one part alone."""
+    """Return the `Shared` state of alpha's core, for testing one component in isolation."""
     addresses = AddressTable((LOCAL, *peers), LOCAL)
     outbox = Outbox()
     processes = ProcessTable(addresses, NO_RULES)
@@ -166,25 +173,25 @@ def stage(
     *names: str,
     limits: PeerLimits = USUAL,
     fences: Sequence[Fence] = (),
-    told: Mapping[str, Sequence[tuple[str, int]]] | None = None,
+    journal_incarnations: Mapping[str, Sequence[tuple[str, int]]] | None = None,
     met: bool = True,
     is_last: bool = False,
     quorum: int | None = None,
-    witness: str = "",
+    probe_secret: str = "",
     digests: Digests | None = None,
     is_batched: bool = False,
 ) -> Stage:
-    """Return a core among peers; with `met`, they are all RUNNING and it leads in epoch 1.
+    """Return the core of alpha with the named peers.
 
     Args:
-        is_last: it is the last of its address list, not the first.
-        witness: the secret of its own supervisord.
-        digests: its own; the peers have the same.
+        met: whether to bring all peers to RUNNING and make alpha the master in epoch 1.
+        is_last: whether alpha is last in the address list instead of first.
+        digests: the configuration digests of alpha and of its peers.
     """
     peers = {
         name: Peer(
             name,
-            Heartbeat(0, S.OPERATION, ready=True, heard=(LOCAL,), digests=digests or Digests()),
+            Heartbeat(0, S.OPERATION, ready=True, reachable=(LOCAL,), digests=digests or Digests()),
             tap(name),
         )
         for name in names
@@ -196,18 +203,18 @@ def stage(
         CoreOptions(limits, quorum, is_batched=is_batched),
         incarnation="1",
         digests=digests or Digests(),
-        witness=witness,
+        probe_secret=probe_secret,
     )
     made = Stage(core, peers)
-    made.turn(Started(tuple(fences), told=told or {}))
+    made.handle_input(Started(tuple(fences), journal_incarnations=journal_incarnations or {}))
     if met:
-        made.turn(tap(LOCAL).loaded())
+        made.handle_input(tap(LOCAL).loaded())
         made.seconds(1)
         for peer in peers.values():
-            made.turn(peer.fetched())
+            made.handle_input(peer.fetched())
         vote = Vote(1, LOCAL, "1")
         for peer in peers.values():
-            peer.heartbeat = replace(peer.heartbeat, vote=vote, obeyed=1)
+            peer.heartbeat = replace(peer.heartbeat, vote=vote, followed_epoch=1)
         made.seconds(1)
         assert made.core.view().master == LOCAL
         made.forget()
@@ -221,7 +228,7 @@ def published(outputs: Sequence[Output], name: str) -> list[str]:
 
 
 def reasons(outputs: Sequence[Output]) -> list[str]:
-    """Return the reasons of the notes."""
+    """Return the messages of the log entries."""
     return [output.reason for output in outputs if isinstance(output, LogEntry)]
 
 

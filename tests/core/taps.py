@@ -1,4 +1,4 @@
-"""A supervisord's tap as the link tells it: a process list and numbered records."""
+"""A fake tap that produces the process snapshots and numbered records of one supervisord."""
 
 from __future__ import annotations
 
@@ -42,9 +42,9 @@ from supvisors.shared.run_tracker import RunTracker
 from tests.core.fixed_rules import FixedRules
 
 AGENT_BOOT = "agent of a peer"
-#: Numbers of beats: they only have to rise.
+#: Heartbeat numbers, which only have to increase.
 _numbers = itertools.count(1)
-#: For tests in which time is of no account.
+#: Limits under which no peer ever times out.
 PATIENT = PeerLimits(tick_period_s=1e6)
 SPAWNED = (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.STOPPING)
 AWAKE = (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF)
@@ -52,10 +52,10 @@ AWAKE = (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF)
 
 @dataclass
 class Tap:
-    """One supervisord that keeps every promise of the link.
+    """A simulated supervisord that follows the tap protocol.
 
     Attributes:
-        runs: the product's tracker. `change` drives it as the plugin does, and begins a local run
+        runs: the real run tracker. `change` drives it as the plugin does, and begins a local run
             for a process that starts without an admitted command.
     """
 
@@ -75,14 +75,14 @@ class Tap:
             self.track(info)
         self.runs.take_changes()
 
-    def command(self, verb: str, namespec: str, run: RunCommand | None) -> bool:
+    def command(self, action: str, namespec: str, run: RunCommand | None) -> bool:
         """Pass an agent's command to the tracker; return whether to start or stop the process."""
         group, _, name = namespec.partition(":")
-        if verb == "cancel" or (group, name) not in self.known:
+        if action == "cancel" or (group, name) not in self.known:
             if run is not None:
                 self.runs.cancel(namespec, run)
             return False
-        if verb == "stop":
+        if action == "stop":
             return self.runs.stop_by_command(namespec, run)
         if run is None:
             return self.runs.start_manually(namespec) is None
@@ -228,13 +228,15 @@ def tap(address: str = "alpha", **states: str) -> Tap:
     return Tap(address, known={(info.group, info.name): info for info in infos})
 
 
-def heard(local: str, input_: Input) -> Input:
-    """Return what the core of `local` hears when this happens at some address."""
+def as_received(local: str, input_: Input) -> Input:
+    """Convert an input that occurs on any host to the input that the core on `local` gets."""
     address = getattr(input_, "address", local)
     if address == local:
         return input_
     if isinstance(input_, LocalTick):
-        heartbeat = Heartbeat(next(_numbers), SupvisorsState.OPERATION, ready=True, heard=(local,))
+        heartbeat = Heartbeat(
+            next(_numbers), SupvisorsState.OPERATION, ready=True, reachable=(local,)
+        )
         return HeartbeatReceived(address, input_.remote_ms, input_.local_ms, AGENT_BOOT, heartbeat)
     if isinstance(input_, ProcessListLoaded):
         listed = PeerSnapshot(input_.boot, input_.seq, input_.processes)
@@ -250,23 +252,23 @@ def heard(local: str, input_: Input) -> Input:
 def started(
     *taps: Tap, rules: Mapping[str, ProcessRule] | None = None, addresses: tuple[str, ...] = ()
 ) -> Core:
-    """Return a core, started at time 0, that heard a beat and the list of each tap."""
+    """Return a core, started at time 0, that has each tap's heartbeat and snapshot."""
     listed = addresses or tuple(tap.address for tap in taps)
     core = Core(listed, listed[0], CoreOptions(PATIENT), rules=FixedRules(rules))
     core.handle(0.0, Started())
     for each in taps:
-        core.handle(0.0, heard(listed[0], each.heartbeat()))
-        core.handle(0.0, heard(listed[0], each.loaded()))
+        core.handle(0.0, as_received(listed[0], each.heartbeat()))
+        core.handle(0.0, as_received(listed[0], each.loaded()))
     core.handle(0.0, Wake())
     return core
 
 
 def bodies(outputs: Iterable[Output]) -> list[Body]:
-    """Return what is published."""
+    """Return the bodies of the published messages."""
     return [output.body for output in outputs if isinstance(output, Publish)]
 
 
 def notes(outputs: Iterable[Output], *levels: str) -> list[LogEntry]:
-    """Return the notes of some levels, by default those that an operator sees."""
+    """Return the log entries of the given levels, by default info and warn."""
     wanted = levels or ("info", "warn")
     return [note for note in outputs if isinstance(note, LogEntry) and note.level in wanted]

@@ -1,4 +1,4 @@
-"""Extra arguments belong to a process until it is stopped, whoever starts it meanwhile."""
+"""Tests that a process keeps its extra arguments across restarts until it is stopped."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from supvisors.core.outputs import RunLocal, SendCallResult
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.model import BY_COMMAND, ExtraArgs, RunningFailureStrategy
 from supvisors.model import ProcessState as S
-from tests.core.managed import Managed, ranks
+from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 
 WEB = "shop:web"
@@ -22,35 +22,35 @@ GIVEN = "one 'two three'"
 
 
 @pytest.fixture
-def it() -> Managed:
-    """Return a site where web was stopped, and then started with arguments."""
+def it() -> ManagedCluster:
+    """Return a cluster where web was stopped and then started with extra arguments."""
     moved = RunningFailureStrategy.RESTART_PROCESS
     rules = {
         name: replace(rule, running_failure_strategy=moved) for name, rule in ranks(web=1).items()
     }
-    made = Managed(rules, plain=[TOOL])
-    made.obey()
+    made = ManagedCluster(rules, plain=[TOOL])
+    made.execute_all()
     made.ask_master("stop_application", "shop")
-    made.obey()
+    made.execute_all()
     made.ask_master("start_process", WEB, argument=GIVEN)
-    made.obey()
+    made.execute_all()
     assert starts(made) == ["", GIVEN]
     return made
 
 
-def starts(it: Managed, name: str = WEB) -> list[str]:
+def starts(it: ManagedCluster, name: str = WEB) -> list[str]:
     """Return the arguments of all starts of a process so far."""
-    return [told.argument for told in it.done if (told.verb, told.namespec) == ("start", name)]
+    return [sent.argument for sent in it.done if (sent.action, sent.namespec) == ("start", name)]
 
 
-def test_a_repair_after_a_crash_starts_it_with_them(it: Managed) -> None:
-    it.tell(WEB, LOCAL, S.EXITED, expected=False)
-    it.obey()
+def test_restart_after_a_crash_keeps_the_extra_arguments(it: ManagedCluster) -> None:
+    it.report_states(WEB, LOCAL, S.EXITED, expected=False)
+    it.execute_all()
     assert starts(it)[2:] == [GIVEN]
 
 
 @pytest.mark.parametrize(
-    ("verb", "name"),
+    ("action", "name"),
     [
         ("restart_application", "shop"),
         ("restart_process", WEB),
@@ -58,125 +58,127 @@ def test_a_repair_after_a_crash_starts_it_with_them(it: Managed) -> None:
         ("drain", LOCAL),
     ],
 )
-def test_who_restarts_or_moves_it_starts_it_with_them(
-    it: Managed, verb: RequestAction, name: str
+def test_restart_or_drain_keeps_the_extra_arguments(
+    it: ManagedCluster, action: RequestAction, name: str
 ) -> None:
-    it.ask_master(verb, name)
-    it.obey()
+    it.ask_master(action, name)
+    it.execute_all()
     assert starts(it)[2:] == [GIVEN]
 
 
-def test_its_host_is_lost(it: Managed) -> None:
+def test_failover_keeps_the_extra_arguments(it: ManagedCluster) -> None:
     it.ask_master("drain", LOCAL)
-    it.obey()
+    it.execute_all()
     assert it.where(WEB) == ("beta",)
     it.lose("beta")
-    it.obey()
+    it.execute_all()
     assert it.where(WEB) != ()
     assert starts(it)[2:] == [GIVEN, GIVEN]
 
 
-def test_a_restart_with_others_gives_it_those(it: Managed) -> None:
+def test_restart_with_new_arguments_replaces_the_old_ones(it: ManagedCluster) -> None:
     it.ask_master("restart_process", WEB, argument="other")
     it.ask_master("restart_application", "shop")
-    it.obey()
+    it.execute_all()
     it.ask_master("restart_application", "shop")
-    it.obey()
+    it.execute_all()
     assert starts(it)[2:] == ["other", "other"]
 
 
 @pytest.mark.parametrize("ends", ["stop_application", "stop", "command"])
-def test_a_stop_ends_them(it: Managed, ends: str) -> None:
+def test_stop_clears_the_extra_arguments(it: ManagedCluster, ends: str) -> None:
     match ends:
         case "stop_application":
             it.ask_master("stop_application", "shop")
         case "stop":
-            it.wish("stopped", WEB)
+            it.set_intent("stopped", WEB)
         case _:
-            it.tell(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    it.obey()
+            it.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    it.execute_all()
     it.ask_master("start_application", "shop")
-    it.obey()
+    it.execute_all()
     assert starts(it)[2:] == [""]
 
 
-def test_a_stop_of_what_is_disabled_ends_them_too(it: Managed) -> None:
-    it.wish("disabled", WEB)
-    it.wish("stopped", WEB)
-    it.obey()
-    it.wish("auto", WEB)
+def test_stop_of_a_disabled_program_clears_the_extra_arguments(it: ManagedCluster) -> None:
+    it.set_intent("disabled", WEB)
+    it.set_intent("stopped", WEB)
+    it.execute_all()
+    it.set_intent("auto", WEB)
     it.ask_master("start_application", "shop")
-    it.obey()
+    it.execute_all()
     assert starts(it)[2:] == [""]
 
 
-def test_while_it_is_disabled_it_has_them(it: Managed) -> None:
-    it.wish("disabled", WEB)
-    it.wish("auto", WEB)
+def test_disable_and_enable_keep_the_extra_arguments(it: ManagedCluster) -> None:
+    it.set_intent("disabled", WEB)
+    it.set_intent("auto", WEB)
     it.ask_master("restart_application", "shop")
-    it.obey()
+    it.execute_all()
     assert starts(it)[2:] == [GIVEN]
 
 
-def test_a_start_on_this_host_gives_them(it: Managed) -> None:
-    it.wish("stopped", WEB)
-    it.obey()
-    it.turn(DirectCommand(101, (WEB,), "-v"))
-    it.obey()
+def test_direct_start_sets_the_extra_arguments(it: ManagedCluster) -> None:
+    it.set_intent("stopped", WEB)
+    it.execute_all()
+    it.handle_input(DirectCommand(101, (WEB,), "-v"))
+    it.execute_all()
     it.ask_master("restart_application", "shop")
-    it.obey()
+    it.execute_all()
     assert starts(it)[2:] == ["-v", "-v"]
 
 
-def test_a_plain_start_has_none(it: Managed) -> None:
-    it.tell(WEB, LOCAL, S.EXITED)
-    it.tell(WEB, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
+def test_supervisorctl_start_clears_the_extra_arguments(it: ManagedCluster) -> None:
+    it.report_states(WEB, LOCAL, S.EXITED)
+    it.report_states(WEB, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
     it.ask_master("restart_application", "shop")
-    it.obey()
+    it.execute_all()
     assert starts(it)[2:] == [""]
 
 
-def test_an_update_that_stops_it_is_no_stop(it: Managed) -> None:
+def test_update_keeps_the_extra_arguments(it: ManagedCluster) -> None:
     it.seconds(1)  # so that its last start was seen
     it.update(LOCAL, ["web"])
     it.seconds(2)
-    it.obey()
+    it.execute_all()
     assert starts(it)[2:] == [GIVEN]
 
 
-def test_what_no_rule_names_has_them_too(it: Managed) -> None:
+def test_unmanaged_program_keeps_its_extra_arguments_until_it_is_stopped(
+    it: ManagedCluster,
+) -> None:
     it.ask_master("start_process", TOOL, argument="-v")
-    it.obey()
+    it.execute_all()
     it.ask_master("restart_process", TOOL)
-    it.obey()
-    it.wish("stopped", TOOL)
-    it.obey()
+    it.execute_all()
+    it.set_intent("stopped", TOOL)
+    it.execute_all()
     it.ask_master("start_process", TOOL)
-    it.obey()
+    it.execute_all()
     assert starts(it, TOOL) == ["-v", "-v", ""]
 
 
-def test_they_are_kept_over_a_restart_of_everything(it: Managed) -> None:
+def test_extra_arguments_are_stored_in_the_replicated_table(it: ManagedCluster) -> None:
     kept = it.core.table.stored[DesiredState(WEB).key]
     assert isinstance(kept, DesiredState)
     assert kept.arguments.arguments == GIVEN
 
 
-# --- who may add them ------------------------------------------------------------------------
+# --- restricted arguments ----------------------------------------------------------------
 
 
-def shut(allowed: ExtraArgs, by_rule: bool = True) -> Managed:
-    """Return a site where web runs on alpha, and its arguments are not everybody's affair."""
+def shut(allowed: ExtraArgs, by_rule: bool = True) -> ManagedCluster:
+    """Return a cluster where web runs on alpha with the given `extra_args` policy."""
     strategy = RunningFailureStrategy.RESTART_PROCESS
     own = allowed if by_rule else None
     rule = replace(ranks(web=1)[WEB], running_failure_strategy=strategy, extra_args=own)
-    made = Managed({WEB: rule}, policy=None if by_rule else Policy(extra_args=allowed))
-    made.obey()
+    made = ManagedCluster({WEB: rule}, policy=None if by_rule else Policy(extra_args=allowed))
+    made.execute_all()
     return made
 
 
-def ask_of(it: Managed, argument: str, by: str = "gamma") -> CallReceived:
-    """Return what a member asks of alpha: to start web with arguments."""
+def ask_of(it: ManagedCluster, argument: str, by: str = "gamma") -> CallReceived:
+    """Return a call from another host that starts web on alpha with extra arguments."""
     heartbeat = it.core._coordinator.heartbeats.next_number - 1
     cause = f"operator {by}#1: start {WEB}"
     return CallReceived(
@@ -186,49 +188,51 @@ def ask_of(it: Managed, argument: str, by: str = "gamma") -> CallReceived:
 
 @pytest.mark.parametrize("by_rule", [True, False])
 @pytest.mark.parametrize("allowed", list(ExtraArgs))
-def test_another_host_adds_arguments_only_where_all_may(allowed: ExtraArgs, by_rule: bool) -> None:
+def test_arguments_from_another_host_are_accepted_only_if_extra_args_is_all(
+    allowed: ExtraArgs, by_rule: bool
+) -> None:
     it = shut(allowed, by_rule)
     it.forget()
-    it.turn(ask_of(it, "--other"))
+    it.handle_input(ask_of(it, "--other"))
     is_all = allowed is ExtraArgs.ALL
     assert [each.argument for each in of(RunLocal, it.outputs)] == ["--other"] * is_all
     faults = [each.answer.text for each in of(SendCallResult, it.outputs)]
     assert faults == [] if is_all else faults[0].startswith(f"{WEB} accepts")
     it.forget()
-    it.turn(ask_of(it, ""))
+    it.handle_input(ask_of(it, ""))
     assert [each.argument for each in of(RunLocal, it.outputs)] == [""]
 
 
 @pytest.mark.parametrize("allowed", [ExtraArgs.LOCAL, ExtraArgs.NONE])
-def test_nor_does_the_master_take_them(allowed: ExtraArgs) -> None:
+def test_master_rejects_restricted_extra_arguments(allowed: ExtraArgs) -> None:
     it = shut(allowed)
     response = it.response(it.ask_master("restart_process", WEB, argument=GIVEN))
     assert response is not None
     assert response.text.startswith(f"{WEB} accepts")
-    assert it.obey() == []
+    assert it.execute_all() == []
 
 
-def test_nor_are_they_smuggled_in_as_a_wish() -> None:
+def test_restricted_arguments_in_a_peers_desired_state_are_ignored() -> None:
     it = shut(ExtraArgs.LOCAL)
     cause = Cause(10**10, CauseKind.START, arguments="--other")
-    it.turn(it.peers["gamma"].got(DesiredState(WEB, start=cause, arguments=cause)))
+    it.handle_input(it.peers["gamma"].got(DesiredState(WEB, start=cause, arguments=cause)))
     it.ask_master("restart_process", WEB)
-    it.obey()
+    it.execute_all()
     assert starts(it) == ["", ""]
 
 
-def test_those_given_on_a_host_hold_there_and_go_nowhere_else() -> None:
+def test_local_arguments_apply_only_on_their_own_host() -> None:
     it = shut(ExtraArgs.LOCAL)
-    it.wish("stopped", WEB)
-    it.obey()
-    it.turn(DirectCommand(101, (WEB,), "-v"))
-    it.obey()
-    it.tell(WEB, LOCAL, S.EXITED, expected=False)
-    it.obey()
+    it.set_intent("stopped", WEB)
+    it.execute_all()
+    it.handle_input(DirectCommand(101, (WEB,), "-v"))
+    it.execute_all()
+    it.report_states(WEB, LOCAL, S.EXITED, expected=False)
+    it.execute_all()
     assert starts(it)[1:] == ["-v", "-v"]
     it.forget()
-    it.turn(ask_of(it, "", "beta"))  # as the next master does
+    it.handle_input(ask_of(it, "", "beta"))  # as the next master does
     assert [each.argument for each in of(RunLocal, it.outputs)] == ["-v"]
     it.ask_master("drain", LOCAL)
-    it.obey()
+    it.execute_all()
     assert (it.where(WEB), starts(it)[-1]) == (("beta",), "")

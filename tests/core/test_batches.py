@@ -1,4 +1,4 @@
-"""Beats and lists that come together are decided together, and none of them is passed over."""
+"""Tests that heartbeats and snapshots are evaluated in batches without skipping any."""
 
 from __future__ import annotations
 
@@ -11,32 +11,32 @@ from tests.core.taps import tap
 
 
 def elected() -> Stage:
-    """Return alpha, which has taken the votes that make it the master and not decided yet."""
+    """Return alpha after it has received the winning votes, but before it evaluates them."""
     it = stage("beta", "gamma", met=False, is_batched=True)
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     for peer in it.peers.values():
-        it.turn(peer.fetched())
+        it.handle_input(peer.fetched())
         peer.heartbeat = replace(peer.heartbeat, vote=Vote(1, LOCAL, "1"))
     it.seconds(1)
     assert it.core.view().master is None
     return it
 
 
-def test_the_decision_is_due_at_once() -> None:
+def test_batched_inputs_schedule_an_immediate_wake_up() -> None:
     it = elected()
     assert it.core.deadline() == it.now
-    assert "master changed" in reasons(it.turn(Wake()))
+    assert "master changed" in reasons(it.handle_input(Wake()))
     assert it.core.deadline() != it.now
 
 
-def test_another_input_finds_the_decision_made() -> None:
+def test_pending_batch_is_decided_before_another_kind_of_input() -> None:
     it = elected()
     own = tap(LOCAL)
-    said = reasons(it.turn(own.add("shop", [])))
-    assert said.index("master changed") < said.index("group added")
+    messages = reasons(it.handle_input(own.add("shop", [])))
+    assert messages.index("master changed") < messages.index("group added")
 
 
-def test_the_next_beat_of_a_peer_does_not_hide_the_one_before() -> None:
+def test_pending_batch_is_decided_before_a_second_heartbeat_from_the_same_peer() -> None:
     it = elected()
-    assert "master changed" in reasons(it.turn(it.peers["beta"].ticked(1, vote=None)))
+    assert "master changed" in reasons(it.handle_input(it.peers["beta"].ticked(1, vote=None)))

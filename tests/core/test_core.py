@@ -1,4 +1,4 @@
-"""What clients are told, and when: semantics, section 2, and a list of one."""
+"""Tests what the core publishes and when (semantics, section 2), mostly on a single host."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from supvisors.model import (
     SupvisorsState,
     SupvisorsStatus,
 )
-from tests.core.taps import Tap, bodies, heard, notes, started, tap
+from tests.core.taps import Tap, as_received, bodies, notes, started, tap
 
 S = ProcessState
 AT_NS = 1_700_000_000_999_999_999
@@ -49,7 +49,7 @@ def test_initialization_is_published_first_then_each_address() -> None:
     ]
 
 
-def test_a_beat_then_the_list_lead_to_operation() -> None:
+def test_single_host_reaches_operation_after_a_tick_and_then_its_snapshot() -> None:
     source = tap(web="RUNNING")
     core = Core(["alpha"], "alpha")
     core.handle(0.0, Started())
@@ -67,7 +67,7 @@ def test_a_beat_then_the_list_lead_to_operation() -> None:
     assert core.view().master == "alpha"
 
 
-def test_the_list_then_a_beat_lead_to_operation() -> None:
+def test_single_host_reaches_operation_after_its_snapshot_and_then_a_tick() -> None:
     source = tap()
     core = Core(["alpha"], "alpha")
     core.handle(0.0, Started())
@@ -88,7 +88,7 @@ def test_several_addresses_have_no_master_without_an_election() -> None:
     assert [status.state.name for status in core.view().addresses] == ["RUNNING", "RUNNING"]
 
 
-def test_every_move_is_explained() -> None:
+def test_every_state_transition_is_logged_with_a_reason() -> None:
     source = tap()
     core = Core(["alpha"], "alpha")
     core.handle(0.0, Started())
@@ -135,7 +135,7 @@ def test_every_move_is_explained() -> None:
 # --- one change of a process -----------------------------------------------------------------
 
 
-def test_event_then_process_then_application_then_address() -> None:
+def test_change_publishes_event_process_application_and_address_in_order() -> None:
     source = tap(web="STOPPED")
     core = started(source, rules={"shop:web": ProcessRule(expected_loading=20)})
     change = source.change("shop", "web", S.STARTING, wall_ns=AT_NS, pid=12)
@@ -156,7 +156,7 @@ def test_the_event_has_a_pid_only_while_running_or_stopping(state: ProcessState)
     assert event.pid == (12 if state in (S.RUNNING, S.STOPPING) else 0)
 
 
-def test_an_unexpected_exit_is_told_with_its_facts() -> None:
+def test_unexpected_exit_is_published_and_logged_with_its_details() -> None:
     source = tap(web="RUNNING")
     core = started(source)
     crash = ExitFacts(code=3, run_time_ms=250)
@@ -188,8 +188,8 @@ def test_an_unexpected_exit_is_told_with_its_facts() -> None:
     )
 
 
-def test_events_are_numbered_without_holes_whatever_becomes_of_groups() -> None:
-    """Clients see from the numbers whether they have all."""
+def test_event_numbers_have_no_gaps_across_group_changes() -> None:
+    """Clients use the numbers to detect missing events."""
     local = tap("alpha")
     peer = tap("beta")
     core = started(local, peer)
@@ -201,7 +201,7 @@ def test_events_are_numbered_without_holes_whatever_becomes_of_groups() -> None:
             source.remove("office"),
             source.change("shop", "web", S.STOPPED),
         ):
-            outputs = core.handle(1.0, heard("alpha", record))
+            outputs = core.handle(1.0, as_received("alpha", record))
             ids = [o.source for o in outputs if isinstance(o, Publish) and o.source]
             numbers[source.address] += [number for _, _, number in ids]
     assert numbers == {"alpha": [1, 2, 3, 4], "beta": [1, 2, 3, 4]}
@@ -214,7 +214,7 @@ def test_an_event_that_changes_no_status_is_published_alone() -> None:
     assert bodies(outputs) == [ProcessEvent("shop", "web", S.RUNNING, True, 0, 0, "alpha")]
 
 
-def test_an_application_whose_status_stays_is_not_repeated() -> None:
+def test_unchanged_application_status_is_not_published_again() -> None:
     source = tap(web="RUNNING", db="RUNNING")
     core = started(source)
     outputs = core.handle(1.0, source.change("shop", "db", S.STOPPED))
@@ -265,7 +265,7 @@ def test_a_new_list_publishes_only_what_differs() -> None:
     ]
 
 
-def test_a_list_does_not_let_applications_flap() -> None:
+def test_snapshot_does_not_publish_intermediate_application_states() -> None:
     source = tap(web="STARTING", db="FATAL")
     core = started(source)
     source.known["shop", "web"] = ProcessInfo("shop", "web", S.FATAL)
@@ -276,7 +276,7 @@ def test_a_list_does_not_let_applications_flap() -> None:
     ]
 
 
-def test_a_list_publishes_the_loading_that_it_brings() -> None:
+def test_snapshot_publishes_the_new_loading_of_its_host() -> None:
     source = tap(web="STOPPED")
     core = started(source, rules={"shop:web": ProcessRule(expected_loading=20)})
     source.known["shop", "web"] = ProcessInfo("shop", "web", S.RUNNING)
@@ -284,7 +284,7 @@ def test_a_list_publishes_the_loading_that_it_brings() -> None:
     assert last == AddressStatus("alpha", AddressState.RUNNING, 1_000, 1_001, 20)
 
 
-def test_a_group_comes_and_goes() -> None:
+def test_adding_and_removing_a_group_publishes_its_statuses() -> None:
     source = tap(web="STOPPED")
     core = started(source)
     added = core.handle(1.0, source.add("office", [ProcessInfo("office", "desk", S.RUNNING)]))
@@ -320,7 +320,7 @@ def test_a_group_that_comes_again_is_published_again() -> None:
     ]
 
 
-def test_a_reset_is_a_diff() -> None:
+def test_reset_publishes_only_the_statuses_that_changed() -> None:
     source = tap(web="STOPPED", db="STOPPED")
     core = started(source)
     web = source.known["shop", "web"]
@@ -335,7 +335,7 @@ def test_a_reset_is_a_diff() -> None:
 # --- time ------------------------------------------------------------------------------------
 
 
-def test_an_address_is_refreshed_every_five_seconds_with_its_newest_dates() -> None:
+def test_address_status_is_republished_every_five_seconds_with_the_latest_timestamps() -> None:
     source = tap()
     core = started(source)
     assert core.deadline() == 5.0
@@ -357,14 +357,14 @@ def test_the_first_refresh_is_counted_from_the_start() -> None:
     assert core.deadline() == 7.0
 
 
-# --- the end ---------------------------------------------------------------------------------
+# --- shutdown --------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
     ("mode", "state"),
     [("shutdown", SupvisorsState.SHUTTING_DOWN), ("reload", SupvisorsState.RESTARTING)],
 )
-def test_supervisord_then_the_agent_leave(
+def test_state_is_shutdown_after_supervisord_and_then_the_agent_leave(
     mode: Literal["shutdown", "reload"], state: SupvisorsState
 ) -> None:
     source = tap()
@@ -374,7 +374,7 @@ def test_supervisord_then_the_agent_leave(
     assert core.deadline() is None
 
 
-def test_the_agent_alone_leaves_and_nothing_changes() -> None:
+def test_state_is_unchanged_when_only_the_agent_exits() -> None:
     core = started(tap())
     outputs = core.handle(1.0, AgentLeaving())
     assert outputs == [
@@ -397,11 +397,11 @@ def test_a_reload_under_a_living_agent_leads_back_to_operation() -> None:
     ]
 
 
-def test_one_supervisord_of_several_does_not_decide_for_all() -> None:
+def test_shutdown_of_one_peer_does_not_change_the_cluster_state() -> None:
     alpha = tap("alpha")
     beta = tap("beta")
     core = started(alpha, beta)
-    outputs = core.handle(1.0, heard("alpha", beta.leaving("shutdown")))
+    outputs = core.handle(1.0, as_received("alpha", beta.leaving("shutdown")))
     assert bodies(outputs) == []
     assert notes(outputs) == [
         LogEntry(
@@ -410,13 +410,13 @@ def test_one_supervisord_of_several_does_not_decide_for_all() -> None:
     ]
 
 
-# --- whose fault -----------------------------------------------------------------------------
+# --- invalid inputs --------------------------------------------------------------------------
 
 
 def test_inputs_of_an_unlisted_address_are_dropped_and_counted() -> None:
     core = started(tap())
-    stranger = Tap("omega")
-    first = core.handle(1.0, heard("alpha", stranger.change("shop", "web", S.RUNNING)))
+    unlisted_tap = Tap("omega")
+    first = core.handle(1.0, as_received("alpha", unlisted_tap.change("shop", "web", S.RUNNING)))
     assert first == [
         LogEntry(
             "message dropped: the sender is not in address_list",
@@ -424,27 +424,27 @@ def test_inputs_of_an_unlisted_address_are_dropped_and_counted() -> None:
             "warn",
         )
     ]
-    assert core.handle(1.0, heard("alpha", stranger.loaded())) == []
-    assert core.handle(1.0, heard("alpha", Tap("delta").heartbeat())) != []
+    assert core.handle(1.0, as_received("alpha", unlisted_tap.loaded())) == []
+    assert core.handle(1.0, as_received("alpha", Tap("delta").heartbeat())) != []
     assert core.view().dropped == (("delta", 1), ("omega", 2))
     assert core.view().processes == ()
 
 
 @pytest.mark.parametrize("input_", [Wake(), tap().heartbeat(), tap().loaded(), AgentLeaving()])
-def test_nothing_comes_before_the_start(input_: Input) -> None:
+def test_input_before_started_is_an_internal_error(input_: Input) -> None:
     with pytest.raises(AssertionError, match="came out of its turn"):
         Core(["alpha"], "alpha").handle(0.0, input_)
 
 
 @pytest.mark.parametrize("input_", [Wake(), Started(), AgentLeaving()])
-def test_nothing_comes_after_the_end(input_: Input) -> None:
+def test_input_after_the_agent_has_left_is_an_internal_error(input_: Input) -> None:
     core = started(tap())
     core.handle(1.0, AgentLeaving())
     with pytest.raises(AssertionError):
         core.handle(2.0, input_)
 
 
-def test_the_start_comes_once() -> None:
+def test_second_started_input_is_an_internal_error() -> None:
     with pytest.raises(AssertionError, match="came out of its turn"):
         started(tap()).handle(1.0, Started())
 
@@ -461,21 +461,21 @@ def records() -> list[Input]:
 
 
 @pytest.mark.parametrize("record", records(), ids=lambda record: type(record).__name__)
-def test_every_kind_of_record_is_followed_in_sequence(record: Input) -> None:
+def test_duplicate_record_of_any_kind_is_an_internal_error(record: Input) -> None:
     core = started(tap())
     core.handle(1.0, record)
     with pytest.raises(AssertionError, match="record 1 of alpha follows record 1"):
         core.handle(1.0, record)
 
 
-def test_a_record_before_the_list_is_our_fault() -> None:
+def test_record_before_the_snapshot_is_an_internal_error() -> None:
     core = Core(["alpha"], "alpha")
     core.handle(0.0, Started())
     with pytest.raises(AssertionError, match="before its process list was loaded"):
         core.handle(0.0, ProcessChanged("alpha", "b1", 1, 0, "shop", "web", S.RUNNING))
 
 
-def test_an_address_is_listed_once_and_ours_is_listed() -> None:
+def test_address_list_must_be_unique_and_include_the_local_host() -> None:
     with pytest.raises(AssertionError, match="listed twice"):
         Core(["alpha", "alpha"], "alpha")
     with pytest.raises(AssertionError, match="beta is not in the address list"):
@@ -494,7 +494,7 @@ def test_the_view_shows_conflicts_and_each_address_in_list_order() -> None:
 
 
 @pytest.mark.parametrize("state", ["RUNNING", "STOPPED", "UNKNOWN"])
-def test_a_removal_is_told_also_when_the_last_status_stays_the_same(state: str) -> None:
+def test_removal_is_published_even_if_the_last_status_is_unchanged(state: str) -> None:
     source = tap(web=state)
     outputs = started(source).handle(1.0, source.remove("shop"))
     gone = [

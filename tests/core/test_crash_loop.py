@@ -7,24 +7,31 @@ import pytest
 from supvisors.core.state import crash_loop
 from supvisors.model import ExitFacts, ProcessInfo
 from supvisors.model import ProcessState as S
-from tests.core.managed import Managed
+from tests.core.managed import ManagedCluster
 from tests.core.orchestration.test_process_diagnosis import WEB, shop, warnings
 from tests.core.stage import LOCAL
 
 TOOL = "tool:tool"
 
 
-def loops(cluster: Managed) -> list[str]:
+def loops(cluster: ManagedCluster) -> list[str]:
     return [each for each in warnings(cluster) if "crash loop" in each]
 
 
 def crash(
-    cluster: Managed, name: str, address: str, run_s: float, times: int = 1, expected: bool = False
+    cluster: ManagedCluster,
+    name: str,
+    address: str,
+    run_s: float,
+    times: int = 1,
+    expected: bool = False,
 ) -> None:
     facts = ExitFacts(code=int(not expected), run_time_ms=int(run_s * 1000))
     for _ in range(times):
-        cluster.tell(name, address, S.EXITED, expected=expected, again=True, exit_facts=facts)
-        cluster.tell(name, address, S.STARTING, S.RUNNING)
+        cluster.report_states(
+            name, address, S.EXITED, expected=expected, again=True, exit_facts=facts
+        )
+        cluster.report_states(name, address, S.STARTING, S.RUNNING)
 
 
 @pytest.mark.parametrize(("name", "address"), [(WEB, LOCAL), (TOOL, LOCAL), (TOOL, "beta")])
@@ -70,10 +77,10 @@ def test_expected_exits_and_rare_crashes_are_no_loop(run_s: float, expected: boo
 
 def test_warns_about_failed_starts_until_supervisor_gives_up() -> None:
     cluster = shop()
-    cluster.tell(TOOL, LOCAL, *[S.STARTING, S.BACKOFF] * 3)
+    cluster.report_states(TOOL, LOCAL, *[S.STARTING, S.BACKOFF] * 3)
     cluster.seconds(20)
     assert loops(cluster)
-    cluster.tell(TOOL, LOCAL, S.FATAL)
+    cluster.report_states(TOOL, LOCAL, S.FATAL)
     (warning,) = warnings(cluster)
     assert "FATAL" in warning
 
@@ -82,7 +89,7 @@ def test_a_stop_or_the_loss_of_the_host_ends_the_warning() -> None:
     cluster = shop()
     crash(cluster, TOOL, LOCAL, 60, times=3)
     crash(cluster, TOOL, "beta", 60, times=3)
-    cluster.tell(TOOL, LOCAL, S.STOPPING, S.STOPPED, S.STARTING, S.RUNNING)
+    cluster.report_states(TOOL, LOCAL, S.STOPPING, S.STOPPED, S.STARTING, S.RUNNING)
     assert len(loops(cluster)) == 1
     cluster.lose("beta")
     assert not loops(cluster)

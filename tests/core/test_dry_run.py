@@ -1,4 +1,4 @@
-"""A dry run says what the living master then does."""
+"""Tests that a dry run predicts what the real master then does."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from supvisors.model import (
     RunningFailureStrategy,
     StartingStrategy,
 )
-from tests.core.managed import Managed
+from tests.core.managed import ManagedCluster
 from tests.sim.faults import storm
 from tests.sim.world import World
 
@@ -33,33 +33,33 @@ PEERS = ("beta", "gamma", "delta")
 
 
 def words(outcome: DryRunOutcome) -> list[str]:
-    return [f"{each.verb} {each.namespec} at {each.address}" for each in outcome.orders]
+    return [f"{each.action} {each.namespec} at {each.address}" for each in outcome.commands]
 
 
-def request(site: Managed, verb: RequestAction, *names: str) -> None:
+def request(cluster: ManagedCluster, action: RequestAction, *names: str) -> None:
     """Check that a request has the predicted effect."""
     rejection = ""
     try:
-        outcome = try_request(site.core.view(), site.core.snapshot, Request(verb, names))
+        outcome = try_request(cluster.core.view(), cluster.core.snapshot, Request(action, names))
     except RequestRejectedError as rejected:
         outcome = DryRunOutcome()
         rejection = str(rejected)
-    number = site.ask_master(verb, *names)
-    assert site.live(2) == words(outcome)
-    response = site.response(number)
+    number = cluster.ask_master(action, *names)
+    assert cluster.run_for(2) == words(outcome)
+    response = cluster.response(number)
     assert response is not None
     assert rejection in ("", response.text)
     assert bool(response.fault) == bool(rejection or outcome.problems), response.text
 
 
-def lose(site: Managed, name: str, namespecs: list[str]) -> None:
+def lose(cluster: ManagedCluster, name: str, namespecs: list[str]) -> None:
     """Check that the loss of a host has the predicted effect."""
-    outcome = try_loss(site.core.view(), site.core.snapshot, name)
-    running = [each for each in namespecs if site.where(each)]
-    site.lose(name)
-    assert site.live(5) == words(outcome)
-    # without a quorum the last known place stays shown
-    assert outcome.down == tuple(each for each in running if set(site.where(each)) <= {name})
+    outcome = try_loss(cluster.core.view(), cluster.core.snapshot, name)
+    running = [each for each in namespecs if cluster.where(each)]
+    cluster.lose(name)
+    assert cluster.run_for(5) == words(outcome)
+    # Without a quorum, the last known host is still shown.
+    assert outcome.down == tuple(each for each in running if set(cluster.where(each)) <= {name})
 
 
 def random_rules(chance: random.Random) -> dict[str, ProcessRule]:
@@ -83,45 +83,49 @@ def random_rules(chance: random.Random) -> dict[str, ProcessRule]:
         *(pytest.param(seed, marks=pytest.mark.long("live-long")) for seed in range(8, 40)),
     ],
 )
-def test_orders_and_losses_go_as_predicted(seed: int) -> None:
+def test_dry_run_predicts_the_effect_of_commands_and_host_losses(seed: int) -> None:
     chance = random.Random(seed)
     rules = random_rules(chance)
     applications = {"shop": ApplicationRule(0)}
     policy = Policy(chance.choice(list(StartingStrategy)))
-    site = Managed(rules, applications, peers=PEERS, policy=policy, quorum=chance.choice((1, 1, 3)))
-    site.answers["shop:p0"] = (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.EXITED)
+    cluster = ManagedCluster(
+        rules, applications, peers=PEERS, policy=policy, quorum=chance.choice((1, 1, 3))
+    )
+    cluster.answers["shop:p0"] = (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.EXITED)
 
-    request(site, "start_application", "shop")
-    request(site, "stop_application", "shop")
-    request(site, "start_application", "shop")
-    site.wish("disabled", chance.choice(list(rules)))
-    request(site, "rolling_restart", *rules)
-    request(site, "restart_application", "shop")
-    request(site, "drain", chance.choice(("alpha", *PEERS)))
-    lose(site, "beta", list(rules))
-    request(site, "start_application", "shop")
-    lose(site, "gamma", list(rules))
+    request(cluster, "start_application", "shop")
+    request(cluster, "stop_application", "shop")
+    request(cluster, "start_application", "shop")
+    cluster.set_intent("disabled", chance.choice(list(rules)))
+    request(cluster, "rolling_restart", *rules)
+    request(cluster, "restart_application", "shop")
+    request(cluster, "drain", chance.choice(("alpha", *PEERS)))
+    lose(cluster, "beta", list(rules))
+    request(cluster, "start_application", "shop")
+    lose(cluster, "gamma", list(rules))
 
 
-def test_without_a_director_nothing_is_repaired() -> None:
-    core = Managed({}, directors=["alpha"]).core
+def test_dry_run_reports_that_losing_the_only_director_prevents_repairs() -> None:
+    core = ManagedCluster({}, directors=["alpha"]).core
     assert "no director" in try_loss(core.view(), core.snapshot, "alpha").problems[0]
 
 
 def test_loss_explains_why_a_program_would_stay_down() -> None:
-    site = Managed({"shop:web": ProcessRule(start_sequence=1, addresses=("beta", "gamma"))})
-    site.obey()
-    outcome = try_loss(site.core.view(), site.core.snapshot, "beta")
-    assert (outcome.orders, outcome.down) == ((), ("shop:web",))
+    cluster = ManagedCluster(
+        {"shop:web": ProcessRule(start_sequence=1, addresses=("beta", "gamma"))}
+    )
+    cluster.execute_all()
+    outcome = try_loss(cluster.core.view(), cluster.core.snapshot, "beta")
+    assert (outcome.commands, outcome.down) == ((), ("shop:web",))
     assert "running_failure_strategy is CONTINUE (the default)" in outcome.notes[0]
 
 
 def test_loss_leaves_out_a_start_that_had_failed_before() -> None:
-    site = Managed({"shop:web": ProcessRule()})
-    site.refuses = {"shop:web": "NO_FILE"}
-    site.ask_master("start_process", "shop:web", address="beta")
-    site.obey()
-    assert try_loss(site.core.view(), site.core.snapshot, "beta") == DryRunOutcome()
+    cluster = ManagedCluster({"shop:web": ProcessRule()})
+    cluster.refuses = {"shop:web": "NO_FILE"}
+    cluster.ask_master("start_process", "shop:web", address="beta")
+    cluster.execute_all()
+    assert try_loss(cluster.core.view(), cluster.core.snapshot, "beta") == DryRunOutcome()
 
 
 def test_loss_predicts_the_failover_of_a_self_fenced_program_on_any_host() -> None:
@@ -130,15 +134,15 @@ def test_loss_predicts_the_failover_of_a_self_fenced_program_on_any_host() -> No
     run = dump.applications[0].slots[0].run
     assert run is not None
     as_follower = replace(dump.cluster, elected_s=None)
-    view = Managed({}).core.view()
+    view = ManagedCluster({}).core.view()
     outcome = try_loss(view, lambda _: (as_follower, dump.applications), run.address)
-    assert [order.verb for order in outcome.orders] == ["start"]
+    assert [order.action for order in outcome.commands] == ["start"]
     assert (outcome.down, outcome.problems) == ((), ())
     assert "self_fence is 20 s" in outcome.notes[0]
 
 
 @pytest.mark.parametrize("seed", range(1, 4))
-def test_no_state_of_a_stormy_site_breaks_a_dry_run(seed: int) -> None:
+def test_dry_run_never_crashes_during_a_simulated_fault_storm(seed: int) -> None:
     chance = random.Random(seed)
     outcomes = []
 
@@ -148,7 +152,7 @@ def test_no_state_of_a_stormy_site_breaks_a_dry_run(seed: int) -> None:
             if outputs and chance.random() < 0.02 and (view := self.view()).infos:
                 one = chance.choice(view.infos)
                 outcomes.append(try_loss(view, self.snapshot, one.address))
-                verbs: list[RequestAction] = [
+                actions: list[RequestAction] = [
                     "start_application",
                     "stop_application",
                     "restart_application",
@@ -156,7 +160,7 @@ def test_no_state_of_a_stormy_site_breaks_a_dry_run(seed: int) -> None:
                 requests = [
                     Request("drain", (one.address,)),
                     Request("start_process", (one.info.namespec,)),
-                    *(Request(verb, (one.info.group,)) for verb in verbs),
+                    *(Request(action, (one.info.group,)) for action in actions),
                     *(
                         Request("conciliate", strategy=name)
                         for name in ("SENICIDE", "RESTART", "RUNNING_FAILURE")
@@ -168,4 +172,4 @@ def test_no_state_of_a_stormy_site_breaks_a_dry_run(seed: int) -> None:
             return outputs
 
     World(seed, make_core=Curious, plans=storm).run()
-    assert any(outcome.orders for outcome in outcomes)
+    assert any(outcome.commands for outcome in outcomes)

@@ -1,4 +1,7 @@
-"""The cost of a step does not grow with the site: lines of Python are counted, not time."""
+"""Tests that the cost of a step does not grow with the cluster.
+
+The tests count executed lines and function calls, because timings are unreliable.
+"""
 
 from __future__ import annotations
 
@@ -15,28 +18,28 @@ import pytest
 from supvisors.core.orchestration.sender import CALLS_MAX
 from supvisors.core.outputs import Output
 from supvisors.core.reconciler.observe import observe
-from tests.core.large import PROCESSES, LargeSite
+from tests.core.large import PROCESSES, LargeCluster
 
-#: Of each kind of step so many are counted: tracing is slow.
+#: How many steps of each kind are traced. Tracing is slow.
 SAMPLES = 9
 
 
 class Visits:
-    """The lines that each step of a site runs through."""
+    """Counts the lines that each kind of step executes in a cluster of a given size."""
 
     def __init__(self, size: int, *, is_same: bool, restarts: bool = False) -> None:
         self._lines = 0
         self.counts: defaultdict[str, list[int]] = defaultdict(list)
-        site = LargeSite(size, self._count, is_same=is_same)
+        cluster = LargeCluster(size, self._count, is_same=is_same)
         if restarts:
-            assert site.restart() == 2 * size * PROCESSES // 5
-            self.most_orders = site.most_orders
+            assert cluster.restart() == 2 * size * PROCESSES // 5
+            self.most_orders = cluster.most_orders
             return
-        site.ticks(3)
-        self.beat_bytes = site.beat_bytes
-        site.changed_beats()
-        site.events(4)
-        site.loss()
+        cluster.ticks(3)
+        self.heartbeat_bytes = cluster.heartbeat_bytes
+        cluster.changed_heartbeats()
+        cluster.events(4)
+        cluster.loss()
 
     def _count(self, name: str, step: Callable[[], list[Output]]) -> list[Output]:
         if len(self.counts[name]) == SAMPLES:
@@ -83,7 +86,7 @@ def large(is_same: bool) -> Visits:
         "loss",
     ],
 )
-def test_a_step_visits_no_more_among_1000_than_among_10(
+def test_step_costs_about_the_same_with_1000_hosts_as_with_10(
     small: Visits, large: Visits, step: str
 ) -> None:
     few, many = (statistics.median(visits.counts[step]) for visits in (small, large))
@@ -91,22 +94,23 @@ def test_a_step_visits_no_more_among_1000_than_among_10(
     assert many - few < 500, "no line is run for each address"
 
 
-def test_a_beat_has_500_bytes_at_most_in_a_site_of_any_size(small: Visits, large: Visits) -> None:
-    assert small.beat_bytes == large.beat_bytes <= 500
+def test_heartbeat_has_at_most_500_bytes_at_any_cluster_size(small: Visits, large: Visits) -> None:
+    assert small.heartbeat_bytes == large.heartbeat_bytes <= 500
 
 
-def test_an_order_of_a_plan_visits_no_more_among_300_hosts_than_among_50(is_same: bool) -> None:
+def test_command_costs_about_the_same_with_300_hosts_as_with_50(is_same: bool) -> None:
     def lines_and_orders(size: int) -> tuple[float, int]:
         visits = Visits(size, is_same=is_same, restarts=True)
         return statistics.median(visits.counts["order"]), visits.most_orders
 
     (few, _), (many, most_orders) = lines_and_orders(50), lines_and_orders(300)
     assert many <= 1.2 * few
-    assert most_orders < CALLS_MAX + (300 if is_same else 1)  # the copies of one go together
+    # the replicas of one program are sent together
+    assert most_orders < CALLS_MAX + (300 if is_same else 1)
 
 
-def _site(size: int, **options: Any) -> LargeSite:
-    return LargeSite(size, lambda _name, step: step(), director_count=3, **options)
+def _cluster(size: int, **options: Any) -> LargeCluster:
+    return LargeCluster(size, lambda _name, step: step(), director_count=3, **options)
 
 
 def _calls(work: Callable[[], object], result: object) -> int:
@@ -122,8 +126,8 @@ LONG = pytest.mark.long("live-long")
 @pytest.mark.parametrize("size", [50, pytest.param(1000, marks=LONG)])
 def test_one_change_costs_the_same_in_an_application_of_any_size(size: int) -> None:
     def costs(host_count: int) -> tuple[int, int]:
-        site = _site(host_count, is_same=True, group=lambda _host, _number: "app")
-        return _calls(site.crash, 1), _calls(site.autorestart, None)
+        cluster = _cluster(host_count, is_same=True, group=lambda _host, _number: "app")
+        return _calls(cluster.crash, 1), _calls(cluster.autorestart, None)
 
     for few, many in zip(costs(10), costs(size), strict=True):
         assert many <= 2 * few
@@ -131,13 +135,15 @@ def test_one_change_costs_the_same_in_an_application_of_any_size(size: int) -> N
 
 @pytest.mark.parametrize("size", [20, pytest.param(1000, marks=LONG)])
 @pytest.mark.parametrize("is_one_application", [True, False])
-def test_the_automatic_start_is_linear(size: int, is_one_application: bool) -> None:
+def test_automatic_start_cost_is_linear_in_the_number_of_processes(
+    size: int, is_one_application: bool
+) -> None:
     def group(host: str, number: int) -> str:
         return "app" if is_one_application else f"{host}-{number % 5}"
 
     def cost_per_process(host_count: int) -> float:
-        site = _site(host_count, is_same=is_one_application, group=group, is_running=False)
-        return _calls(site.deploy, host_count * PROCESSES) / (host_count * PROCESSES)
+        cluster = _cluster(host_count, is_same=is_one_application, group=group, is_running=False)
+        return _calls(cluster.deploy, host_count * PROCESSES) / (host_count * PROCESSES)
 
     assert cost_per_process(size) <= 1.5 * cost_per_process(5)
 
@@ -147,8 +153,8 @@ def test_the_automatic_start_evaluates_each_slot_only_a_few_times(is_one_applica
     def group(host: str, number: int) -> str:
         return "app" if is_one_application else f"{host}-{number % 5}"
 
-    site = _site(10, is_same=is_one_application, group=group, is_running=False)
+    cluster = _cluster(10, is_same=is_one_application, group=group, is_running=False)
     with cProfile.Profile() as profile:
-        started = site.deploy()
+        started = cluster.deploy()
     (evaluations,) = (e.callcount for e in profile.getstats() if e.code is observe.__code__)
     assert evaluations <= 7 * started

@@ -1,4 +1,4 @@
-"""The codes are frozen for ever: this page repeats them so that a change shows."""
+"""Repeats the published state codes and strategy names, so that any change fails a test."""
 
 from __future__ import annotations
 
@@ -55,7 +55,9 @@ CODES: list[tuple[type[IntEnum], dict[str, int]]] = [
 
 
 @pytest.mark.parametrize(("states", "codes"), CODES)
-def test_codes_are_the_published_ones(states: type[IntEnum], codes: dict[str, int]) -> None:
+def test_state_codes_match_the_published_values(
+    states: type[IntEnum], codes: dict[str, int]
+) -> None:
     assert {state.name: state.value for state in states} == codes
 
 
@@ -71,14 +73,16 @@ WORDS: list[tuple[type[StrEnum], str]] = [
 
 
 @pytest.mark.parametrize(("strategies", "words"), WORDS)
-def test_words_of_strategies_and_their_order(strategies: type[StrEnum], words: str) -> None:
-    """Their place is their number."""
+def test_strategy_names_and_order_match_the_published_ones(
+    strategies: type[StrEnum], words: str
+) -> None:
+    """A strategy's position is its number in the API."""
     assert [(each.name, each.value) for each in strategies] == [
         (word, word) for word in words.split()
     ]
 
 
-def test_sets_of_process_states() -> None:
+def test_present_and_pid_state_sets_have_the_expected_members() -> None:
     assert {state.name for state in PRESENT_STATES} == {
         "STARTING",
         "RUNNING",
@@ -88,5 +92,5 @@ def test_sets_of_process_states() -> None:
     assert {state.name for state in PID_STATES} == {"RUNNING", "STOPPING"}
 
 
-def test_namespec_of_a_process() -> None:
+def test_namespec_joins_group_and_process_name() -> None:
     assert ProcessInfo("shop", "web", ProcessState.STOPPED).namespec == "shop:web"

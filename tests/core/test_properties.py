@@ -1,4 +1,4 @@
-"""What holds after any history: the core against a dumb twin, and against its own clients."""
+"""Property tests that compare the core with a reference model and with its own messages."""
 
 from __future__ import annotations
 
@@ -36,9 +36,9 @@ from supvisors.model import (
     ProcessState,
     ProcessStatus,
 )
-from tests.core import twin
+from tests.core import reference_model
 from tests.core.fixed_rules import FixedRules
-from tests.core.taps import PATIENT, Tap, bodies, heard, started
+from tests.core.taps import PATIENT, Tap, as_received, bodies, started
 
 S = ProcessState
 ADDRESSES = ("alpha", "beta", "gamma")
@@ -49,7 +49,7 @@ KEYS = [(group, name) for group in ("shop", "office") for name in ("a", "b", "c"
 #: Takes the taps, gives the next input.
 Move = Callable[[list[Tap]], Input]
 
-#: Few dates, so that they collide; some of them within one second.
+#: Few timestamps, so that they collide; some fall within the same second.
 dates_ns = st.sampled_from([0, 1, 999_999_999, 1_000_000_000, 1_000_000_001, 2_500_000_000])
 states = st.sampled_from(ProcessState)
 exits = st.none() | st.builds(
@@ -113,7 +113,7 @@ def group_moves(draw: st.DrawFn) -> Move:
 
 @st.composite
 def list_moves(draw: st.DrawFn) -> Move:
-    """A reset, or a new list after records that were lost, perhaps of another supervisord."""
+    """Generate a reset or a new snapshot, possibly after lost records or a reboot."""
     index = draw(st.integers(0, 2))
     listed = draw(lists())
     kind = draw(st.sampled_from(["reset", "lost", "same"]))
@@ -149,7 +149,7 @@ moves = st.lists(changes() | changes() | group_moves() | list_moves() | other_mo
 
 @dataclass
 class Step:
-    """One input with what came of it."""
+    """One input, its outputs, and the views before and after it."""
 
     input_: Input
     outputs: list[Output]
@@ -166,12 +166,12 @@ class TapWithoutRuns(Tap):
 
 @dataclass
 class History:
-    """A core of one to three addresses that hears a random history, step by step."""
+    """A random sequence of inputs for a core with one to three addresses."""
 
     taps: list[Tap]
     rules: dict[str, ProcessRule]
     moves: list[Move]
-    beat_first: bool
+    tick_first: bool
 
     def new_core(self) -> Core:
         names = [tap.address for tap in self.taps]
@@ -181,7 +181,7 @@ class History:
         yield Started()
         for tap in self.taps:
             first = (tap.heartbeat(0), tap.loaded())
-            yield from first if self.beat_first or tap.address != "alpha" else reversed(first)
+            yield from first if self.tick_first or tap.address != "alpha" else reversed(first)
         for move in self.moves:
             yield move(self.taps)
 
@@ -191,7 +191,7 @@ class History:
         for input_ in self.inputs():
             now += 2.0
             before = core.view()
-            outputs = core.handle(now, heard("alpha", input_))
+            outputs = core.handle(now, as_received("alpha", input_))
             yield Step(input_, outputs, before, core.view())
 
     def last_view(self) -> ClusterView:
@@ -207,27 +207,28 @@ def histories(draw: st.DrawFn) -> History:
     return History(taps, draw(rule_books), draw(moves), draw(st.booleans()))
 
 
-# --- the dumb twin ---------------------------------------------------------------------------
+# --- comparison with the reference model -----------------------------------------------------
 
 
 @given(histories())
-def test_statuses_are_what_a_count_from_scratch_gives(history: History) -> None:
+def test_incremental_statuses_match_the_reference_model(history: History) -> None:
     loaded = set()
     for step in history.steps():
         if isinstance(step.input_, ProcessListLoaded):
             loaded.add(step.input_.address)
         known = [tap if tap.address in loaded else Tap(tap.address) for tap in history.taps]
-        processes = [twin.process_status(key, known) for key in sorted(KEYS)]
+        processes = [reference_model.process_status(key, known) for key in sorted(KEYS)]
         expected = [status for status in processes if status is not None]
         applications = sorted({status.application_name for status in expected})
 
         assert list(step.after.processes) == expected
         assert list(step.after.applications) == [
-            twin.application_status(name, expected, history.rules) for name in applications
+            reference_model.application_status(name, expected, history.rules)
+            for name in applications
         ]
         if step.after.addresses:
             assert [status.loading for status in step.after.addresses] == [
-                twin.loading(tap, history.rules) for tap in known
+                reference_model.loading(tap, history.rules) for tap in known
             ]
 
 
@@ -241,40 +242,46 @@ LISTED = tuple(AddressTable(ADDRESSES, "alpha"))
         st.sampled_from(LISTED), st.builds(LostHostState, st.just(S.FATAL), dates_ns), max_size=2
     ),
 )
-def test_a_merged_state_depends_on_the_set_of_infos_alone(
-    said: list[tuple[Address, ProcessInfo | None]],
+def test_merged_state_depends_only_on_the_last_report_of_each_host(
+    reported: list[tuple[Address, ProcessInfo | None]],
     order: list[Address],
     forced: dict[Address, LostHostState],
 ) -> None:
-    """What each address said last is all that counts, not what came before nor who was first."""
-    heard, told_at_once = (Process("shop", "web", forced=forced) for _ in range(2))
-    for address, info in said:
-        heard.put(address, info)
-    last = dict(said)
+    """Neither earlier reports nor the order of the hosts may affect the result."""
+    as_received, last_only = (Process("shop", "web", forced=forced) for _ in range(2))
+    for address, info in reported:
+        as_received.put(address, info)
+    last = dict(reported)
     for address in order:
         if address in last:
-            told_at_once.put(address, last[address])
-    assert heard.present == told_at_once.present
-    assert (heard.newest_ns, heard.newest) == (told_at_once.newest_ns, told_at_once.newest)
-    if heard.infos:
-        assert heard.body() == told_at_once.body()
+            last_only.put(address, last[address])
+    assert as_received.present == last_only.present
+    assert (as_received.newest_ns, as_received.newest) == (last_only.newest_ns, last_only.newest)
+    if as_received.infos:
+        assert as_received.body() == last_only.body()
 
 
 @given(histories(), st.permutations(range(3)))
-def test_agents_that_hear_addresses_in_another_order_agree(
+def test_view_does_not_depend_on_the_order_in_which_hosts_report(
     history: History, order: list[int]
 ) -> None:
     inputs = list(history.inputs())
     by_address = sorted(
-        (said for said in inputs if isinstance(said, LocalTick | ProcessListLoaded | TapRecord)),
-        key=lambda said: order[ADDRESSES.index(said.address)] if said.address in ADDRESSES else 9,
+        (
+            reported
+            for reported in inputs
+            if isinstance(reported, LocalTick | ProcessListLoaded | TapRecord)
+        ),
+        key=lambda reported: (
+            order[ADDRESSES.index(reported.address)] if reported.address in ADDRESSES else 9
+        ),
     )
     views = []
-    for said in (inputs[1:], by_address):
+    for reported in (inputs[1:], by_address):
         core = history.new_core()
         core.handle(0.0, Started())
-        for input_ in said:
-            core.handle(0.0, heard("alpha", input_))
+        for input_ in reported:
+            core.handle(0.0, as_received("alpha", input_))
         views.append(core.view())
     assert views[0].processes == views[1].processes
     assert views[0].applications == views[1].applications
@@ -283,7 +290,7 @@ def test_agents_that_hear_addresses_in_another_order_agree(
 
 
 @given(histories())
-def test_a_list_equals_the_records_that_lead_to_it(history: History) -> None:
+def test_snapshot_gives_the_same_view_as_replaying_its_records(history: History) -> None:
     replayed = history.last_view()
     core = started(*history.taps, rules=history.rules)
     loaded = core.view()
@@ -291,15 +298,15 @@ def test_a_list_equals_the_records_that_lead_to_it(history: History) -> None:
     assert loaded.applications == replayed.applications
     assert loaded.infos == replayed.infos
     for tap in history.taps:
-        assert bodies(core.handle(9.0, heard("alpha", tap.loaded()))) == []
+        assert bodies(core.handle(9.0, as_received("alpha", tap.loaded()))) == []
 
 
-# --- what clients hear -----------------------------------------------------------------------
+# --- published messages ----------------------------------------------------------------------
 
 
 @given(histories())
-def test_what_is_published_folds_to_the_view(history: History) -> None:
-    client = twin.Folded()
+def test_published_messages_reconstruct_the_view(history: History) -> None:
+    client = reference_model.Folded()
     for step in history.steps():
         for body in bodies(step.outputs):
             client.fold(body)
@@ -307,9 +314,9 @@ def test_what_is_published_folds_to_the_view(history: History) -> None:
         assert client.supvisors == view.supvisors
         assert tuple(client.addresses.values()) == view.addresses
         processes = {(p.application_name, p.process_name): p for p in view.processes}
-        for key, told in client.processes.items():
-            removed = ProcessStatus(*key, S.UNKNOWN, True, told.last_event_time_s, ())
-            assert told == processes.get(key, removed)
+        for key, published in client.processes.items():
+            removed = ProcessStatus(*key, S.UNKNOWN, True, published.last_event_time_s, ())
+            assert published == processes.get(key, removed)
         applications = {a.application_name: a for a in view.applications}
         for name, known in client.applications.items():
             assert known == applications.get(
@@ -319,8 +326,8 @@ def test_what_is_published_folds_to_the_view(history: History) -> None:
         assert applications.keys() <= client.applications.keys()
 
 
-def remember_only(client: twin.Folded, view: ClusterView) -> None:
-    """Forget what was removed: it is new when it comes again."""
+def remember_only(client: reference_model.Folded, view: ClusterView) -> None:
+    """Forget removed objects, because they are published as new if they return."""
     processes = {(p.application_name, p.process_name) for p in view.processes}
     applications = {a.application_name for a in view.applications}
     client.processes = {k: v for k, v in client.processes.items() if k in processes}
@@ -329,7 +336,7 @@ def remember_only(client: twin.Folded, view: ClusterView) -> None:
 
 @given(histories())
 def test_nothing_is_published_twice_unchanged(history: History) -> None:
-    client = twin.Folded()
+    client = reference_model.Folded()
     for step in history.steps():
         remember_only(client, step.before)
         for body in bodies(step.outputs):
@@ -343,21 +350,21 @@ def test_nothing_is_published_twice_unchanged(history: History) -> None:
 
 
 @given(histories())
-def test_no_process_and_no_application_is_told_twice_in_one_turn(history: History) -> None:
+def test_each_status_is_published_at_most_once_per_input(history: History) -> None:
     for step in history.steps():
-        told = [
+        published = [
             (body.application_name, getattr(body, "process_name", None))
             for body in bodies(step.outputs)
             if isinstance(body, ProcessStatus | ApplicationStatus)
         ]
-        assert len(told) == len(set(told))
+        assert len(published) == len(set(published))
 
 
 ORDER = [ProcessEvent, ProcessStatus, ApplicationStatus, AddressStatus]
 
 
 @given(histories())
-def test_event_then_process_then_application_then_address(history: History) -> None:
+def test_outputs_are_ordered_as_event_process_application_address(history: History) -> None:
     known: Counter[str] = Counter()
     for step in history.steps():
         kinds = [type(body) for body in bodies(step.outputs) if type(body) in ORDER]
@@ -366,7 +373,7 @@ def test_event_then_process_then_application_then_address(history: History) -> N
         if isinstance(change, ProcessListLoaded):
             known[change.address] += 1
         if isinstance(change, ProcessChanged):
-            # after another list of a peer its event may wait for older ones, which are asked for
+            # After a peer's second snapshot, its event may wait for older events to be fetched.
             may_wait = change.address != "alpha" and known[change.address] > 1
             assert kinds.count(ProcessEvent) == 1 or may_wait
             assert len(kinds) == len(set(kinds))
@@ -375,28 +382,30 @@ def test_event_then_process_then_application_then_address(history: History) -> N
 
 
 @given(histories())
-def test_an_address_is_running_once_it_beat_and_its_list_is_loaded(history: History) -> None:
-    beaten = set()
+def test_address_is_running_after_a_heartbeat_and_a_snapshot(history: History) -> None:
+    ticked_hosts = set()
     loaded = set()
     for step in history.steps():
         if isinstance(step.input_, LocalTick):
-            beaten.add(step.input_.address)
+            ticked_hosts.add(step.input_.address)
         if isinstance(step.input_, ProcessListLoaded):
             loaded.add(step.input_.address)
         for status in step.after.addresses:
-            running = status.address_name in beaten & loaded
+            running = status.address_name in ticked_hosts & loaded
             assert (status.state is AddressState.RUNNING) == running
 
 
-# --- whose fault -----------------------------------------------------------------------------
+# --- invalid inputs --------------------------------------------------------------------------
 
 
 @given(histories(), st.sampled_from([-1, 1, 2]))
-def test_a_hole_or_a_repetition_is_never_taken(history: History, shift: int) -> None:
+def test_skipped_or_repeated_local_record_raises_and_changes_nothing(
+    history: History, shift: int
+) -> None:
     core = history.new_core()
     for input_ in history.inputs():
-        core.handle(0.0, heard("alpha", input_))
-    for tap in history.taps[:1]:  # a hole in a peer's stream is the bus's to see
+        core.handle(0.0, as_received("alpha", input_))
+    for tap in history.taps[:1]:  # the bus detects gaps in the streams of peers
         for record in (tap.change("shop", "a", S.RUNNING), tap.remove("shop")):
             view = core.view()
             with pytest.raises(AssertionError):

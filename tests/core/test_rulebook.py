@@ -1,4 +1,4 @@
-"""Rules that are written out one by one, and what holds without any."""
+"""Tests `FixedRules` and the defaults that apply without rules."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def test_an_application_is_managed_when_it_or_a_process_of_it_has_a_rule() -> No
     ]
 
 
-def test_what_is_written_is_what_is_given() -> None:
+def test_fixed_rules_return_the_given_rule_or_the_default() -> None:
     rules = FixedRules({"shop:web": WEB}, {"shop": SHOP})
     assert rules.application("shop") == SHOP
     assert rules.process("shop", "web") == WEB

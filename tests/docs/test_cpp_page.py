@@ -1,4 +1,4 @@
-"""What the page of the C++ client shows is built as it says there, and hears events."""
+"""The C++ examples in the documentation build as described, and receive events."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 
 from supvisors import __version__
 from tests.client.program import running
-from tests.live.harness import Site, serving
+from tests.live.harness import LiveHost, serving
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp"), pytest.mark.long("live-long")]
 
@@ -53,7 +53,7 @@ def prefix(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
     """A host with a program that comes and goes."""
     with serving(
         tmp_path_factory.mktemp("cpp-docs"),
@@ -63,7 +63,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 
 
 def built(source: str, prefix: Path, folder: Path) -> Path:
-    """Build a block in a project of its user's, as the page says; return that program."""
+    """Build a code block in a user's project as the page describes, and return the program."""
     (lists,) = blocks("cmake")
     preamble = (
         "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
@@ -77,12 +77,14 @@ def built(source: str, prefix: Path, folder: Path) -> Path:
 
 
 @pytest.mark.parametrize("source", [block for block in blocks("cpp") if "int main" in block])
-def test_a_program_hears_events(site: Site, prefix: Path, tmp_path: Path, source: str) -> None:
+def test_documented_cpp_program_receives_events(
+    site: LiveHost, prefix: Path, tmp_path: Path, source: str
+) -> None:
     with running(str(built(source, prefix, tmp_path)), str(site.event_port)) as program:
         while "camera" not in program.next_line():
             pass
 
 
 @pytest.mark.parametrize("source", [block for block in blocks("cpp") if "int main" not in block])
-def test_a_function_compiles(prefix: Path, tmp_path: Path, source: str) -> None:
+def test_documented_cpp_function_compiles(prefix: Path, tmp_path: Path, source: str) -> None:
     built(f"{source}\nint main() {{}}\n", prefix, tmp_path)

@@ -1,4 +1,4 @@
-"""The page on many hosts: its loops and its playbook, with directories in place of hosts."""
+"""Runs the documented shell loops and playbook for many hosts, with directories as hosts."""
 
 from __future__ import annotations
 
@@ -69,19 +69,21 @@ def all_know_each_other(stores: dict[str, KeyStore]) -> bool:
     return all({**s.peers(), name: keys[name]} == keys for name, s in stores.items())
 
 
-def test_the_loops(stores: dict[str, KeyStore], tmp_path: Path) -> None:
+def test_documented_shell_loops_exchange_all_keys(
+    stores: dict[str, KeyStore], tmp_path: Path
+) -> None:
     first, other = blocks("")
-    status, said = run(tmp_path, "bash", "-c", SSH + first)
-    assert status == 0, said
+    status, output_text = run(tmp_path, "bash", "-c", SSH + first)
+    assert status == 0, output_text
     assert all_know_each_other(stores)
     # The playbook uses this phrase to report an import that changed nothing.
     (unchanged,) = re.findall(r"'(.*)' not in imported.stderr", PAGE.read_text())
-    assert unchanged not in said
+    assert unchanged not in output_text
     assert unchanged in run(tmp_path, "bash", "-c", SSH + first.splitlines()[-1])[1]
     lines = other.splitlines()[:-1]  # the last one needs agents
-    status, said = run(tmp_path, "bash", "-c", "\n".join([SSH, *lines]))
-    assert status == 0, said
-    assert all(len(store.coming()) == 1 for store in stores.values())
+    status, output_text = run(tmp_path, "bash", "-c", "\n".join([SSH, *lines]))
+    assert status == 0, output_text
+    assert all(len(store.pending_keys()) == 1 for store in stores.values())
 
 
 def hostile_ssh(output: str) -> str:
@@ -100,11 +102,11 @@ def test_the_loop_does_not_let_a_host_supply_the_key_of_another(
     )
     assert loop is not None
     script = hostile_ssh(f"beta {new_pair()[0]}\n") + loop[0]
-    status, said = run(
+    status, output_text = run(
         tmp_path, "bash", "-c", f"{script}\ncd alpha; supvisors keys import ../{loop[1]}"
     )
     assert status == 1
-    assert "alpha printed a line that does not begin with its own name" in said
+    assert "alpha printed a line that does not begin with its own name" in output_text
     assert stores["alpha"].peers() == {}
 
 
@@ -117,8 +119,8 @@ def test_the_nats_loop_rejects_a_changed_or_forged_key(page: str, tmp_path: Path
     key = public_nkey(new_seed())
     other = public_nkey(new_seed())
 
-    status, said = run(tmp_path, "bash", "-c", hostile_ssh(f"alpha {key}\n") + script)
-    assert status == 0, said
+    status, output_text = run(tmp_path, "bash", "-c", hostile_ssh(f"alpha {key}\n") + script)
+    assert status == 0, output_text
     (users,) = tmp_path.glob("*users.conf")
     before = users.read_text()
     assert key in before
@@ -126,9 +128,9 @@ def test_the_nats_loop_rejects_a_changed_or_forged_key(page: str, tmp_path: Path
     collected = keys_file.read_text()
     for name, error in ("alpha", "a different key"), ("beta", "its own name"):
         keys_file.write_text(collected)
-        status, said = run(tmp_path, "bash", "-c", hostile_ssh(f"{name} {other}\n") + script)
+        status, output_text = run(tmp_path, "bash", "-c", hostile_ssh(f"{name} {other}\n") + script)
         assert status == 1
-        assert error in said
+        assert error in output_text
         assert users.read_text() == before
 
 
@@ -153,20 +155,22 @@ def test_the_playbook_does_not_let_a_host_supply_the_key_of_another(
     (tmp_path / "beta" / "output").write_text(f"beta {stores['beta'].init()}\n")
     book = book.replace("supvisors keys export -c {{ conf }}", "cat {{ here }}/output")
     start = "--start-at-task", "Collect the public keys"
-    status, said = run(tmp_path, *playbook_command(tmp_path, book), *start)
+    status, output_text = run(tmp_path, *playbook_command(tmp_path, book), *start)
     assert status != 0
-    assert "line 1 (from alpha)" in said
+    assert "line 1 (from alpha)" in output_text
     assert stores["beta"].peers() == {}
 
 
 @pytest.mark.long("live-long")
-def test_the_playbook(stores: dict[str, KeyStore], tmp_path: Path) -> None:
+def test_playbook_keeps_the_old_keys_if_a_rotation_fails(
+    stores: dict[str, KeyStore], tmp_path: Path
+) -> None:
     (book,) = blocks("yaml")
     words = playbook_command(tmp_path, book)
 
     # one run has all of it; the last task needs agents
-    status, said = run(tmp_path, *words, "-e", "rotate=yes")
+    status, output_text = run(tmp_path, *words, "-e", "rotate=yes")
     assert status != 0
-    assert "does not respond" in said
+    assert "does not respond" in output_text
     assert all_know_each_other(stores), "the old keys are in force"
-    assert all(len(store.coming()) == 1 for store in stores.values())
+    assert all(len(store.pending_keys()) == 1 for store in stores.values())

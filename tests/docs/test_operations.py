@@ -1,4 +1,4 @@
-"""The page on operations: its commands exist, its runbook is whole, and its recipes work."""
+"""The commands in docs/operations.md exist, its runbook is complete, and its procedures work."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ import typer
 from supervisor.supervisorctl import DefaultControllerPlugin
 
 from supvisors.bus import codec
-from supvisors.cli.command_table import command_of
+from supvisors.cli.command_table import import_command
 from supvisors.model import AddressState, SupvisorsState
 from tests.docs.test_many_hosts import run
 from tests.live.cluster import QUICK, Cluster
-from tests.live.harness import Site, serving, wait_for
-from tests.live.hub import on_hub, servers
+from tests.live.harness import LiveHost, serving, wait_for
 from tests.live.managed import copies, managed, pid_of, programs, wait_copies
+from tests.live.nats_setup import nats_options, servers
 from tests.live.netkeys import make_keys
 
 TEXT = (Path(__file__).parents[2] / "docs" / "operations.md").read_text()
@@ -30,7 +30,7 @@ RULES = """<root><application name="shop"><start_sequence>1</start_sequence>
 
 
 def commands(program: str) -> list[list[str]]:
-    """Return the words behind a program, wherever the page shows it."""
+    """Return the arguments of each call of a program that the page shows."""
     found = re.findall(
         rf"(?:^|`|command: ){program} ([^`\n]+)", TEXT.replace("{{ etc }}", ""), re.M
     )
@@ -38,9 +38,9 @@ def commands(program: str) -> list[list[str]]:
 
 
 @pytest.mark.parametrize("words", commands("supvisors"), ids=" ".join)
-def test_the_command_line_takes_it(words: list[str]) -> None:
+def test_documented_supvisors_command_is_valid(words: list[str]) -> None:
     name, *rest = words
-    app = command_of(name)
+    app = import_command(name)
     if not isinstance(app, typer.Typer):
         function = app
         app = typer.Typer()
@@ -52,19 +52,19 @@ def test_the_command_line_takes_it(words: list[str]) -> None:
     command.make_context(name, rest)
 
 
-def test_supervisorctl_has_its_words() -> None:
+def test_documented_supervisorctl_commands_exist() -> None:
     for word, *_ in commands("supervisorctl"):
         assert hasattr(DefaultControllerPlugin, f"do_{word}")
 
 
-def test_every_state_has_its_row() -> None:
+def test_runbook_has_a_row_for_every_state() -> None:
     rows = re.findall(r"^\| ([A-Z_]+) \|", TEXT.partition("## Runbook")[2], re.M)
     assert rows == [state.name for state in (*SupvisorsState, *AddressState)]
 
 
 @pytest.mark.slow
 @pytest.mark.long("live-long")
-def test_the_playbook_puts_programs_in_force(tmp_path: Path) -> None:
+def test_playbook_deploys_new_programs(tmp_path: Path) -> None:
     (book,) = re.findall(r"^```yaml\n(.*?)^```$", TEXT, re.M | re.S)
     (tmp_path / "cluster.yml").write_text(book)
     (tmp_path / "programs.conf").write_text("[program:radio]\ncommand = sleep 1000\n")
@@ -79,20 +79,20 @@ def test_the_playbook_puts_programs_in_force(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine", ["mesh", "hub"])
+@pytest.mark.parametrize("engine", ["mesh", "nats"])
 @pytest.mark.long("live-long")
-def test_a_site_is_upgraded_host_by_host_and_its_program_moves(tmp_path: Path, engine: str) -> None:
+def test_program_moves_during_a_host_by_host_upgrade(tmp_path: Path, engine: str) -> None:
     with ExitStack() as stack:
         options = QUICK
-        if engine == "hub":
-            options = on_hub(stack.enter_context(servers(tmp_path)), "alpha, beta, gamma")
+        if engine == "nats":
+            options = nats_options(stack.enter_context(servers(tmp_path)), "alpha, beta, gamma")
         rules = RULES.replace("alpha", "*")
         written = programs({"shop": ("a_web",)})
         hosts = stack.enter_context(managed(tmp_path, rules, options, written))
-        for site in hosts.sites.values():
+        for site in hosts.by_name.values():
             site.install("98.0")
         hosts.start()
-        master = hosts.wait_true()["master"]
+        master = hosts.wait_consistent()["master"]
         wait_for(lambda: copies(hosts, "shop:a_web"), hosts.logs)
 
         for name in [*hosts.others(master), master]:
@@ -102,24 +102,20 @@ def test_a_site_is_upgraded_host_by_host_and_its_program_moves(tmp_path: Path, e
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine", ["mesh", "star", "hub"])
+@pytest.mark.parametrize("engine", ["mesh", "star", "nats"])
 @pytest.mark.long("live-long")
 def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, engine: str) -> None:
     old = codec.VERSION
     new = codec.VERSION + 1
     with ExitStack() as stack:
-        options = QUICK
-        if engine == "star":
-            options += "\ncluster = star\ndirectors = alpha"
-        elif engine == "hub":
-            options = on_hub(stack.enter_context(servers(tmp_path)), "alpha, beta, gamma")
+        options = topology_options(engine, tmp_path, stack)
         rules = RULES.replace("alpha", "*")
         written = programs({"shop": ("a_web",)})
         hosts = stack.enter_context(managed(tmp_path, rules, options, written))
-        for site in hosts.sites.values():
+        for site in hosts.by_name.values():
             site.install("98.0")
         hosts.start()
-        hosts.wait_true()
+        hosts.wait_consistent()
         (home,) = wait_for(lambda: copies(hosts, "shop:a_web"), hosts.logs)
         pid = pid_of(hosts, "shop:a_web", home)
         forgotten = hosts.others("alpha", home)[-1]
@@ -129,28 +125,37 @@ def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, eng
                 f"messages from {peer} are rejected because it uses bus version {theirs} "
                 f"and {at} uses bus version {ours}. Hint: "
             )
-            command = ("supvisors", "status", "--check", "-c", str(hosts.sites[at].conf))
-            wait_for(lambda: error in hosts.sites[at].agent_log(), hosts.logs)
+            command = ("supvisors", "status", "--check", "-c", str(hosts.by_name[at].conf))
+            wait_for(lambda: error in hosts.by_name[at].agent_log(), hosts.logs)
             wait_for(lambda: error in run(tmp_path, *command)[1], hosts.logs)
 
-        for site in hosts.sites.values():
+        for site in hosts.by_name.values():
             site.ctl("stop", "supvisors")
         for name in hosts.others(forgotten):
-            install_bus_version(hosts.sites[name], new)
-        for site in hosts.sites.values():
+            install_bus_version(hosts.by_name[name], new)
+        for site in hosts.by_name.values():
             site.ctl("start", "supvisors")
         wait_rejected("alpha", forgotten, old, new)
         wait_rejected(forgotten, "alpha", new, old)
 
-        install_bus_version(hosts.sites[forgotten], new)
-        hosts.sites[forgotten].ctl("restart", "supvisors")
+        install_bus_version(hosts.by_name[forgotten], new)
+        hosts.by_name[forgotten].ctl("restart", "supvisors")
         hosts.wait_operation()
         wait_for(lambda: "bus version" not in str(hosts.status("alpha")["warnings"]), hosts.logs)
         assert (copies(hosts, "shop:a_web"), pid_of(hosts, "shop:a_web", home)) == ([home], pid)
 
 
-def install_bus_version(site: Site, version: int) -> None:
-    """Change the bus version in the package that `Site.install` has given to a host."""
+def topology_options(engine: str, directory: Path, stack: ExitStack) -> str:
+    """Return the options of a topology. If it needs NATS servers, start them on `stack`."""
+    if engine == "star":
+        return f"{QUICK}\ncluster = star\ndirectors = alpha"
+    if engine == "nats":
+        return nats_options(stack.enter_context(servers(directory)), "alpha, beta, gamma")
+    return QUICK
+
+
+def install_bus_version(site: LiveHost, version: int) -> None:
+    """Change the bus version in the package that `LiveHost.install` has given to a host."""
     bus = site.module_path("supvisors") / "bus"
     source = Path(codec.__file__)
     bus.unlink()
@@ -163,12 +168,12 @@ def install_bus_version(site: Site, version: int) -> None:
 
 
 def upgrade(hosts: Cluster, name: str) -> None:
-    """Take the five steps of the page."""
-    site = hosts.sites[name]
+    """Perform the five upgrade steps that the page describes."""
+    site = hosts.by_name[name]
     (other, _) = hosts.others(name)
 
     def order(at: str, *words: str) -> str:
-        status, said = run(hosts.directory, "supvisors", *words, "-c", str(hosts.sites[at].conf))
+        status, said = run(hosts.directory, "supvisors", *words, "-c", str(hosts.by_name[at].conf))
         assert status == 0, said
         return said
 
@@ -185,7 +190,7 @@ def upgrade(hosts: Cluster, name: str) -> None:
     assert restart() == "supervisord"
     site.stop()
     hosts.start(name)
-    hosts.wait_true()
+    hosts.wait_consistent()
     assert restart() == "-"
     order(other, "undrain", name)
     assert (copies(hosts, "shop:a_web"), pid_of(hosts, "shop:a_web", moved)) == ([moved], pid)
@@ -196,7 +201,7 @@ def has_version_warning(hosts: Cluster, name: str) -> bool:
 
 
 @pytest.mark.slow
-def test_a_site_comes_back_from_its_backups_with_keys_and_stops(tmp_path: Path) -> None:
+def test_restored_cluster_keeps_its_keys_and_manual_stops(tmp_path: Path) -> None:
     (backup,) = re.findall(r"^\(umask .*\)$", TEXT, re.M)
     names = ("alpha", "beta")
     written = programs({"shop": ("a_db", "a_web")})
@@ -208,11 +213,11 @@ def test_a_site_comes_back_from_its_backups_with_keys_and_stops(tmp_path: Path) 
             (root / "state").rename(root / "var" / "lib" / "supvisors")
             hosts.write(name, names, f"{hosts.options}\nstate_dir = {root}/var/lib/supvisors")
             (root / "etc" / "supervisor").mkdir(parents=True)
-            hosts.sites[name].conf.rename(root / "etc" / "supervisor" / "supervisord.conf")
-            hosts.sites[name].conf.symlink_to("etc/supervisor/supervisord.conf")
+            hosts.by_name[name].conf.rename(root / "etc" / "supervisor" / "supervisord.conf")
+            hosts.by_name[name].conf.symlink_to("etc/supervisor/supervisord.conf")
         hosts.start()
         wait_copies(hosts, "shop:a_web", ["alpha"])
-        hosts.sites["beta"].rpc().supvisors.stop_process("shop:a_web", True)
+        hosts.by_name["beta"].rpc().supvisors.stop_process("shop:a_web", True)
         for name in names:
             status, said = run(tmp_path / name, "sh", "-c", backup.replace("-C /", "-C ."))
             assert status == 0, said
@@ -225,12 +230,12 @@ def test_a_site_comes_back_from_its_backups_with_keys_and_stops(tmp_path: Path) 
             assert run(root, "tar", "-xpzf", "supvisors.tar.gz") == (0, "")
         hosts.start()
         wait_copies(hosts, "shop:a_db", ["alpha"])
-        assert hosts.sites["alpha"].info("shop:a_web")["start"] == 0
+        assert hosts.by_name["alpha"].info("shop:a_web")["start"] == 0
         assert [each["wanted"] for each in hosts.status("beta")["intents"]].count("stopped") == 1
 
 
 @pytest.mark.slow
-def test_programs_go_on_after_an_uninstall_in_its_order(tmp_path: Path) -> None:
+def test_programs_run_after_the_documented_uninstall(tmp_path: Path) -> None:
     with serving(tmp_path, "[program:radio]\ncommand = sleep 1000\n") as site:
         site.stop()
         (tmp_path / "gone").mkdir()

@@ -1,4 +1,4 @@
-"""What the pages show works: shell lines run, Python runs, configuration is accepted.
+"""The examples in the documentation work: commands and Python run, and configurations are valid.
 
 Every fenced block of README.md and docs/ is run or read: `sh` blocks line by line beside a
 real supervisord, `python` blocks against its event port, `ini` blocks by `supvisors check`,
@@ -20,11 +20,11 @@ import pytest
 
 from supvisors.rules import parse_rules
 from tests.cli.harness import run
-from tests.live.harness import Site, serving, wait_for
+from tests.live.harness import LiveHost, serving, wait_for
 
 ROOT = Path(__file__).parents[2]
 ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-#: They need a door: tests/web/test_pages.py runs them.
+#: These need an HTTP server, so tests/web/test_pages.py runs them.
 DOOR_PAGES = ("http-server.md", "http-api.md", "prometheus.md", "hooks.md")
 #: These install the Debian package, and have their own tests in a private Debian root.
 DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md")
@@ -56,7 +56,7 @@ def shell_lines() -> list[tuple[str, str]]:
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
     """A host that serves while the blocks of all pages run."""
     with serving(
         tmp_path_factory.mktemp("docs"), "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n"
@@ -64,14 +64,14 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         yield site
 
 
-def test_every_block_is_of_a_kind_that_is_checked() -> None:
+def test_every_code_block_has_a_tested_language() -> None:
     kinds = {match.group(1) for page in PAGES for match in BLOCK.finditer(page.read_text())}
     assert kinds <= LANGUAGES
     assert {"sh", "python", "ini"} <= kinds
 
 
 @pytest.mark.parametrize(("page", "line"), shell_lines())
-def test_shell_lines_run(site: Site, page: str, line: str) -> None:
+def test_documented_shell_command_succeeds(site: LiveHost, page: str, line: str) -> None:
     assert line.split()[0] in COMMANDS, "a block may only show commands that are run here"
     environment = {
         **os.environ,
@@ -91,7 +91,9 @@ def test_shell_lines_run(site: Site, page: str, line: str) -> None:
 
 
 @pytest.mark.parametrize(("page", "text"), blocks("python"))
-def test_python_blocks_hear_events(site: Site, tmp_path: Path, page: str, text: str) -> None:
+def test_documented_python_example_receives_events(
+    site: LiveHost, tmp_path: Path, page: str, text: str
+) -> None:
     script = tmp_path / "block.py"
     script.write_text(f"port = {site.event_port}\n{text}")
     with (tmp_path / "out").open("w") as out:
@@ -123,7 +125,7 @@ def test_python_blocks_hear_events(site: Site, tmp_path: Path, page: str, text: 
 
 @pytest.mark.parametrize(("page", "text"), blocks("ini"))
 def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str) -> None:
-    base = Site(tmp_path)
+    base = LiveHost(tmp_path)
     base.write(supvisors="")
     written = base.conf.read_text()
     # a section of the block takes the place of the fixed one
@@ -140,7 +142,7 @@ def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str)
 
 
 @pytest.mark.parametrize(("page", "text"), blocks("xml"))
-def test_rules_are_accepted(page: str, text: str) -> None:
+def test_documented_rules_parse_without_warnings(page: str, text: str) -> None:
     rules, warnings = parse_rules(text.encode(), page, ("alpha", "beta", "gamma"))
     assert rules.applications
     assert warnings == ()

@@ -1,4 +1,4 @@
-"""Let anything come through every door for some time: `python -m tests.fuzz --seconds 600`."""
+"""Runs the fuzz targets for a given time: `python -m tests.fuzz --seconds 600`."""
 
 from __future__ import annotations
 
@@ -13,22 +13,22 @@ from typing import Final
 
 from tests.fuzz.calls import XmlRpc
 from tests.fuzz.clients import Clients
-from tests.fuzz.door import HttpServer
 from tests.fuzz.envelopes import Envelopes
-from tests.fuzz.hub import Hub
 from tests.fuzz.journals import Journals
 from tests.fuzz.members import Members
+from tests.fuzz.nats_engine import NatsTarget
 from tests.fuzz.options import Options
 from tests.fuzz.requests import Requests
 from tests.fuzz.rules import Rules
 from tests.fuzz.statefiles import StateFiles
 from tests.fuzz.taps import Taps
+from tests.fuzz.target import FuzzTarget
 
-#: By name, with the number of things that come in `make check`.
-DOORS: Final[dict[str, tuple[type[HttpServer], int]]] = {
+#: The targets by name, each with its number of inputs in `make check`.
+TARGETS: Final[dict[str, tuple[type[FuzzTarget], int]]] = {
     "envelopes": (Envelopes, 3000),
     "members": (Members, 200),
-    "hub": (Hub, 1000),
+    "nats": (NatsTarget, 1000),
     "tap": (Taps, 100),
     "clients": (Clients, 30),
     "calls": (XmlRpc, 400),
@@ -41,32 +41,32 @@ DOORS: Final[dict[str, tuple[type[HttpServer], int]]] = {
 
 
 def main() -> int:
-    """Run what the arguments say; return 1 when something did harm."""
-    parser = argparse.ArgumentParser(prog="python -m tests.fuzz", description="Any input.")
-    parser.add_argument("--seconds", type=float, default=60, help="for all doors together")
+    """Run the selected targets. A failure propagates as an exception."""
+    parser = argparse.ArgumentParser(prog="python -m tests.fuzz", description="Fuzz the inputs.")
+    parser.add_argument("--seconds", type=float, default=60, help="for all targets together")
     parser.add_argument("--seed", type=int, default=time.time_ns())
-    parser.add_argument("--doors", default=",".join(DOORS), help="through which it comes")
+    parser.add_argument("--targets", default=",".join(TARGETS), help="comma-separated names")
     words = parser.parse_args()
-    doors = words.doors.split(",")
-    return max(fuzz(name, words.seconds / len(doors), words.seed) for name in doors)
+    targets = words.targets.split(",")
+    return max(fuzz(name, words.seconds / len(targets), words.seed) for name in targets)
 
 
 def fuzz(name: str, seconds: float, seed: int) -> int:
-    """Let things come through one door; print what became of them, and what did harm."""
-    verdicts: Counter[str] = Counter()
+    """Run one target and print its outcome counts, or the input that caused a failure."""
+    outcomes: Counter[str] = Counter()
     with tempfile.TemporaryDirectory(prefix="sv-") as directory:
-        door = DOORS[name][0](random.Random(seed), Path(directory))
+        target = TARGETS[name][0](random.Random(seed), Path(directory))
         until_s = time.monotonic() + seconds
         try:
             while time.monotonic() < until_s:
-                verdicts[door.turn()] += 1
+                outcomes[target.turn()] += 1
         except BaseException:
-            print(f"{name}, seed {seed}: {door.given!r}", file=sys.stderr, flush=True)
+            print(f"{name}, seed {seed}: {target.last_input!r}", file=sys.stderr, flush=True)
             raise
         finally:
-            door.close()
-    print(f"{name}: {sum(verdicts.values())} in {seconds:g} s (seed {seed})", flush=True)
-    for word, count in sorted(verdicts.items()):
+            target.close()
+    print(f"{name}: {sum(outcomes.values())} in {seconds:g} s (seed {seed})", flush=True)
+    for word, count in sorted(outcomes.items()):
         print(f"  {word:32} {count}", flush=True)
     return 0
 

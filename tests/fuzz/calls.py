@@ -1,6 +1,6 @@
-"""XML-RPC: any values to the methods of `supvisors.*`, through supervisord into a living core.
+"""Fuzzes the `supvisors.*` XML-RPC methods, from the plugin through to a running core.
 
-The promise: an answer that JSON can carry, or one of Supervisor's faults; and the core lives on.
+Each call must give a JSON-encodable result or a Supervisor fault, and the core must not crash.
 """
 
 from __future__ import annotations
@@ -28,17 +28,17 @@ from supvisors.core.inputs import Started
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import CompleteRequest
 from supvisors.model import ApplicationRule
-from supvisors.plugin.rpc.access import RpcAccess as HttpDoor
+from supvisors.plugin.rpc.access import RpcAccess
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.plugin.tap.ring import frame
 from tests.agent.handlers.contexts import STRATEGIES
 from tests.contract.member import RULES
 from tests.core.fixed_rules import FixedRules
-from tests.core.managed import Managed
-from tests.fuzz.door import HttpServer
+from tests.core.managed import ManagedCluster
+from tests.fuzz.target import FuzzTarget
 
-#: What fits, by the names of the commands' parameters.
+#: Valid values, by parameter name.
 FITTING: Final[dict[str, tuple[object, ...]]] = {
     "named": (*RULES, "shop:*", "tool:plain"),
     "name": ("shop", "shop", "beta", "gamma", "tool"),
@@ -87,12 +87,12 @@ BOOK: Final = FixedRules(RULES, {"shop": ApplicationRule(1)})
 ROSTER: Final = tuple(
     RosterEntry(name, slot, name, 65001) for slot, name in enumerate(("alpha", "beta", "gamma"))
 )
-#: Calls in one life of the site.
-LIFE: Final = 200
+#: The number of calls after which the cluster is recreated.
+STEPS_PER_RESTART: Final = 200
 
 
-class _NoNewcomers:
-    """A host without keys and ports, which can let nobody in."""
+class _NoJoins:
+    """A join handler that rejects every request."""
 
     def entry(self, name: str, host: str, port: int, key: str) -> NoReturn:
         raise CommandRejectedError("FAILED", "no address is added here")
@@ -130,23 +130,23 @@ class Supervisord:
         return True
 
 
-class XmlRpc(HttpServer):
-    """See the card."""
+class XmlRpc(FuzzTarget):
+    """Calls one random method per step."""
 
-    def __init__(self, chance: random.Random, directory: Path) -> None:
-        super().__init__(chance, directory)
+    def __init__(self, rng: random.Random, directory: Path) -> None:
+        super().__init__(rng, directory)
         self._sent = 0
 
     def turn(self) -> str:
-        if self._sent % LIFE == 0:
+        if self._sent % STEPS_PER_RESTART == 0:
             self._begin()
         self._sent += 1
-        name = self.chance.choice(list(COMMANDS))
+        name = self.rng.choice(list(COMMANDS))
         method = getattr(self._interface, name)
         names = list(inspect.signature(COMMANDS[name]).parameters)[1:]
-        count = len(names) if self.chance.random() < 0.9 else self.chance.randint(0, len(names))
+        count = len(names) if self.rng.random() < 0.9 else self.rng.randint(0, len(names))
         values = [self._value(name) for name in names[:count]]
-        self.given = (name, values)
+        self.last_input = (name, values)
         try:
             method(*values)
         except (RPCError, TypeError) as error:  # Supervisor makes a fault of each
@@ -156,19 +156,19 @@ class XmlRpc(HttpServer):
         return self._called(call)
 
     def _begin(self) -> None:
-        """Begin with a new site, as its operators find it."""
-        self._site = Managed(RULES, plain=("tool:plain",), started=Started(roster=ROSTER))
-        self._site.obey()
+        """Create a new cluster."""
+        self._site = ManagedCluster(RULES, plain=("tool:plain",), started=Started(roster=ROSTER))
+        self._site.execute_all()
         self._connection = Supervisord()
         calls = PendingCalls(lambda: "nobody answers", lambda: self._connection)
-        self._interface = SupvisorsRPCInterface(calls, HttpDoor(is_unix=True))
+        self._interface = SupvisorsRPCInterface(calls, RpcAccess(is_unix=True))
 
     def _called(self, call: CallFrame) -> str:
         """Do what the agent does."""
         site = self._site
         core = self._site.core
         params = [msgspec.json.decode(param) for param in call.params]
-        sight = CommandContext(
+        context = CommandContext(
             core.view,
             core.addresses(),
             core.infos,
@@ -177,23 +177,23 @@ class XmlRpc(HttpServer):
             BOOK,
             lambda _: (),
             STRATEGIES,
-            newcomers=_NoNewcomers(),
+            join_handler=_NoJoins(),
             rules_checker=_NoFiles(),
             backups=_NoFiles(),
             preview_removal=core.preview_removal,
         )
         try:
-            result = perform(sight, call.method, params)
+            result = perform(context, call.method, params)
             result = result.work() if isinstance(result, Computation) else result
         except CommandRejectedError as refused:
             frame({"text": refused.text})
             return f"fault {getattr(Faults, refused.fault)}"
         if isinstance(result, Immediate):
-            site.turn(result.input_)
+            site.handle_input(result.input_)
             result = result.result(core.view())
         elif isinstance(result, Deferred):
-            outputs = site.turn(result.order(self._sent))
-            site.live(self.chance.choice((0, 0, 1, 5)))
+            outputs = site.handle_input(result.make_input(self._sent))
+            site.run_for(self.rng.choice((0, 0, 1, 5)))
             msgspec.json.encode([each for each in outputs if isinstance(each, CompleteRequest)])
             return "ordered"
         msgspec.json.encode(result)
@@ -201,12 +201,12 @@ class XmlRpc(HttpServer):
 
     def _value(self, name: str) -> object:
         """Return a value for a parameter, more often than not one that fits."""
-        if self.chance.random() < 0.7:
-            return self.chance.choice(FITTING[name])
+        if self.rng.random() < 0.7:
+            return self.rng.choice(FITTING[name])
         kinds: tuple[tuple[object, ...], ...] = (TEXTS, TEXTS, TEXTS, NUMBERS, (True, False))
-        value = self.chance.choice(self.chance.choice(kinds))
-        if self.chance.random() < 0.03:
-            value = self.chance.choice(OTHERS)
-            for _ in range(self.chance.choice((0, 1, 50))):
+        value = self.rng.choice(self.rng.choice(kinds))
+        if self.rng.random() < 0.03:
+            value = self.rng.choice(OTHERS)
+            for _ in range(self.rng.choice((0, 1, 50))):
                 value = [value]
         return value

@@ -1,6 +1,6 @@
-"""The event port: subscriptions and bytes of clients.
+"""Fuzzes the event port with subscriptions and raw bytes.
 
-The promise: they cost their own connection, and a client beside them hears everything, once and in
+A client may lose its own connection, but another client must receive every message once and in
 order.
 """
 
@@ -16,75 +16,77 @@ import zmq
 from supvisors.publisher import HOST
 from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX
 from supvisors.wire import encode
-from supvisors.wire.requests import BEAT, TOPICS, ReplayRequest, SnapshotRequest
-from tests.fuzz.door import HttpServer, bend
-from tests.publisher.harness import BODIES, Stage
+from supvisors.wire.requests import HEARTBEAT_TOPIC, TOPICS, ReplayRequest, SnapshotRequest
+from tests.fuzz.target import FuzzTarget, mutate
+from tests.publisher.harness import BODIES, PublisherHarness
 from tests.soak.peers import zmtp30
 
 TOPICS_ASKED: Final = (
-    *(b"", b"event", b"proc", BEAT, *TOPICS.values()),
+    *(b"", b"event", b"proc", HEARTBEAT_TOPIC, *TOPICS.values()),
     SnapshotRequest("c1", 0, ("process", "event")).topic,
     ReplayRequest("c1", 1, "*", since_ms=5).topic,
     ReplayRequest("c1", 7, "j1", after=5).topic,
 )
-#: The last that a client asks for: then all before it was heard.
+#: A client's final subscription, which shows that the earlier ones were processed.
 LAST: Final = b"last"
 
 
-class Clients(HttpServer):
-    """See the card."""
+class Clients(FuzzTarget):
+    """Connects one hostile client per step."""
 
-    def __init__(self, chance: random.Random, directory: Path) -> None:
-        super().__init__(chance, directory)
-        self._stage = Stage()
-        self._good = self._stage.client(b"")
-        self._stage.until_wanted(*(encode(body)[0] for body in BODIES))
+    def __init__(self, rng: random.Random, directory: Path) -> None:
+        super().__init__(rng, directory)
+        self._harness = PublisherHarness()
+        self._good = self._harness.client(b"")
+        self._harness.until_wanted(*(encode(body)[0] for body in BODIES))
 
     def turn(self) -> str:
-        word = self._topics() if self.chance.random() < 0.7 else self._bytes()
+        word = self._topics() if self.rng.random() < 0.7 else self._bytes()
         for body in BODIES:
-            self._stage.publish(body)
+            self._harness.publish(body)
         heard = [tuple(self._good.recv_multipart()) for _ in BODIES]
         assert heard == [encode(body) for body in BODIES]
-        self._stage.until(lambda: len(self._stage.port._connections) == 1)
-        if self.chance.random() < 0.01:
-            self._stage.publisher.heartbeat()
+        self._harness.until(lambda: len(self._harness.port._connections) == 1)
+        if self.rng.random() < 0.01:
+            self._harness.publisher.heartbeat()
         return word
 
     def _topics(self) -> str:
         """Let a client of ZeroMQ subscribe, take back, and say what is neither."""
-        chance = self.chance
-        it = self._stage
+        rng = self.rng
+        harness = self._harness
         asked = []
-        for _ in range(chance.choice((1, 2, 5, 20))):
-            topic = chance.choice(TOPICS_ASKED)
-            topic = bend(topic, TOPICS_ASKED[1:], chance) if chance.random() < 0.5 else topic
-            mark = chance.choice((b"\x01", b"\x01", b"\x01", b"\x00"))
+        for _ in range(rng.choice((1, 2, 5, 20))):
+            topic = rng.choice(TOPICS_ASKED)
+            topic = mutate(topic, TOPICS_ASKED[1:], rng) if rng.random() < 0.5 else topic
+            mark = rng.choice((b"\x01", b"\x01", b"\x01", b"\x00"))
             asked.append((mark + topic)[: MESSAGE_BYTES_MAX // 2])
-        if chance.random() < 0.1:
-            asked.append(chance.randbytes(5))
-        self.given = asked
-        cuts = sum(it.port.cut_counts.values())
-        client = it.client(kind=zmq.XSUB)
+        if rng.random() < 0.1:
+            asked.append(rng.randbytes(5))
+        self.last_input = asked
+        cuts = sum(harness.port.disconnect_counts.values())
+        client = harness.client(kind=zmq.XSUB)
         for message in (*asked, b"\x01" + LAST):
             client.send(message)
-        it.until(lambda: it.holds(LAST) or sum(it.port.cut_counts.values()) > cuts)
+        harness.until(
+            lambda: harness.holds(LAST) or sum(harness.port.disconnect_counts.values()) > cuts
+        )
         client.close()
-        return "cut" if sum(it.port.cut_counts.values()) > cuts else "heard"
+        return "cut" if sum(harness.port.disconnect_counts.values()) > cuts else "heard"
 
     def _bytes(self) -> str:
         """Let a client speak ZMTP, more or less."""
-        chance = self.chance
+        rng = self.rng
         topics = [zmtp30.frame(b"\x01" + topic) for topic in TOPICS_ASKED]
         said = [zmtp30.GREETING, zmtp30.frame(zmtp30.READY, zmtp30.COMMAND), *topics]
-        place = chance.randrange(len(said))
-        said[place] = bend(said[place], said, chance)
-        self.given = said
-        with socket.create_connection((HOST, self._stage.port_number)) as raw:
+        place = rng.randrange(len(said))
+        said[place] = mutate(said[place], said, rng)
+        self.last_input = said
+        with socket.create_connection((HOST, self._harness.port_number)) as raw:
             raw.sendall(b"".join(said))
             for _ in range(3):
-                self._stage.turn()
+                self._harness.turn()
         return "bytes"
 
     def close(self) -> None:
-        self._stage.close()
+        self._harness.close()

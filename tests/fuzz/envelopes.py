@@ -1,7 +1,6 @@
-"""The bus: bytes into its decoder.
+"""Fuzzes the decoder of the bus.
 
-The promise: any bytes give an envelope or `PeerMessageError`, and nothing else ever.
-What was decoded can be encoded, and decodes to itself again.
+Any bytes must decode or raise `PeerMessageError`, and a decoded envelope must survive a round trip.
 """
 
 from __future__ import annotations
@@ -12,28 +11,28 @@ from typing import Final, get_args
 
 from supvisors.bus.codec import Codec, Envelope, PeerMessageError
 from tests.contract.anything import Anything
-from tests.fuzz.door import HttpServer, bend
+from tests.fuzz.target import FuzzTarget, mutate
 
 CODEC: Final = Codec()
 SEEDS: Final = 300
 
 
-class Envelopes(HttpServer):
-    """See the card."""
+class Envelopes(FuzzTarget):
+    """Decodes one mutated envelope per step."""
 
-    def __init__(self, chance: random.Random, directory: Path) -> None:
-        super().__init__(chance, directory)
-        anything = Anything(chance, ("alpha", "beta", "shop", "1"), range(9), lambda part: part)
+    def __init__(self, rng: random.Random, directory: Path) -> None:
+        super().__init__(rng, directory)
+        anything = Anything(rng, ("alpha", "beta", "shop", "1"), range(9), lambda part: part)
         kinds = get_args(Envelope)
-        self._seeds = [CODEC.encode(anything.of(chance.choice(kinds))) for _ in range(SEEDS)]
+        self._seeds = [CODEC.encode(anything.of(rng.choice(kinds))) for _ in range(SEEDS)]
 
     def turn(self) -> str:
-        self.given = data = bend(self.chance.choice(self._seeds), self._seeds, self.chance)
-        return verdict(data)
+        self.last_input = data = mutate(self.rng.choice(self._seeds), self._seeds, self.rng)
+        return decode_outcome(data)
 
 
-def verdict(data: bytes) -> str:
-    """Return what the decoder made of it; any other exception passes."""
+def decode_outcome(data: bytes) -> str:
+    """Return the name of the decoded type or the reason for the rejection."""
     try:
         envelope = CODEC.decode(data)
     except PeerMessageError as error:

@@ -1,6 +1,6 @@
-"""The bus: whole valid envelopes of a member, into a living core.
+"""Fuzzes a running core with well-typed envelopes from a member.
 
-The promise: none of them ends an agent, and what the agent says after it can be encoded and taken.
+The core must not crash, and its outputs must remain valid for peers and clients.
 """
 
 from __future__ import annotations
@@ -10,22 +10,22 @@ from pathlib import Path
 from typing import Final
 
 from tests.contract.member import Member
-from tests.fuzz.door import HttpServer
+from tests.fuzz.target import FuzzTarget
 
-#: Envelopes of one life of the site.
-LIFE: Final = 100
+#: The number of envelopes after which the cluster is recreated.
+STEPS_PER_RESTART: Final = 100
 
 
-class Members(HttpServer):
-    """See the card."""
+class Members(FuzzTarget):
+    """Sends one random envelope per step."""
 
-    def __init__(self, chance: random.Random, directory: Path) -> None:
-        super().__init__(chance, directory)
+    def __init__(self, rng: random.Random, directory: Path) -> None:
+        super().__init__(rng, directory)
         self._sent = 0
 
     def turn(self) -> str:
-        if self._sent % LIFE == 0:
-            self._seed = self.chance.getrandbits(32)
+        if self._sent % STEPS_PER_RESTART == 0:
+            self._seed = self.rng.getrandbits(32)
             self._member = Member(self._seed)
         self._sent += 1
         before = sum(self._member.dropped.values())
@@ -34,5 +34,5 @@ class Members(HttpServer):
             if self._sent % 7 == 0:
                 self._member.rest(1)
         finally:
-            self.given = (f"Member({self._seed})", self._member.sent)
+            self.last_input = (f"Member({self._seed})", self._member.sent)
         return "dropped" if sum(self._member.dropped.values()) > before else "taken"

@@ -1,7 +1,6 @@
-"""The section `[supvisors]`: any text, as Supervisor's parser and the plugin read it.
+"""Fuzzes the `[supvisors]` section, as read by Supervisor's parser and the plugin.
 
-The promise: supervisord reads its configuration, and the agent finds settings, or mistakes that
-each name the option, on one line.
+The result must be settings, or single-line configuration errors that each name the option.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from supervisor.options import UnhosedConfigParser
 from supvisors.config import OPTIONS, ConfigError, HostFacts, parse_settings
 from supvisors.config.locate import locate
 from supvisors.plugin.config_hook import SECTION, collect
-from tests.fuzz.door import HttpServer, bend
+from tests.fuzz.target import FuzzTarget, mutate
 
 VALUES: Final = (
     *("alpha", "<alpha>127.0.0.1:65001, <beta>[::1]:65011", "alpha, beta, gamma", "true", "off"),
@@ -27,21 +26,21 @@ VALUES: Final = (
 HOST: Final = HostFacts(("alpha", "localhost"), ("127.0.0.1",))
 
 
-class Options(HttpServer):
-    """See the card."""
+class Options(FuzzTarget):
+    """Parses one random section per step."""
 
-    def __init__(self, chance: random.Random, directory: Path) -> None:
-        super().__init__(chance, directory)
+    def __init__(self, rng: random.Random, directory: Path) -> None:
+        super().__init__(rng, directory)
         self._names = [option.name for option in OPTIONS]
 
     def turn(self) -> str:
-        chance = self.chance
-        names = chance.sample(self._names, chance.randint(0, 6))
-        text = f"[{SECTION}]\n" + "".join(f"{n} = {chance.choice(VALUES)}\n" for n in names)
-        if chance.random() < 0.5:
+        rng = self.rng
+        names = rng.sample(self._names, rng.randint(0, 6))
+        text = f"[{SECTION}]\n" + "".join(f"{n} = {rng.choice(VALUES)}\n" for n in names)
+        if rng.random() < 0.5:
             data = text.encode()
-            text = bend(data, [data], chance, [v.encode() for v in VALUES]).decode(errors="replace")
-        self.given = text
+            text = mutate(data, [data], rng, [v.encode() for v in VALUES]).decode(errors="replace")
+        self.last_input = text
         parser = UnhosedConfigParser()
         try:
             parser.read_string(text)
@@ -53,11 +52,11 @@ class Options(HttpServer):
                 collected.options,
                 collected.problems,
                 where=lambda option: ("a.conf", locate(text, SECTION, option)),
-                identifier=chance.choice(("alpha", "supervisor", "\u00e9")),
+                identifier=rng.choice(("alpha", "supervisor", "\u00e9")),
                 host=HOST,
             )
         except ConfigError as error:
-            for mistake in error.mistakes:
-                assert str(mistake).isprintable(), str(mistake)
+            for problem in error.problems:
+                assert str(problem).isprintable(), str(problem)
             return "mistakes"
         return "settings"

@@ -1,6 +1,6 @@
-"""HTTP: bent requests and WebSocket messages, from the parser of a real door to a real agent.
+"""Fuzzes a real HTTP server and agent with mutated requests and WebSocket messages.
 
-The promise: no status 500, no traceback, and both processes live on.
+There must be no status 500 and no traceback, and both processes must keep running.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from urllib.parse import quote, urlencode
 
 from supvisors.api.table import ROUTED
 from supvisors.web.routes.table import OTHER_ROUTES
-from tests.fuzz.door import WORDS, HttpServer, bend
+from tests.fuzz.target import WORDS, FuzzTarget, mutate
 from tests.live.harness import alive
 from tests.web.harness import hosted
 
@@ -50,11 +50,11 @@ UPGRADE: Final = (
 PATIENCE_S: Final = 0.05
 
 
-class Requests(HttpServer):
-    """See the card."""
+class Requests(FuzzTarget):
+    """Sends one request or WebSocket session per step."""
 
-    def __init__(self, chance: random.Random, directory: Path) -> None:
-        super().__init__(chance, directory)
+    def __init__(self, rng: random.Random, directory: Path) -> None:
+        super().__init__(rng, directory)
         self._stack = ExitStack()
         self._host = host = self._stack.enter_context(hosted(directory))
         host.write()
@@ -62,8 +62,8 @@ class Requests(HttpServer):
         self._pids = [host.pid(), host.pid("supvisors")]
 
     def turn(self) -> str:
-        parts = self._frames() if self.chance.random() < 0.3 else [self._request()]
-        self.given = parts = [self._bent(part) for part in parts]
+        parts = self._frames() if self.rng.random() < 0.3 else [self._request()]
+        self.last_input = parts = [self._mutated(part) for part in parts]
         answer = b""
         with self._host.anonymous.connect() as sock:
             sock.settimeout(PATIENCE_S)
@@ -78,19 +78,17 @@ class Requests(HttpServer):
     def close(self) -> None:
         self._stack.close()
 
-    def _bent(self, data: bytes) -> bytes:
+    def _mutated(self, data: bytes) -> bytes:
         words = [*WORDS, *(b"\r\n" + line for line in LINES), b"\r\n\r\n", b"%", b"/"]
-        return (
-            bend(data, [data, UPGRADE], self.chance, words) if self.chance.random() < 0.25 else data
-        )
+        return mutate(data, [data, UPGRADE], self.rng, words) if self.rng.random() < 0.25 else data
 
     def _values(self, keys: Iterable[str]) -> dict[str, object]:
-        return {key: self.chance.choice(VALUES) for key in keys if self.chance.random() < 0.3}
+        return {key: self.rng.choice(VALUES) for key in keys if self.rng.random() < 0.3}
 
     def _request(self) -> bytes:
-        command = self.chance.choice(list(ROUTED.values()))
-        other = self.chance.choice(OTHER_ROUTES)
-        spec = command if self.chance.random() < 0.6 else other
+        command = self.rng.choice(list(ROUTED.values()))
+        other = self.rng.choice(OTHER_ROUTES)
+        spec = command if self.rng.random() < 0.6 else other
         keys = [p.name for p in command.parameters if not command.is_in_path(p)]
         values = self._values(
             keys if spec is command else [*other.keys, *(p.name for p in other.body)]
@@ -100,25 +98,25 @@ class Requests(HttpServer):
         path = spec.path.format(
             **{k: quote(str(v), errors="surrogatepass") for k, v in names.items()}
         )
-        body = self._bent(json.dumps(values).encode()) if spec.method == "POST" else b""
+        body = self._mutated(json.dumps(values).encode()) if spec.method == "POST" else b""
         query = "" if body else urlencode(values, errors="surrogatepass")
         head = (
             f"{spec.method} {path}?{query} HTTP/1.1\r\nHost: localhost\r\n"
             f"Authorization: Bearer {self._host.alice.token}\r\n"
             f"Content-Type: application/json\r\nContent-Length: {len(body)}"
         )
-        extra = self.chance.sample(LINES, self.chance.choice((0, 0, 1)))
+        extra = self.rng.sample(LINES, self.rng.choice((0, 0, 1)))
         return b"\r\n".join([head.encode(), *extra, b"", body])
 
     def _frames(self) -> list[bytes]:
-        spec = self.chance.choice(list(ROUTED.values()))
+        spec = self.rng.choice(list(ROUTED.values()))
         requests: list[dict[str, object]] = [
             {"do": spec.name, "params": self._values(each.name for each in spec.parameters)},
             {"watch": self._values(["header", "since", "after", "conflate", "process"])},
             {"tail": {"namespec": "camera", **self._values(["offset", "file", "length"])}},
             self._values(["end", "id", "do", "watch"]),
         ]
-        chosen = [{"id": self.chance.randrange(2), **r} for r in self.chance.sample(requests, 2)]
+        chosen = [{"id": self.rng.randrange(2), **r} for r in self.rng.sample(requests, 2)]
         texts = [
             json.dumps(each).ljust(126) for each in ({"auth": self._host.alice.token}, *chosen)
         ]

@@ -1,6 +1,6 @@
-"""Rules files: any bytes.
+"""Fuzzes the parser of rules files.
 
-The promise: rules, or mistakes that each name the file, on one line.
+The result must be rules, or single-line errors that each name the file.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import random
 from pathlib import Path
 from typing import Final
 
-from tests.fuzz.door import HttpServer, bend
+from tests.fuzz.target import FuzzTarget, mutate
 from tests.rules.harness import check
 
 EXAMPLE: Final = Path(__file__).parents[2] / "examples" / "rules.xml"
@@ -21,17 +21,17 @@ WORDS: Final = (
 ).split(b"|")
 
 
-class Rules(HttpServer):
-    """See the card."""
+class Rules(FuzzTarget):
+    """Parses one mutated rules file per step."""
 
-    def __init__(self, chance: random.Random, directory: Path) -> None:
-        super().__init__(chance, directory)
+    def __init__(self, rng: random.Random, directory: Path) -> None:
+        super().__init__(rng, directory)
         whole = EXAMPLE.read_bytes()
         parts = [b"<application" + part for part in whole.split(b"<application")[1:]]
         self._seeds = [whole, *(b"<root>" + part.partition(b"</root>")[0] for part in parts)]
 
     def turn(self) -> str:
-        data = self.chance.choice(self._seeds)
+        data = self.rng.choice(self._seeds)
         data += b"" if data.rstrip().endswith(b"</root>") else b"</root>"
-        self.given = data = bend(data, self._seeds, self.chance, WORDS)
+        self.last_input = data = mutate(data, self._seeds, self.rng, WORDS)
         return "rules" if check(data) is not None else "mistakes"

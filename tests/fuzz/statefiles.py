@@ -1,6 +1,6 @@
-"""What lies in `state_dir`: registers and keys.
+"""Fuzzes the saved records and keys in `state_dir`.
 
-The promise: whatever it is, an agent begins with what can be read of it, and its core lives on.
+The agent must start with whatever is readable, and its core must not crash.
 """
 
 from __future__ import annotations
@@ -21,54 +21,54 @@ from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, INTENTS, Re
 from supvisors.storage.saved_records import SavedRecords
 from tests.contract.anything import Anything
 from tests.contract.member import RULES
-from tests.core.managed import Managed
-from tests.fuzz.door import HttpServer, bend
-from tests.journal.harness import Heard
+from tests.core.managed import ManagedCluster
+from tests.fuzz.target import FuzzTarget, mutate
+from tests.journal.harness import RecordingLog
 
 KINDS: Final[tuple[RecordKind[Any], ...]] = (FENCES, DESIRED, INTENTS, ABSENCES)
 NAMES: Final = ("alpha", "beta", "gamma", "delta", *RULES, "shop:each at gamma", "line\nend")
 
 
-class StateFiles(HttpServer):
-    """See the card."""
+class StateFiles(FuzzTarget):
+    """Loads one random state directory per step."""
 
-    def __init__(self, chance: random.Random, directory: Path) -> None:
-        super().__init__(chance, directory)
+    def __init__(self, rng: random.Random, directory: Path) -> None:
+        super().__init__(rng, directory)
         numbers = (0, 1, 5, 10**9, 10**18)
-        self._any = Anything(chance, NAMES, numbers, lambda part: part)
+        self._any = Anything(rng, NAMES, numbers, lambda part: part)
 
     def turn(self) -> str:
         shutil.rmtree(self.directory)
         self.directory.mkdir()
-        files = {kind.file_name: self._registers(kind) for kind in KINDS}
+        files = {kind.file_name: self._records(kind) for kind in KINDS}
         store = KeyStore(str(self.directory))
         store.init()
         store.add("beta", zmq.curve_keypair()[0].decode())
-        keys = Path(store.directory, *self.chance.choice((("self",), ("peers", "beta.pub"))))
+        keys = Path(store.directory, *self.rng.choice((("self",), ("peers", "beta.pub"))))
         key = keys.read_bytes()
-        files[os.path.relpath(keys, self.directory)] = self._maybe_bent(key, [key])
-        self.given = files
+        files[os.path.relpath(keys, self.directory)] = self._maybe_mutated(key, [key])
+        self.last_input = files
         for name, data in files.items():
             (self.directory / name).write_bytes(data)
         return f"{self._begin()}, {_read(store)}"
 
-    def _registers(self, kind: RecordKind[Any]) -> bytes:
-        made = [self._any.of(kind.record) for _ in range(self.chance.randint(0, 4))]
+    def _records(self, kind: RecordKind[Any]) -> bytes:
+        made = [self._any.of(kind.record) for _ in range(self.rng.randint(0, 4))]
         data = msgspec.json.encode({"v": 1, kind.name: made})
-        return self._maybe_bent(data, [data])
+        return self._maybe_mutated(data, [data])
 
-    def _maybe_bent(self, data: bytes, others: list[bytes]) -> bytes:
-        return bend(data, others, self.chance) if self.chance.random() < 0.5 else data
+    def _maybe_mutated(self, data: bytes, others: list[bytes]) -> bytes:
+        return mutate(data, others, self.rng) if self.rng.random() < 0.5 else data
 
     def _begin(self) -> str:
-        """Let an agent begin with it, and live for a while."""
-        started = SavedRecords(str(self.directory), Heard()).load({})
-        registers: tuple[Fence | DesiredState | Absence, ...]
-        registers = (*started.fences, *started.desired, *started.absences)
-        site = Managed(RULES, waits=True, started=started)
-        site.live(8)
+        """Start a core from the files and run it for a few seconds."""
+        started = SavedRecords(str(self.directory), RecordingLog()).load({})
+        records: tuple[Fence | DesiredState | Absence, ...]
+        records = (*started.fences, *started.desired, *started.absences)
+        site = ManagedCluster(RULES, waits=True, started=started)
+        site.run_for(8)
         site.core.view()
-        return f"{min(len(registers), 3)} registers"
+        return f"{min(len(records), 3)} registers"
 
 
 def _read(store: KeyStore) -> str:

@@ -1,8 +1,7 @@
-"""The tap: what the agent's user may say to a supervisord that is root.
+"""Fuzzes the tap, through which the agent's user sends data to a supervisord that runs as root.
 
-The promise: it ends the connection that said it, at the most. The loop goes on and does not spin,
-who reads the stream beside it hears the next record, and whoever waits for an answer gets one that
-XML-RPC can carry, or a fault.
+At worst the sender's connection is closed. The loop must not block or spin, other readers must
+receive the next record, and a pending call may only get a valid XML-RPC result or a fault.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from supervisor.xmlrpc import RPCError, xmlrpc_marshal
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.tap.ring import TAP_VERSION
 from supvisors.plugin.tap.server import CommandConnection
-from tests.fuzz.door import HttpServer, bend
+from tests.fuzz.target import FuzzTarget, mutate
 from tests.plugin.tapserver import BOOT, Tap, shape
 
 OPENINGS: Final[tuple[dict[str, Any], ...]] = (
@@ -38,42 +37,42 @@ LINES: Final[tuple[dict[str, Any], ...]] = (
 )
 
 
-class Taps(HttpServer):
-    """See the card."""
+class Taps(FuzzTarget):
+    """Opens one connection and sends a few mutated lines per step."""
 
-    def __init__(self, chance: random.Random, directory: Path) -> None:
-        super().__init__(chance, directory)
+    def __init__(self, rng: random.Random, directory: Path) -> None:
+        super().__init__(rng, directory)
         self._tap = Tap(directory)
         self._tap.received = self  # type: ignore[assignment]  # it is told of each line
         self._reader = self._tap.stream()
-        self._tap.hear(self._reader)
+        self._tap.read_all(self._reader)
         self._calls = PendingCalls(lambda: "nobody answers", lambda: self._tap.listener.commands)
         self._number = 0
 
     def append(self, received: tuple[CommandConnection, dict[str, Any]]) -> None:
         """Take a line as supervisord does."""
         if received[1].get("type") == "answer":
-            self._calls.answered(received[1])
+            self._calls.handle_response(received[1])
 
     def turn(self) -> str:
-        chance = self.chance
+        rng = self.rng
         tap = self._tap
-        opening = json.dumps(chance.choice(OPENINGS)).encode()
-        if chance.random() < 0.2:
-            opening = bend(opening, [opening], chance)
+        opening = json.dumps(rng.choice(OPENINGS)).encode()
+        if rng.random() < 0.2:
+            opening = mutate(opening, [opening], rng)
         peer = tap.connect()
         peer.send(opening + b"\n")
         tap.loop.until_idle()
         ask = self._call()
-        lines = [json.dumps(self._line()).encode() for _ in range(chance.randint(1, 4))]
-        lines = [bend(line, lines, chance) if chance.random() < 0.7 else line for line in lines]
-        self.given = (opening, lines)
+        lines = [json.dumps(self._line()).encode() for _ in range(rng.randint(1, 4))]
+        lines = [mutate(line, lines, rng) if rng.random() < 0.7 else line for line in lines]
+        self.last_input = (opening, lines)
         with contextlib.suppress(BrokenPipeError):  # its first line was enough
             peer.send(b"\n".join(lines) + b"\n")
         tap.loop.until_idle()
         word = _answer(ask) if ask is not None else "no call"
         tap.append()
-        assert len(shape(tap.hear(self._reader))) == 1
+        assert len(shape(tap.read_all(self._reader))) == 1
         is_cut = tap.is_ended(peer)
         peer.close()
         tap.loop.until(lambda: len(tap.loop.socket_map) == 2)
@@ -86,7 +85,7 @@ class Taps(HttpServer):
         return self._calls.forward("get_status", ())
 
     def _line(self) -> dict[str, Any]:
-        line = dict(self.chance.choice(LINES))
+        line = dict(self.rng.choice(LINES))
         return {**line, "id": self._number} if "id" in line else line
 
     def close(self) -> None:
@@ -94,7 +93,7 @@ class Taps(HttpServer):
 
 
 def _answer(ask: Any) -> str:
-    """Return what somebody is told who waits for an answer."""
+    """Return a label for the current outcome of a pending call."""
     try:
         value = ask()
     except RPCError:

@@ -79,7 +79,7 @@ def _obey(cluster: Cluster, outcome: Outcome) -> Slot:
         record = command.run
         report = reports.get(record.address, ProgramReport(slot.namespec))
         run = report.run
-        if command.verb == "start" and record.run_id > report.highest_run_id:
+        if command.action == "start" and record.run_id > report.highest_run_id:
             run = Run(
                 record.incarnation,
                 record.run_id,
@@ -88,7 +88,7 @@ def _obey(cluster: Cluster, outcome: Outcome) -> Slot:
                 record.round,
                 self_fence_s=record.self_fence_s,
             )
-        elif command.verb == "stop" and run and run.run_id == record.run_id and run.is_alive:
+        elif command.action == "stop" and run and run.run_id == record.run_id and run.is_alive:
             run = replace(run, phase=Phase.STOPPED_BY_COMMAND, is_alive=False)
         highest_run_id = max(report.highest_run_id, record.run_id)
         reports[record.address] = ProgramReport(slot.namespec, highest_run_id, run)
@@ -133,7 +133,7 @@ def _changes(dump: Dump, results: list[Result], statuses: dict[str, str]) -> Ite
             assignment = outcome.slot.assignment
             if assignment is not None and assignment != slot.assignment:
                 parts.append(f"write {_written(slot.assignment, assignment)}")
-            parts += [f"send {each.verb} {_name(each.run)}" for each in outcome.commands]
+            parts += [f"send {each.action} {_name(each.run)}" for each in outcome.commands]
             status = _status(outcome.status)
             if statuses.get(name) != status:
                 statuses[name] = status

@@ -50,7 +50,7 @@ class Message:
 
     namespec: str
     host: str
-    verb: str
+    action: str
     command: RunCommand
 
 
@@ -165,11 +165,11 @@ class World:
             raise ViolationError("job once: there are more rounds than events")
         for before, outcome in zip(self.slots, result.outcomes, strict=True):
             for command in outcome.commands:
-                if command.verb == "stop" and before.run is not None and before.run.is_active:
+                if command.action == "stop" and before.run is not None and before.run.is_active:
                     self._check_stop(before, command)
                 run = command.run
                 named = RunCommand(run.incarnation, run.run_id, run.generation, run.round)
-                self.in_flight += (Message(before.namespec, run.address, command.verb, named),)
+                self.in_flight += (Message(before.namespec, run.address, command.action, named),)
         self.sent.update(dict.fromkeys(self.in_flight))
         self.slots = tuple(outcome.slot for outcome in result.outcomes)
         deadlines_s = (outcome.status.deadline_s for outcome in result.outcomes)
@@ -205,9 +205,9 @@ class World:
             tracker = self.trackers[message.host]
             if self.conditions[message.host] != "up":
                 continue
-            if message.verb == "stop":
+            if message.action == "stop":
                 tracker.stop_by_command(message.namespec, message.command)
-            elif message.verb == "cancel":
+            elif message.action == "cancel":
                 tracker.cancel(message.namespec, message.command)
             elif tracker.start_by_command(message.namespec, message.command) is None:
                 self._check_start(message)

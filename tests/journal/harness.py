@@ -1,4 +1,4 @@
-"""A journal in a directory, with what it says, and what to put into it."""
+"""Test harness for a journal in a directory, and helpers to add and read events."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LARGE = JournalLimits(bytes_max=100 * 1024**2, age_max_days=7)
 BODY = b'{"group":"g","name":"n","state":20,"expected":true,"now":4,"pid":5,"address":"alpha"}'
 
 
-class Heard(Log):
+class RecordingLog(Log):
     """A log that keeps its lines."""
 
     def __init__(self) -> None:
@@ -31,20 +31,16 @@ class Heard(Log):
         self.lines.append(f"{level} {line(reason, facts)}")
 
 
-class ControlSocket:
-    """A journal, and a queue in the place of a loop.
-
-    Args:
-        state_dir: its directory.
-    """
+class JournalHarness:
+    """A journal whose callbacks go to a queue instead of an event loop."""
 
     def __init__(self, state_dir: Path, limits: JournalLimits = LARGE) -> None:
-        self.log = Heard()
+        self.log = RecordingLog()
         self._is_closed = False
         self._queue: queue.Queue[Callable[[], None]] = queue.Queue()
         self.journal = Journal(str(state_dir), limits, self.log, self._queue.put)
 
-    def take(
+    def add(
         self,
         number: int,
         address: str = "alpha",
@@ -65,9 +61,9 @@ class ControlSocket:
         t_ms: int = 0,
         body: bytes = BODY,
     ) -> int | None:
-        """Offer an event; return the number that it is said to have."""
+        """Add an event and return its journal number, if known."""
         source = address, boot, number
-        return self.journal.take(
+        return self.journal.add(
             source, t_ms or now_ms(), lambda seq, t: encode_record(seq, t, source, None, body)
         )
 
@@ -82,12 +78,12 @@ class ControlSocket:
         return pages[0]
 
     def do(self) -> None:
-        """Do what the journal wants done in the loop by now."""
+        """Run the pending callbacks of the journal."""
         while not self._queue.empty():
             self._queue.get()()
 
     def until(self, condition: Callable[[], object]) -> None:
-        """Do what the journal wants done in the loop, until something is so."""
+        """Run the callbacks of the journal until the condition holds."""
         deadline = time.monotonic() + TIMEOUT_S
         while not condition():
             assert time.monotonic() < deadline
@@ -97,7 +93,7 @@ class ControlSocket:
                 pass
 
     def settle(self) -> None:
-        """Wait until all that was taken is on disk."""
+        """Wait until all added events are on disk."""
         self.until(lambda: self.journal.safe[1] == self.journal.last)
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""The SQLite file: what is appended is there, with the highest numbers; what is too much goes."""
+"""The journal's SQLite database: appending, paging, trimming and detecting corruption."""
 
 from __future__ import annotations
 
@@ -33,40 +33,40 @@ def row(seq: int, t_ms: int = 0, address: str = "alpha", boot: str = "b1") -> Jo
     return JournalRow(seq, t_ms or seq, (address, boot, 100 + seq), records(seq).decode())
 
 
-def test_what_was_appended_is_read_in_pages(database: Database) -> None:
+def test_appended_rows_are_read_in_pages(database: Database) -> None:
     database.append([row(seq) for seq in range(1, 8)])
     assert database.page(0, 100, 3) == (records(1, 2, 3), 3, 3)
     assert database.page(3, 5, 3) == (records(4, 5), 2, 5)
     assert database.page(7, 100, 3) == (b"", 0, 7)
 
 
-def test_another_agent_finds_identity_numbers_and_lives(tmp_path: Path) -> None:
+def test_identity_last_number_and_incarnations_survive_reopening(tmp_path: Path) -> None:
     first = Database(str(tmp_path))
     first.append([row(1), row(2, boot="b2"), row(3, address="beta")])
     first.append([row(4, boot="b2")])
     first.close()
     second = Database(str(tmp_path))
     assert (second.identity, second.last) == (first.identity, 4)
-    assert second.lives() == {"alpha": [("b2", 104), ("b1", 101)], "beta": [("b1", 103)]}
+    assert second.incarnations() == {"alpha": [("b2", 104), ("b1", 101)], "beta": [("b1", 103)]}
     second.close()
 
 
-def test_lives_are_taken_over_in_their_order(database: Database) -> None:
+def test_restored_incarnations_keep_their_order(database: Database) -> None:
     lives = {"alpha": [("b2", 5), ("b1", 9)], "beta": [("b7", 1)]}
-    database.note(lives)
-    assert database.lives() == lives
+    database.restore_watermarks(lives)
+    assert database.incarnations() == lives
 
 
-def test_a_transaction_that_fails_leaves_nothing(database: Database) -> None:
+def test_failed_append_is_rolled_back(database: Database) -> None:
     database.append([row(1)])
     with pytest.raises(CorruptJournalError):  # the number is taken, which no journal of ours does
         database.append([row(2, address="beta"), row(1)])
     assert database.page(0, 9, 9) == (records(1), 1, 1)
-    assert database.lives() == {"alpha": [("b1", 101)]}
+    assert database.incarnations() == {"alpha": [("b1", 101)]}
 
 
 @given(st.integers(0, 3 * CHUNK_ROWS))
-def test_chunks_are_all_rows_in_few_lengths(count: int) -> None:
+def test_chunks_cover_all_rows_and_have_power_of_two_lengths(count: int) -> None:
     rows = [row(seq) for seq in range(count)]
     chunks = list(_chunks(rows))
     assert [row for chunk in chunks for row in chunk] == rows
@@ -81,7 +81,7 @@ def test_the_first_row_since_a_time_is_found(database: Database, t_ms: int, firs
     assert database.first_since(t_ms) == first
 
 
-def test_what_is_too_old_goes_and_the_last_row_stays(database: Database) -> None:
+def test_trim_deletes_old_rows_but_keeps_the_last_one(database: Database) -> None:
     database.append([row(seq) for seq in range(1, 11)])
     assert database.trim(10**9, 4) == 3
     assert database.first() == 4
@@ -90,7 +90,7 @@ def test_what_is_too_old_goes_and_the_last_row_stays(database: Database) -> None
     assert database.trim(10**9, 1000) == 0
 
 
-def test_the_oldest_go_while_the_file_is_too_large(database: Database) -> None:
+def test_trim_deletes_the_oldest_rows_while_the_file_is_too_large(database: Database) -> None:
     rows = [
         JournalRow(seq, seq, ("alpha", "b", seq), records(seq).decode().ljust(1002))
         for seq in range(1, 2001)
@@ -106,13 +106,13 @@ def test_the_oldest_go_while_the_file_is_too_large(database: Database) -> None:
     assert os.stat(database.path).st_size <= 1_100_000
 
 
-def test_a_file_that_is_no_database_is_damaged(tmp_path: Path) -> None:
+def test_non_database_file_raises_corrupt_journal_error(tmp_path: Path) -> None:
     (tmp_path / NAME).write_bytes(b"rubbish" * 1000)
     with pytest.raises(CorruptJournalError):
         Database(str(tmp_path))
 
 
-def test_a_database_of_another_format_is_damaged(tmp_path: Path) -> None:
+def test_unsupported_format_raises_corrupt_journal_error(tmp_path: Path) -> None:
     Database(str(tmp_path)).close()
     with closing(sqlite3.connect(tmp_path / NAME)) as other, other:
         other.execute("UPDATE about SET format = 99")
@@ -121,7 +121,7 @@ def test_a_database_of_another_format_is_damaged(tmp_path: Path) -> None:
         Database(str(tmp_path))
 
 
-def test_a_page_that_was_overwritten_is_found(tmp_path: Path) -> None:
+def test_check_detects_an_overwritten_page(tmp_path: Path) -> None:
     database = Database(str(tmp_path))
     database.append([row(seq) for seq in range(1, 5000)])
     database.check()
@@ -133,7 +133,7 @@ def test_a_page_that_was_overwritten_is_found(tmp_path: Path) -> None:
         again.check()
 
 
-def test_one_file_that_was_set_aside_is_kept(tmp_path: Path) -> None:
+def test_only_the_latest_damaged_database_is_kept(tmp_path: Path) -> None:
     for _ in range(3):
         (tmp_path / NAME).write_bytes(b"x")
         (tmp_path / f"{NAME}-wal").write_bytes(b"y")

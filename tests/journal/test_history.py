@@ -1,4 +1,4 @@
-"""What happened to the system: notes of the core as words, over restarts, bounded."""
+"""The cluster history, which is built from the core's log entries and survives restarts."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.outputs import Fact, LogEntry
+from supvisors.core.outputs import LogEntry, LogValue
 from supvisors.journal import HISTORY_ENTRIES_MAX
 from supvisors.journal.system_history import SystemHistory
-from tests.journal.harness import ControlSocket
+from tests.journal.harness import JournalHarness
 
 
-def note(reason: str, **facts: Fact) -> LogEntry:
+def note(reason: str, **facts: LogValue) -> LogEntry:
     return LogEntry(reason, tuple(facts.items()))
 
 
-def told(history: SystemHistory) -> list[tuple[str, str, str]]:
+def entries(history: SystemHistory) -> list[tuple[str, str, str]]:
     return [(each.who, each.what, each.why) for each in history.since(0)]
 
 
@@ -59,75 +59,77 @@ def told(history: SystemHistory) -> list[tuple[str, str, str]]:
         ),
     ],
 )
-def test_a_note_reads_as_a_happening(of_the_core: LogEntry, line: tuple[str, str, str]) -> None:
+def test_log_entry_is_converted_to_a_history_entry(
+    of_the_core: LogEntry, line: tuple[str, str, str]
+) -> None:
     history = SystemHistory(None)
-    history.take(of_the_core)
-    history.take(note("process list loaded", address="b"))
-    assert told(history) == [line]
+    history.add(of_the_core)
+    history.add(note("process list loaded", address="b"))
+    assert entries(history) == [line]
 
 
 def test_a_declared_loss_has_its_own_kind() -> None:
     history = SystemHistory(None)
-    history.take(note("a host's agent restarted", address="a"))
-    history.take(note("host lost", address="b", processes="shop:db"))
+    history.add(note("a host's agent restarted", address="a"))
+    history.add(note("host lost", address="b", processes="shop:db"))
     assert [(each.kind, each.who) for each in history.since(0)] == [("address", "a"), ("loss", "b")]
 
 
 def test_failures_are_marked_and_stay_marked_after_a_restart(tmp_path: Path) -> None:
-    desk = ControlSocket(tmp_path)
-    history = SystemHistory(desk.journal)
+    harness = JournalHarness(tmp_path)
+    history = SystemHistory(harness.journal)
     for before, after in (("RUNNING", "SILENT"), ("SILENT", "CHECKING")):
         change = {"address": "b", "from": before, "to": after, "because": ""}
-        history.take(note("host state changed", **change))
-    history.take(note("conflict detected", process="shop:db"))
-    history.take(note("conflict resolved", process="shop:db"))
-    desk.close()
-    desk = ControlSocket(tmp_path)
-    found = [(each.kind, each.is_failure) for each in SystemHistory(desk.journal).since(0)]
+        history.add(note("host state changed", **change))
+    history.add(note("conflict detected", process="shop:db"))
+    history.add(note("conflict resolved", process="shop:db"))
+    harness.close()
+    harness = JournalHarness(tmp_path)
+    found = [(each.kind, each.is_failure) for each in SystemHistory(harness.journal).since(0)]
     assert found == [("address", True), ("address", False), ("conflict", True), ("conflict", False)]
-    desk.close()
+    harness.close()
 
 
 def test_acquiring_the_lease_is_not_reported_as_a_missing_master() -> None:
     history = SystemHistory(None)
-    history.take(note("master lease acquired", token=7))
+    history.add(note("master lease acquired", token=7))
     (entry,) = history.since(0)
     assert ("lease" in entry.what, entry.is_failure) == (True, False)
 
 
-def test_it_outlives_the_agent(tmp_path: Path) -> None:
-    desk = ControlSocket(tmp_path)
-    history = SystemHistory(desk.journal)
+def test_history_survives_an_agent_restart(tmp_path: Path) -> None:
+    harness = JournalHarness(tmp_path)
+    history = SystemHistory(harness.journal)
     for name in ("a", "b"):
-        history.take(note("master changed", master=name))
-    desk.close()
-    desk = ControlSocket(tmp_path)
-    history = SystemHistory(desk.journal)
-    history.take(note("master changed", master="c"))
-    assert told(history) == [
+        history.add(note("master changed", master=name))
+    harness.close()
+    harness = JournalHarness(tmp_path)
+    history = SystemHistory(harness.journal)
+    history.add(note("master changed", master="c"))
+    assert entries(history) == [
         ("a", "became the master", ""),
         ("b", "became the master", ""),
         ("c", "became the master", ""),
     ]
-    desk.close()
+    harness.close()
 
 
-def test_it_is_bounded(tmp_path: Path) -> None:
-    desk = ControlSocket(tmp_path)
-    history = SystemHistory(desk.journal)
+def test_history_keeps_only_the_newest_entries(tmp_path: Path) -> None:
+    harness = JournalHarness(tmp_path)
+    history = SystemHistory(harness.journal)
     for number in range(HISTORY_ENTRIES_MAX + 10):
-        history.take(note("master changed", master=str(number)))
-    assert len(told(history)) == HISTORY_ENTRIES_MAX
-    desk.close()
-    desk = ControlSocket(tmp_path)
-    found = told(SystemHistory(desk.journal))
+        history.add(note("master changed", master=str(number)))
+    assert len(entries(history)) == HISTORY_ENTRIES_MAX
+    harness.close()
+    harness = JournalHarness(tmp_path)
+    found = entries(SystemHistory(harness.journal))
     assert (len(found), found[-1][0]) == (HISTORY_ENTRIES_MAX, str(HISTORY_ENTRIES_MAX + 9))
-    desk.close()
+    harness.close()
 
 
-def test_it_begins_when_asked_to() -> None:
+def test_since_excludes_earlier_entries() -> None:
     history = SystemHistory(None)
-    history.take(note("master changed", master="a"))
-    (happening,) = history.since(0)
-    assert history.since(happening.t_ms) == [happening]
-    assert history.since(happening.t_ms + 1) == []
+    history.add(note("master changed", master="a"))
+    (entry,) = history.since(0)
+    assert history.since(entry.t_ms) == [entry]
+    assert history.since(entry.t_ms + 1) == []

@@ -1,5 +1,4 @@
-"""Whatever lies in the directory of the journal, an agent begins: what is no journal is set aside
-and told, and events are kept."""
+"""The journal opens whatever its directory contains: invalid files are set aside and logged."""
 
 from __future__ import annotations
 
@@ -13,7 +12,7 @@ import pytest
 
 from supvisors.journal import PageRead
 from supvisors.system.mapped_position import MappedPosition
-from tests.journal.harness import TIMEOUT_S, ControlSocket, sources
+from tests.journal.harness import TIMEOUT_S, JournalHarness, sources
 
 FOREVER = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i"
 
@@ -43,34 +42,36 @@ DAMAGES = {
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
     """The directory of a journal with three events and a happening."""
-    desk = ControlSocket(tmp_path)
+    harness = JournalHarness(tmp_path)
     for number in (1, 2, 3):
-        desk.take(number)
-    desk.settle()
-    desk.close()
+        harness.add(number)
+    harness.settle()
+    harness.close()
     with closing(sqlite3.connect(tmp_path / "journal" / "events.db")) as file, file:
         file.execute("INSERT INTO happening VALUES (1, 'master', '', 'x', 'y')")
     return tmp_path / "journal"
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
-def test_a_file_that_is_no_journal_is_set_aside(directory: Path, damage: str) -> None:
+def test_tampered_database_is_set_aside(directory: Path, damage: str) -> None:
     with closing(sqlite3.connect(directory / "events.db")) as file, file:
         file.executescript(DAMAGES[damage])
-    desk = ControlSocket(directory.parent)
+    harness = JournalHarness(directory.parent)
     try:
-        desk.journal.read(lambda _: None, 9)
-        desk.until(lambda: list(directory.glob("events.db.damaged-*")))
-        assert desk.take(4)
-        desk.settle()
-        assert sources(desk.read(desk.journal.last - 1))[-1][1:] == ("alpha", "b1", 4)
-        assert any("the event journal is damaged; starting a new one" in s for s in desk.log.lines)
+        harness.journal.read(lambda _: None, 9)
+        harness.until(lambda: list(directory.glob("events.db.damaged-*")))
+        assert harness.add(4)
+        harness.settle()
+        assert sources(harness.read(harness.journal.last - 1))[-1][1:] == ("alpha", "b1", 4)
+        assert any(
+            "the event journal is damaged; starting a new one" in s for s in harness.log.lines
+        )
     finally:
-        desk.close()
+        harness.close()
 
 
 @pytest.mark.parametrize("suffix", ["-shm", ""])
-def test_a_client_that_reads_while_the_file_is_set_aside_spoils_nothing(
+def test_reading_while_the_database_is_set_aside_does_not_corrupt_the_new_one(
     directory: Path, suffix: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """SQLite finds the parts of a journal by their names: old and new ones must never meet."""
@@ -88,36 +89,38 @@ def test_a_client_that_reads_while_the_file_is_set_aside_spoils_nothing(
             may_go_on.wait(TIMEOUT_S)
 
     monkeypatch.setattr(os, "replace", pause_after)
-    desk = ControlSocket(directory.parent)
+    harness = JournalHarness(directory.parent)
     try:
         assert is_reached.wait(TIMEOUT_S)
         pages: list[PageRead] = []
-        desk.journal.read(pages.append, 9)
+        harness.journal.read(pages.append, 9)
         threading.Timer(0.2, may_go_on.set).start()  # a reader that waits shows no sign of it
-        desk.until(lambda: pages)
-        assert desk.take(4)
-        desk.settle()
-        assert pages[0].identity == desk.journal.safe[0]
-        assert sources(desk.read(3)) == [(4, "alpha", "b1", 4)]
-        assert not desk.journal.warnings()
+        harness.until(lambda: pages)
+        assert harness.add(4)
+        harness.settle()
+        assert pages[0].identity == harness.journal.safe[0]
+        assert sources(harness.read(3)) == [(4, "alpha", "b1", 4)]
+        assert not harness.journal.warnings()
     finally:
         may_go_on.set()
-        desk.close()
+        harness.close()
 
 
 @pytest.mark.parametrize("name", ["events.db", "events.db-wal", "spool.0", "spool.1", "last"])
 @pytest.mark.parametrize("make", [os.mkfifo, os.mkdir])
-def test_what_is_no_file_makes_room(directory: Path, name: str, make: object) -> None:
+def test_fifo_or_directory_in_place_of_a_file_is_set_aside(
+    directory: Path, name: str, make: object
+) -> None:
     (directory / name).unlink(missing_ok=True)
     assert callable(make)
     make(directory / name)
-    desk = ControlSocket(directory.parent)
+    harness = JournalHarness(directory.parent)
     try:
-        assert desk.take(4)
-        desk.settle()
-        assert any(f"suffix .unfit path={directory / name}" in s for s in desk.log.lines)
+        assert harness.add(4)
+        harness.settle()
+        assert any(f"suffix .unfit path={directory / name}" in s for s in harness.log.lines)
     finally:
-        desk.close()
+        harness.close()
 
 
 @pytest.mark.parametrize(
@@ -133,27 +136,27 @@ def test_what_is_no_file_makes_room(directory: Path, name: str, make: object) ->
     ],
     ids=["number", "time", "source", "deep", "no text", "no text in the body", "no event"],
 )
-def test_what_nobody_of_us_spooled_is_passed_over(directory: Path, line: bytes) -> None:
+def test_invalid_spool_line_is_ignored(directory: Path, line: bytes) -> None:
     (directory / "spool.0").write_bytes(line + b"\n")
-    desk = ControlSocket(directory.parent)
+    harness = JournalHarness(directory.parent)
     try:
-        assert desk.take(4)
-        desk.settle()
-        assert [number for number, *_ in sources(desk.read())] == [1, 2, 3, 4]
+        assert harness.add(4)
+        harness.settle()
+        assert [number for number, *_ in sources(harness.read())] == [1, 2, 3, 4]
     finally:
-        desk.close()
+        harness.close()
 
 
-def test_a_mark_that_no_number_reaches_is_passed_over(directory: Path) -> None:
+def test_out_of_range_position_file_is_ignored(directory: Path) -> None:
     mark = MappedPosition(str(directory / "last"))
     found = mark.read()
     assert found is not None
     mark.write(found[0], 2**64 - 1)
     mark.close()
-    desk = ControlSocket(directory.parent)
+    harness = JournalHarness(directory.parent)
     try:
-        assert desk.take(4)
-        desk.settle()
-        assert desk.journal.last == 4
+        assert harness.add(4)
+        harness.settle()
+        assert harness.journal.last == 4
     finally:
-        desk.close()
+        harness.close()

@@ -1,4 +1,4 @@
-"""An agent that is killed at any instant loses nothing that it took, and doubles nothing."""
+"""A SIGKILL at any moment neither loses nor duplicates an event that the journal accepted."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.journal.harness import ControlSocket, sources
+from tests.journal.harness import JournalHarness, sources
 
 #: The long form is of `make events-long`.
 KILLS = 100 if os.environ.get("SUPVISORS_EVENTS_LONG") else 5
@@ -19,40 +19,40 @@ KILLS = 100 if os.environ.get("SUPVISORS_EVENTS_LONG") else 5
 TAKER = """
 import sys
 from pathlib import Path
-from tests.journal.harness import Desk
-desk = Desk(Path(sys.argv[1]))
+from tests.journal.harness import JournalHarness
+harness = JournalHarness(Path(sys.argv[1]))
 for number in range(int(sys.argv[2]), 10**9):
-    assert desk.take(number)
+    assert harness.add(number)
     sys.stdout.write(f"{number}\\n")
     sys.stdout.flush()
 """
 
 
-#: Meets beta, and misses an event of alpha for good; is killed before it has written anything.
+#: Skips events of beta and alpha, and is killed before it has committed anything.
 PASSER = """
 import os, signal, sys
 from pathlib import Path
-from tests.journal.harness import Desk
-desk = Desk(Path(sys.argv[1]))
-desk.take(1)
-desk.journal.pass_over(("beta", "b1", 7))
-desk.journal.pass_over(("alpha", "b2", 2))
-desk.take(3, boot="b2")
+from tests.journal.harness import JournalHarness
+harness = JournalHarness(Path(sys.argv[1]))
+harness.add(1)
+harness.journal.skip_to(("beta", "b1", 7))
+harness.journal.skip_to(("alpha", "b2", 2))
+harness.add(3, boot="b2")
 os.kill(os.getpid(), signal.SIGKILL)
 """
 
 
-def test_how_far_others_were_heard_survives_a_kill(tmp_path: Path) -> None:
+def test_skipped_positions_survive_a_kill(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-c", PASSER, str(tmp_path)], check=False)
     expected = {"alpha": [("b2", 3), ("b1", 1)], "beta": [("b1", 7)]}
     for _ in range(2):  # the second time it is in the file
-        desk = ControlSocket(tmp_path)
-        assert desk.journal.lives() == expected
-        desk.close()
+        harness = JournalHarness(tmp_path)
+        assert harness.journal.incarnations() == expected
+        harness.close()
 
 
 @pytest.mark.slow
-def test_what_was_taken_survives_kills(tmp_path: Path) -> None:
+def test_accepted_events_survive_kills_without_gaps_or_duplicates(tmp_path: Path) -> None:
     chance = random.Random(5)
     number = 1
     checked = 0
@@ -71,17 +71,17 @@ def test_what_was_taken_survives_kills(tmp_path: Path) -> None:
         taker.stdout.close()
         whole = [int(line) for line in rest if line]
         number = max([number, *whole])
-        desk = ControlSocket(tmp_path)
+        harness = JournalHarness(tmp_path)
         number += 1
-        desk.take(number)  # the kill may have come between this event and the word of it
-        desk.settle()
+        harness.add(number)  # the kill may have come between this event and the word of it
+        harness.settle()
         found: list[tuple[int, str, str, int]] = []
         after: int | None = checked
         while after is not None:
-            page = desk.read(after)
+            page = harness.read(after)
             found += sources(page)
             after = page.next
-        desk.close()
+        harness.close()
         assert [source[0] for source in found] == list(range(checked + 1, number + 1)), "no hole"
         assert [source[3] for source in found] == list(range(checked + 1, number + 1)), "each once"
         checked = number

@@ -1,4 +1,4 @@
-"""The events of a host reach a real stream once and in order, whatever is down on the way."""
+"""A host's events reach a real NATS stream once and in order, despite outages and restarts."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from supvisors.bus.nats import jetstream
 from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.engine import NatsEngine
 from supvisors.cli.demo.servers import NatsServers
-from supvisors.core.messages import PastEvent, PastWanted
+from supvisors.core.messages import HistoryQuery, PublishedEvent
 from supvisors.core.outputs import Publish
 from supvisors.journal import outbox
 from supvisors.journal.outbox import EventOutbox, read_past
@@ -24,8 +24,8 @@ from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessEvent, ProcessState
 from supvisors.system.log import Log
 from supvisors.system.position_file import PositionFile
-from tests.journal.harness import Heard
-from tests.live.hub import servers
+from tests.journal.harness import RecordingLog
+from tests.live.nats_setup import servers
 
 FIRST = "a" * 16
 SECOND = "b" * 16
@@ -39,23 +39,23 @@ class Host:
         self.store = engine.events
         self._mark = mark
         self.ring = EventRing()
-        self.log = Heard()
+        self.log = RecordingLog()
         self.start()
 
     def start(self) -> None:
         self.outbox = EventOutbox(
             "d.1",
             self.store,
-            lambda: self.ring.lives,
-            lambda wanted, answer: answer(self.ring.answer(wanted)),
+            lambda: self.ring.incarnations,
+            lambda wanted, answer: answer(self.ring.read(wanted)),
             PositionFile(str(self._mark)),
             self.log,
         )
 
     def happen(self, boot: str, first: int, last: int) -> None:
         for number in range(first, last + 1):
-            self.ring.take(Publish(BODY, ("d.1", boot, number)))
-            self.outbox.take(boot, PastEvent(number, BODY))
+            self.ring.add(Publish(BODY, ("d.1", boot, number)))
+            self.outbox.add(boot, PublishedEvent(number, BODY))
 
 
 async def until(condition: Callable[[], object]) -> None:
@@ -65,10 +65,10 @@ async def until(condition: Callable[[], object]) -> None:
 
 
 @asynccontextmanager
-async def host_on(hub: NatsServers) -> AsyncIterator[Host]:
+async def host_on(nats_servers: NatsServers) -> AsyncIterator[Host]:
     agent = LocalAgent("1", lambda *_: None, lambda _: None, interest=Interest.DIRECTOR)
-    engine = NatsEngine(NatsOptions(hub.urls, "t"), "d.1", [], ["d.1"], agent, Log())
-    host = Host(engine, hub.directory / "mark")
+    engine = NatsEngine(NatsOptions(nats_servers.urls, "t"), "d.1", [], ["d.1"], agent, Log())
+    host = Host(engine, nats_servers.directory / "mark")
     try:
         yield host
     finally:
@@ -77,9 +77,9 @@ async def host_on(hub: NatsServers) -> AsyncIterator[Host]:
         await engine.bus.closed()
 
 
-async def stored(hub: NatsServers) -> list[tuple[str, int]]:
+async def stored(nats_servers: NatsServers) -> list[tuple[str, int]]:
     """Return what the stream holds, as any client of NATS reads it."""
-    async with await nats.connect(hub.urls) as client:
+    async with await nats.connect(nats_servers.urls) as client:
         stream = client.jetstream(timeout=60)
         state = (await stream.stream_info("sv_t_ev")).state
         found = [await stream.get_msg("sv_t_ev", n + 1) for n in range(state.last_seq)]
@@ -87,32 +87,34 @@ async def stored(hub: NatsServers) -> list[tuple[str, int]]:
     return [(boot, number) for _, boot, number in ids]
 
 
-async def story(hub: NatsServers) -> None:
-    async with host_on(hub) as host:
+async def story(nats_servers: NatsServers) -> None:
+    async with host_on(nats_servers) as host:
         host.happen(FIRST, 1, 20)  # no server yet
         assert host.outbox.behind == 20
-        hub.start()
+        nats_servers.start()
         await until(lambda: host.outbox.behind == 0)
-        hub.kill()
+        nats_servers.kill()
         host.happen(FIRST, 21, 300)
         host.happen(SECOND, 1, 5)
         host.outbox.close()  # the agent ends, and its successor has only the journal
         host.start()
-        hub.start()
+        nats_servers.start()
         host.happen(SECOND, 6, 9)
         await until(lambda: host.outbox.behind == 0)
         host.outbox.close()  # and one that has lost its mark asks the stream
-        (hub.directory / "mark").unlink()
+        (nats_servers.directory / "mark").unlink()
         host.start()
         host.happen(SECOND, 10, 10)
         await until(lambda: host.outbox.behind == 0)
         lives = ((FIRST, 300), (SECOND, 10))
-        assert await stored(hub) == [(boot, n + 1) for boot, last in lives for n in range(last)]
+        assert await stored(nats_servers) == [
+            (boot, n + 1) for boot, last in lives for n in range(last)
+        ]
 
-        past = await read_past(host.store, PastWanted(7, "d.1", FIRST, 293))
-        assert (past.number, past.lives) == (7, ((FIRST, 300),))
-        assert past.events == tuple(PastEvent(number, BODY) for number in range(294, 301))
-        assert (await read_past(host.store, PastWanted(8, "other", FIRST, 0))).events == ()
+        past = await read_past(host.store, HistoryQuery(7, "d.1", FIRST, 293))
+        assert (past.number, past.incarnations) == (7, ((FIRST, 300),))
+        assert past.events == tuple(PublishedEvent(number, BODY) for number in range(294, 301))
+        assert (await read_past(host.store, HistoryQuery(8, "other", FIRST, 0))).events == ()
 
 
 def test_each_event_is_stored_once_over_outages_and_restarts(
@@ -120,44 +122,44 @@ def test_each_event_is_stored_once_over_outages_and_restarts(
 ) -> None:
     # as after a long outage: the server has forgotten which messages it has had
     monkeypatch.setattr(jetstream, "DUPLICATE_WINDOW_NS", 100_000_000)
-    with servers(tmp_path, 1, started=False) as hub:
-        asyncio.run(story(hub))
+    with servers(tmp_path, 1, started=False) as nats_servers:
+        asyncio.run(story(nats_servers))
 
 
-def test_a_stream_that_is_behind_is_said_once_and_so_is_its_return(
+def test_backlog_and_recovery_are_each_logged_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(outbox, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(outbox, "WARN_AFTER_S", 0.0)
     monkeypatch.setattr(outbox, "RETRY_S", 0.01)
 
-    async def behind(hub: NatsServers) -> None:
-        async with host_on(hub) as host:
+    async def behind(nats_servers: NatsServers) -> None:
+        async with host_on(nats_servers) as host:
             host.happen(FIRST, 1, 3)
             await until(host.outbox.warnings)
-            hub.start()
+            nats_servers.start()
             await until(lambda: host.outbox.behind == 0 and not host.outbox.warnings())
-            await stored(hub)
+            await stored(nats_servers)
             began, ended = host.log.lines
             assert "3 events of this host are not yet stored" in began
             assert "the NATS event stream accepts events again" in ended
 
-    with servers(tmp_path, 1, started=False) as hub:
-        asyncio.run(behind(hub))
+    with servers(tmp_path, 1, started=False) as nats_servers:
+        asyncio.run(behind(nats_servers))
 
 
 @pytest.mark.parametrize("kept", [0, 4])
-def test_events_that_the_journal_has_let_go_are_counted(tmp_path: Path, kept: int) -> None:
-    async def lacking(hub: NatsServers) -> None:
-        async with host_on(hub) as host:
+def test_warns_about_events_evicted_before_they_were_stored(tmp_path: Path, kept: int) -> None:
+    async def lacking(nats_servers: NatsServers) -> None:
+        async with host_on(nats_servers) as host:
             host.ring = EventRing(kept)
             host.happen(FIRST, 1, 10)
             host.outbox.close()
             host.start()
             await until(lambda: host.outbox.behind == 0)
-            assert len(await stored(hub)) == kept
+            assert len(await stored(nats_servers)) == kept
             (warning,) = host.outbox.warnings()
             assert f"the NATS event stream is missing {10 - kept} events of this host" in warning
             assert sum(warning in line for line in host.log.lines) == 1
 
-    with servers(tmp_path, 1) as hub:
-        asyncio.run(lacking(hub))
+    with servers(tmp_path, 1) as nats_servers:
+        asyncio.run(lacking(nats_servers))

@@ -1,4 +1,4 @@
-"""What was taken and not committed survives in one of two files, torn records or not."""
+"""The spool keeps uncommitted records in two alternating files."""
 
 from __future__ import annotations
 
@@ -20,23 +20,23 @@ def left(directory: Path) -> list[bytes]:
         spool.close()
 
 
-def test_the_files_take_turns(tmp_path: Path) -> None:
+def test_truncating_the_inactive_file_keeps_the_records_since_the_switch(tmp_path: Path) -> None:
     spool = Spool(str(tmp_path))
     spool.append(b"1")
     spool.append(b"2")
-    spool.turn()
+    spool.switch_files()
     spool.append(b"3")
     assert left(tmp_path) == [b"1", b"2", b"3"]
-    spool.empty_other()
+    spool.truncate_inactive()
     assert left(tmp_path) == [b"3"]
-    spool.turn()
+    spool.switch_files()
     spool.append(b"4")
-    spool.empty_other()
+    spool.truncate_inactive()
     assert left(tmp_path) == [b"4"]
     spool.close()
 
 
-def test_it_is_for_its_owner_alone(tmp_path: Path) -> None:
+def test_spool_files_are_private(tmp_path: Path) -> None:
     Spool(str(tmp_path)).close()
     assert [os.stat(tmp_path / name).st_mode & 0o777 for name in NAMES] == [0o600, 0o600]
 
@@ -63,7 +63,7 @@ spool.append(b"third")
 
 
 @pytest.mark.needs("unlimited-file-size")
-def test_a_record_that_a_full_disk_tore_takes_no_other_with_it(tmp_path: Path) -> None:
+def test_partial_write_on_a_full_disk_does_not_corrupt_other_records(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-c", FULL, str(tmp_path)], check=True)
     assert {b"first", b"third"} <= set(left(tmp_path))
     assert b"second" not in left(tmp_path)

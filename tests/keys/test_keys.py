@@ -1,4 +1,4 @@
-"""The key store: what it makes, takes, refuses and notices, on a real disk."""
+"""The key store on a real disk: creating, validating and reloading keys."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from supvisors.keys import Keys, KeysError, KeyStore, read_key
 
 
 def new_key() -> str:
-    """Return a public key that is nobody's."""
+    """Return a new random public key."""
     return zmq.curve_keypair()[0].decode()
 
 
@@ -45,7 +45,7 @@ def test_init_makes_a_pair_that_only_its_owner_reads(tmp_path: Path) -> None:
     assert not public.startswith("-")
 
 
-def test_the_secret_is_not_shown(store: KeyStore) -> None:
+def test_repr_hides_the_secret_key(store: KeyStore) -> None:
     keys = store.load()
     assert keys.secret not in repr(keys)
 
@@ -58,7 +58,7 @@ def test_init_never_overwrites(store: KeyStore) -> None:
     assert sorted(os.listdir(store.directory)) == ["peers", "self"]
 
 
-def test_what_an_init_that_was_killed_left_is_no_key(tmp_path: Path) -> None:
+def test_a_temporary_file_from_an_interrupted_init_is_ignored(tmp_path: Path) -> None:
     store = KeyStore(str(tmp_path))
     Path(store.directory).mkdir()
     Path(store.directory, ".self.new").write_text("half a k")
@@ -81,7 +81,7 @@ def test_keys_of_others_are_added_replaced_and_removed(store: KeyStore) -> None:
     assert os.listdir(peer_file(store, "x").parent) == ["::1.pub"]
 
 
-def test_keys_of_clients_are_no_keys_of_peers(store: KeyStore) -> None:
+def test_client_keys_are_kept_apart_from_peer_keys(store: KeyStore) -> None:
     key = new_key()
     clients = Path(store.directory, "clients")
     clients.mkdir(0o700)
@@ -91,7 +91,7 @@ def test_keys_of_clients_are_no_keys_of_peers(store: KeyStore) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("", "a key must have 40 characters, but this one has 0"),
         ("x" * 41, "a key must have 40 characters, but this one has 41"),
@@ -103,16 +103,16 @@ def test_keys_of_clients_are_no_keys_of_peers(store: KeyStore) -> None:
         ("#" * 40, "the key does not decode to 32 bytes"),
     ],
 )
-def test_what_is_no_key_is_refused(text: str, said: str, store: KeyStore) -> None:
+def test_an_invalid_key_is_rejected(text: str, message: str, store: KeyStore) -> None:
     with pytest.raises(KeysError) as caught:
         store.add("beta", text)
-    assert str(caught.value).startswith(f"{peer_file(store, 'beta')}: {said}")
+    assert str(caught.value).startswith(f"{peer_file(store, 'beta')}: {message}")
     assert "Run 'supvisors keys show' on that host" in str(caught.value)
     assert store.peers() == {}
 
 
 @given(st.text())
-def test_any_text_is_a_key_of_32_bytes_or_refused(text: str) -> None:
+def test_any_text_is_a_32_byte_key_or_is_rejected(text: str) -> None:
     try:
         key = read_key(text)
         problem = ""
@@ -123,17 +123,17 @@ def test_any_text_is_a_key_of_32_bytes_or_refused(text: str) -> None:
 
 
 @given(st.binary(min_size=32, max_size=32))
-def test_every_key_is_read(data: bytes) -> None:
+def test_any_z85_encoded_key_is_accepted(data: bytes) -> None:
     assert z85.decode(read_key(z85.encode(data).decode())) == data
 
 
-def test_the_own_key_is_refused_both_halves(store: KeyStore) -> None:
+def test_the_local_public_or_secret_key_is_rejected_for_a_peer(store: KeyStore) -> None:
     for half in (store.public(), store.load().secret):
         with pytest.raises(KeysError, match="the given key is this host's own key"):
             store.add("beta", half)
 
 
-def test_a_key_of_another_address_is_refused(store: KeyStore) -> None:
+def test_a_key_that_belongs_to_another_host_is_rejected(store: KeyStore) -> None:
     key = new_key()
     store.add("beta", key)
     store.add("beta", key)
@@ -142,7 +142,9 @@ def test_a_key_of_another_address_is_refused(store: KeyStore) -> None:
 
 
 @pytest.mark.parametrize("name", ["", ".", "..", "../self", "a/b", "a b", "-x", "a\n"])
-def test_what_is_no_name_reaches_no_file(name: str, store: KeyStore) -> None:
+def test_an_invalid_host_name_is_rejected_before_any_file_access(
+    name: str, store: KeyStore
+) -> None:
     with pytest.raises(KeysError, match="is not a valid name for a host"):
         store.add(name, new_key())
     with pytest.raises(KeysError, match="is not a valid name for a host"):
@@ -150,7 +152,7 @@ def test_what_is_no_name_reaches_no_file(name: str, store: KeyStore) -> None:
     assert store.has_own()
 
 
-def test_a_key_that_is_not_there_cannot_be_removed(store: KeyStore) -> None:
+def test_removing_an_unknown_key_lists_the_stored_ones(store: KeyStore) -> None:
     store.add("beta", new_key())
     with pytest.raises(
         KeysError, match=r"no key is stored under this name. Keys are stored for: beta"
@@ -158,7 +160,7 @@ def test_a_key_that_is_not_there_cannot_be_removed(store: KeyStore) -> None:
         store.remove("gamma")
 
 
-def test_without_an_own_key_the_cure_is_init(tmp_path: Path) -> None:
+def test_a_missing_local_key_suggests_keys_init(tmp_path: Path) -> None:
     store = KeyStore(str(tmp_path))
     with pytest.raises(KeysError) as caught:
         store.load()
@@ -169,7 +171,7 @@ def test_without_an_own_key_the_cure_is_init(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o620, 0o777])
-def test_an_own_key_that_others_may_read_is_refused(mode: int, store: KeyStore) -> None:
+def test_a_secret_key_accessible_to_other_users_is_rejected(mode: int, store: KeyStore) -> None:
     os.chmod(store.own_path, mode)
     with pytest.raises(KeysError) as caught:
         store.load()
@@ -183,7 +185,7 @@ def test_an_own_key_that_others_may_read_is_refused(mode: int, store: KeyStore) 
 
 
 @pytest.mark.parametrize("folder", ["", "peers"])
-def test_a_directory_that_others_may_write_to_is_refused(folder: str, store: KeyStore) -> None:
+def test_a_directory_writable_by_other_users_is_rejected(folder: str, store: KeyStore) -> None:
     directory = os.path.join(store.directory, folder).rstrip("/")
     os.chmod(directory, 0o770)
     with pytest.raises(
@@ -194,14 +196,14 @@ def test_a_directory_that_others_may_write_to_is_refused(folder: str, store: Key
 
 
 @pytest.mark.parametrize("content", [b"", b"\xff" * 40, b"x", b"#" * 40])
-def test_an_own_key_that_is_none_is_refused(content: bytes, store: KeyStore) -> None:
+def test_an_invalid_secret_key_file_is_rejected(content: bytes, store: KeyStore) -> None:
     Path(store.own_path).write_bytes(content)
     with pytest.raises(KeysError, match=r"invalid secret key: .*Restore the file, or remove it"):
         store.load()
 
 
 @pytest.mark.parametrize("make", [os.mkdir, os.mkfifo])
-def test_what_is_no_file_in_the_place_of_a_key_is_told(
+def test_a_secret_key_that_is_not_a_regular_file_is_rejected(
     make: Callable[[str], None], tmp_path: Path
 ) -> None:
     store = KeyStore(str(tmp_path))
@@ -211,13 +213,13 @@ def test_what_is_no_file_in_the_place_of_a_key_is_told(
         store.load()
 
 
-def test_a_bad_file_of_one_peer_takes_no_other_its_key(store: KeyStore) -> None:
+def test_an_invalid_peer_key_file_does_not_affect_other_peers(store: KeyStore) -> None:
     key = new_key()
     store.add("beta", key)
     peer_file(store, "gamma").write_text("rubbish")
     peer_file(store, "delta").mkdir()
     peer_file(store, "epsilon").write_text(store.public())
-    os.mkfifo(peer_file(store, "zeta"))  # for whose writer nobody waits
+    os.mkfifo(peer_file(store, "zeta"))  # opening it must not block
     keys = store.load()
     assert keys.peers == {"beta": key}
     assert [problem for problem, _ in keys.problems] == [
@@ -230,7 +232,7 @@ def test_a_bad_file_of_one_peer_takes_no_other_its_key(store: KeyStore) -> None:
     assert keys.problems[2][1] == "Run 'supvisors keys add gamma KEY' again"
 
 
-def test_a_key_that_two_files_hold_belongs_to_neither(store: KeyStore) -> None:
+def test_a_key_stored_for_two_hosts_is_ignored_for_both(store: KeyStore) -> None:
     key = new_key()
     other = new_key()
     for name, its in (("beta", key), ("gamma", key), ("delta", other)):
@@ -243,7 +245,7 @@ def test_a_key_that_two_files_hold_belongs_to_neither(store: KeyStore) -> None:
     )
 
 
-def test_other_files_are_left_alone(store: KeyStore) -> None:
+def test_unrelated_files_in_the_key_directory_are_ignored(store: KeyStore) -> None:
     for name in (".beta.pub.new", "beta.pub~", "README", ".pub", ".x.pub"):
         peer_file(store, "x").with_name(name).write_text(new_key())
     assert store.load().peers == {}
@@ -252,13 +254,13 @@ def test_other_files_are_left_alone(store: KeyStore) -> None:
 # --- changes under a running agent ---------------------------------------------------------
 
 
-def test_nothing_is_told_while_nothing_changes(store: KeyStore) -> None:
+def test_reload_returns_none_while_nothing_changes(store: KeyStore) -> None:
     store.add("beta", new_key())
     keys = store.load()
     assert [store.reload(keys) for _ in range(3)] == [None] * 3
 
 
-def test_every_change_is_noticed(store: KeyStore) -> None:
+def test_reload_detects_added_edited_and_removed_keys(store: KeyStore) -> None:
     keys = store.load()
     beta = new_key()
     store.add("beta", beta)
@@ -277,7 +279,7 @@ def test_every_change_is_noticed(store: KeyStore) -> None:
     assert store.reload(last) is None
 
 
-def test_a_change_between_load_and_the_first_look_is_noticed(store: KeyStore) -> None:
+def test_a_change_between_load_and_the_first_reload_is_detected(store: KeyStore) -> None:
     store.add("beta", new_key())
     keys = store.load()
     store.remove("beta")
@@ -286,7 +288,7 @@ def test_a_change_between_load_and_the_first_look_is_noticed(store: KeyStore) ->
     assert changed.peers == {}
 
 
-def test_the_own_pair_stays_while_its_file_holds_none(store: KeyStore) -> None:
+def test_reload_keeps_the_local_key_when_its_file_is_missing(store: KeyStore) -> None:
     keys = store.load()
     os.unlink(store.own_path)
     store.add("beta", new_key())
@@ -295,7 +297,7 @@ def test_the_own_pair_stays_while_its_file_holds_none(store: KeyStore) -> None:
     assert (changed.public, changed.secret) == (keys.public, keys.secret)
 
 
-def test_without_its_directory_no_peer_has_a_key(store: KeyStore) -> None:
+def test_reload_drops_all_peer_keys_when_the_directory_is_missing(store: KeyStore) -> None:
     store.add("beta", new_key())
     keys = store.load()
     os.rename(store.directory, f"{store.directory}.gone")

@@ -10,7 +10,7 @@ from typing import Final
 from xmlrpc.client import Fault
 
 from supvisors.shared.instance import OWNER_NAME
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 from tests.live.netns import EVENT_PORT, Net
 
 #: The namespace that a cluster needs among its guests.
@@ -18,11 +18,11 @@ CLONE: Final = "clone"
 
 
 @contextmanager
-def booted_clone(original: Site, net: Net, directory: Path) -> Iterator[Site]:
-    """Run a supervisord with the configuration, keys and state of another one; then cut its power.
+def booted_clone(original: LiveHost, net: Net, directory: Path) -> Iterator[LiveHost]:
+    """Run a supervisord with the configuration, keys and state of another one, then kill it.
 
-    The records of the owning process are left out. They name a process that the clone could see
-    here because it shares the kernel, which a real clone does not.
+    The records of the owning process are not copied. They name a process that this clone could see
+    because it shares the kernel, which a real clone does not.
     """
     directory.mkdir()
     for pattern in ("*.conf", "*.xml"):
@@ -31,7 +31,7 @@ def booted_clone(original: Site, net: Net, directory: Path) -> Iterator[Site]:
     with suppress(shutil.Error):  # the running agent replaces files while they are copied
         ignored = shutil.ignore_patterns(OWNER_NAME, "journal")
         shutil.copytree(original.directory / "state", directory / "state", ignore=ignored)
-    clone = Site(directory, EVENT_PORT)
+    clone = LiveHost(directory, EVENT_PORT)
     clone.prefix = ("ip", "netns", "exec", net.space(CLONE))
     clone.environment = original.environment
     clone.launch()
@@ -44,14 +44,14 @@ def booted_clone(original: Site, net: Net, directory: Path) -> Iterator[Site]:
             shutil.rmtree(leftover, ignore_errors=True)
 
 
-def wait_for_rejection(site: Site, original_ip: str, clone_ip: str) -> None:
+def wait_for_rejection(host: LiveHost, original_ip: str, clone_ip: str) -> None:
     """Wait until a host warns that the original is running and that the clone is ignored."""
 
     def is_rejected() -> bool:
         with suppress(OSError, Fault):
             facts = (f"{original_ip}, which is running", clone_ip)
-            warnings = site.rpc().supvisors.get_warnings()
+            warnings = host.rpc().supvisors.get_warnings()
             return any(all(fact in warning for fact in facts) for warning in warnings)
         return False
 
-    wait_for(is_rejected, f"{site.directory.name} reports the clone at {clone_ip}", every_s=0.5)
+    wait_for(is_rejected, f"{host.directory.name} reports the clone at {clone_ip}", every_s=0.5)

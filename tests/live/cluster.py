@@ -1,4 +1,4 @@
-"""Several hosts on loopback: a supervisord, an agent and a listening client for each."""
+"""Runs a cluster on loopback, with a supervisord, an agent and an event client per host."""
 
 from __future__ import annotations
 
@@ -14,21 +14,29 @@ from pathlib import Path
 from typing import Any
 from xmlrpc.client import Fault
 
-from tests.live.harness import BASE, TIMEOUT_S, Heard, Site, listen, wait_for, wait_program
+from tests.live.harness import (
+    BASE,
+    TIMEOUT_S,
+    LiveHost,
+    ReceivedEvents,
+    listen,
+    wait_for,
+    wait_program,
+)
 from tests.ports import internal_port
 
 HOST = "127.0.0.1"
 
-#: Time between two questions to hosts that share this machine with all others.
+#: The interval for polling the hosts, which all share this machine's CPU.
 EVERY_S = 0.1
 
-#: `make live-long` sets it: what takes a while then takes as long as is claimed.
+#: Set by `make live-long`. Tests then use the full documented durations and counts.
 LONG = os.environ.get("SUPVISORS_LIVE_LONG", "") != ""
 
-#: For tests that do not depend on the defaults.
+#: Shorter timeouts, for tests that do not depend on the defaults.
 QUICK = "inactivity_ticks = 3\nsynchro_timeout = 5"
 QUICK_LIMIT_S = 3.0
-#: The inactivity limit of the defaults.
+#: The default inactivity timeout.
 LIMIT_S = 5.0
 
 PROGRAMS = """
@@ -47,12 +55,17 @@ autostart = false
 
 
 class Cluster:
-    """The hosts by name, each with what a client of it heard.
+    """Several hosts, each with a client that records its events.
 
     Args:
-        names: of the addresses.
-        options: further lines of `[supvisors]`, the same for all.
-        orders: for a host whose list has another order, that order.
+        names: the address names.
+        options: further lines of `[supvisors]`, the same for all hosts.
+        orders: the `address_list` of each host for which it differs from `names`.
+
+    Attributes:
+        by_name: the hosts.
+        received: the messages that the client of each host has received.
+        places: the `HOST:PORT` of each address.
     """
 
     def __init__(
@@ -68,38 +81,38 @@ class Cluster:
         self.directory = directory
         self.options = options
         self.programs = programs
-        self.sites: dict[str, Site] = {}
-        self.heard: dict[str, Heard] = {}
+        self.by_name: dict[str, LiveHost] = {}
+        self.received: dict[str, ReceivedEvents] = {}
         self.places = {name: self._place(name) for name in names}
         for name in names:
             (directory / name).mkdir()
-            self.sites[name] = self._site(name)
+            self.by_name[name] = self._host(name)
             self.write(name, (orders or {}).get(name, names))
-            self.heard[name] = stack.enter_context(self._listen(name))
+            self.received[name] = stack.enter_context(self._listen(name))
 
     def _place(self, name: str) -> str:
         """Return host and port of an address."""
         return f"{HOST}:{internal_port()}"
 
-    def _site(self, name: str) -> Site:
-        return Site(self.directory / name)
+    def _host(self, name: str) -> LiveHost:
+        return LiveHost(self.directory / name)
 
-    def _listen(self, name: str) -> AbstractContextManager[Heard]:
-        return listen(self.sites[name].event_port)
+    def _listen(self, name: str) -> AbstractContextManager[ReceivedEvents]:
+        return listen(self.by_name[name].event_port)
 
     def write(self, name: str, order: Sequence[str], options: str | None = None) -> None:
         """Write the configuration of one host.
 
         Args:
-            order: of its address list.
-            options: further lines of `[supvisors]`, those of the cluster by default.
+            order: the names in its `address_list`.
+            options: further lines of `[supvisors]`, by default those of the cluster.
         """
-        site = self.sites[name]
+        host = self.by_name[name]
         entries = ", ".join(f"<{each}>{self.places[each]}" for each in order)
         lines = self.options if options is None else options
-        site.write(
+        host.write(
             self.programs,
-            f"address_list = {entries}\nevent_port = {site.event_port}\n{lines}",
+            f"address_list = {entries}\nevent_port = {host.event_port}\n{lines}",
             BASE.replace("identifier = alpha", f"identifier = {name}"),
         )
 
@@ -111,17 +124,20 @@ class Cluster:
         """Return all hosts but these."""
         return [name for name in self.names if name not in names]
 
-    # --- life ------------------------------------------------------------------------------
+    # --- lifecycle -------------------------------------------------------------------------
 
     def start(self, *names: str) -> None:
         """Start these hosts, or all, at once, and wait until each shows OPERATION."""
         for name in names or self.names:
-            self.sites[name].launch()
+            self.by_name[name].launch()
         self.wait_operation(*names)
         wait_for(lambda: self._have_met(names or self.names), self.logs, every_s=EVERY_S)
 
     def _have_met(self, names: Sequence[str]) -> bool:
-        """Tell whether hosts know each other: one may follow the master before it hears a third."""
+        """Return whether all these hosts have connected to each other.
+
+        OPERATION does not imply this: a host can follow the master before it reaches a third host.
+        """
         return len(names) == 1 or not any(
             address["address_name"] in names and address["statename"] in ("UNKNOWN", "CHECKING")
             for name in names
@@ -129,21 +145,21 @@ class Cluster:
         )
 
     def kill_host(self, *names: str) -> None:
-        """End hosts as a power cut does: no supervisord or agent sees the other end."""
-        sites = [self.sites[name] for name in names]
+        """Kill hosts as a power cut does, so that neither supervisord nor the agent can react."""
+        by_name = [self.by_name[name] for name in names]
         # A child has no environment during its `exec`, so `processes` can miss it. If it survived,
         # the next supervisord would adopt it.
-        pids = {pid for site in sites for pid in site.processes() if pid != site.pid}
-        for site in sites:
+        pids = {pid for host in by_name for pid in host.processes() if pid != host.pid}
+        for host in by_name:
             with suppress(ProcessLookupError):
-                os.kill(site.pid, signal.SIGSTOP)
-        for pid in pids.union(*(site.children() for site in sites)):
+                os.kill(host.pid, signal.SIGSTOP)
+        for pid in pids.union(*(host.children() for host in by_name)):
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
-        for site in sites:
-            site.kill()
-            site.end_processes()
-            for path in site.tmpdir.iterdir():  # as the start after a power cut does
+        for host in by_name:
+            host.kill()
+            host.end_processes()
+            for path in host.tmpdir.iterdir():  # a reboot clears the temporary directory
                 shutil.rmtree(path)
 
     def signal_host(self, name: str, number: signal.Signals) -> None:
@@ -152,70 +168,74 @@ class Cluster:
         self.signal_agent(name, number)
 
     def signal_supervisord(self, name: str, number: signal.Signals) -> None:
-        os.kill(self.sites[name].pid, number)
+        os.kill(self.by_name[name].pid, number)
 
     def signal_agent(self, name: str, number: signal.Signals) -> None:
-        processes = self.sites[name].processes()
+        processes = self.by_name[name].processes()
         (agent,) = (pid for pid, words in processes.items() if "supvisors.agent" in words)
         os.kill(agent, number)
 
     def poke(
-        self, name: str, timeout_s: float = TIMEOUT_S, witnesses: Sequence[str] | None = None
+        self, name: str, timeout_s: float = TIMEOUT_S, observers: Sequence[str] | None = None
     ) -> dict[str, float]:
-        """Start the radio of a host and stop it again; wait until clients heard of both.
+        """Start and stop `station:radio` on a host, and wait until clients receive both events.
 
         Args:
-            witnesses: hosts whose clients must hear of it, all by default.
+            observers: the hosts whose clients must receive the events, by default all.
 
         Returns:
-            for each host, how long after the order its client heard of the start, in s.
+            for each observer, the time from the command to the RUNNING event, in seconds.
         """
         begin = now()
-        supervisor = self.sites[name].rpc().supervisor
+        supervisor = self.by_name[name].rpc().supervisor
         supervisor.startProcess("station:radio", False)
-        # until it executes its program, a SIGTERM would be lost
-        pid = self.sites[name].wait_state("station:radio", "RUNNING")["pid"]
+        # A SIGTERM before the `exec` would be lost.
+        pid = self.by_name[name].wait_state("station:radio", "RUNNING")["pid"]
         wait_program(pid, "sleep")
         supervisor.stopProcess("station:radio")
 
-        def states(witness: str) -> dict[int, float]:
-            heard = self.heard[witness]
+        def states(observer: str) -> dict[int, float]:
+            received = self.received[observer]
             return {
                 body["state"]: at - begin
-                for at, (header, body) in zip(list(heard.times), list(heard.messages), strict=False)
+                for at, (header, body) in zip(
+                    list(received.times), list(received.messages), strict=False
+                )
                 if at >= begin
                 and header == "event"
                 and (body["name"], body["address"]) == ("radio", name)
             }
 
-        chosen = self.names if witnesses is None else witnesses
-        for witness in chosen:
+        chosen = self.names if observers is None else observers
+        for observer in chosen:
             wait_for(
-                lambda witness=witness: states(witness).keys() >= {20, 0},  # type: ignore[misc]
-                lambda: f"{witness} hears of the radio of {name}\n{self.logs()}",  # noqa: B023
+                lambda observer=observer: states(observer).keys() >= {20, 0},  # type: ignore[misc]
+                lambda: f"{observer} receives the radio events of {name}\n{self.logs()}",  # noqa: B023
                 timeout_s,
                 0.02,
             )
-        return {witness: states(witness)[20] for witness in chosen}
+        return {observer: states(observer)[20] for observer in chosen}
 
     def clean(self) -> list[str]:
-        """End all hosts at once; return what is left of them."""
-        for site in self.sites.values():
-            for pid in site.processes():
+        """Stop all hosts in parallel, and return their leftover processes and files."""
+        for host in self.by_name.values():
+            for pid in host.processes():
                 with suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGCONT)
-        with ThreadPoolExecutor(len(self.sites)) as pool:
-            return [line for left in pool.map(Site.clean, self.sites.values()) for line in left]
+        with ThreadPoolExecutor(len(self.by_name)) as pool:
+            return [
+                line for left in pool.map(LiveHost.clean, self.by_name.values()) for line in left
+            ]
 
-    # --- questions -------------------------------------------------------------------------
+    # --- queries ---------------------------------------------------------------------------
 
     def status(self, name: str) -> dict[str, Any]:
-        """Return what the agent of a host shows."""
-        found: dict[str, Any] = self.sites[name].rpc().supvisors.get_status()
+        """Return the result of `get_status` on a host."""
+        found: dict[str, Any] = self.by_name[name].rpc().supvisors.get_status()
         return found
 
     def shows(self, name: str) -> dict[str, Any]:
-        """Return what the agent of a host shows of what all agents must show alike."""
+        """Return the parts of a host's status on which all agents must agree."""
         status = self.status(name)
         return {
             "supvisors": status["supvisors"],
@@ -232,7 +252,7 @@ class Cluster:
     def _operates(self, name: str) -> bool:
         try:
             state = self.status(name)["supvisors"]["statename"]
-        except (OSError, Fault):  # it is not there yet
+        except (OSError, Fault):  # the host is still starting
             return False
         return {state, *self.supvisors_of(name)[-1:]} == {"OPERATION"}  # its client lags behind
 
@@ -240,40 +260,43 @@ class Cluster:
         self,
         subject: str,
         state: str,
-        *witnesses: str,
+        *observers: str,
         since: float = 0.0,
         timeout_s: float = TIMEOUT_S,
     ) -> dict[str, float]:
-        """Wait until clients of these hosts, or of all others, heard that an address is in a state.
+        """Wait until the observers' clients have received a state of the address `subject`.
 
         Args:
-            since: monotonic time from which on it must have been heard.
+            observers: by default all other hosts.
+            since: a monotonic time. Earlier messages are ignored.
 
         Returns:
-            for each of them when it was heard, in s.
+            for each observer, the monotonic time at which the state arrived, in seconds.
         """
         found: dict[str, float] = {}
 
-        def heard(name: str) -> bool:
-            heard = self.heard[name]
-            for at, (header, body) in zip(list(heard.times), list(heard.messages), strict=False):
+        def received(name: str) -> bool:
+            received = self.received[name]
+            for at, (header, body) in zip(
+                list(received.times), list(received.messages), strict=False
+            ):
                 is_address = at >= since and header == "address"
                 if is_address and (body["address_name"], body["statename"]) == (subject, state):
                     found[name] = at
                     return True
             return False
 
-        for name in witnesses or [n for n in self.names if n != subject]:
+        for name in observers or [n for n in self.names if n != subject]:
             wait_for(
-                lambda name=name: heard(name),  # type: ignore[misc]
+                lambda name=name: received(name),  # type: ignore[misc]
                 lambda: f"{subject} {state}\n{self.logs()}",
                 timeout_s,
                 0.02,
             )
         return found
 
-    def wait_alike(self, *names: str, timeout_s: float = TIMEOUT_S) -> dict[str, Any]:
-        """Wait until these hosts, or all, show the same; return that."""
+    def wait_agreement(self, *names: str, timeout_s: float = TIMEOUT_S) -> dict[str, Any]:
+        """Wait until these hosts, or all, show the same status, and return it."""
         chosen = names or self.names
 
         def alike() -> dict[str, Any] | None:
@@ -284,41 +307,41 @@ class Cluster:
         assert found is not None
         return found
 
-    def states_of(self, subject: str, witness: str, since: float = 0.0) -> list[str]:
-        """Return the states of an address as a client of a host heard them, repetitions left out.
+    def states_of(self, subject: str, observer: str, since: float = 0.0) -> list[str]:
+        """Return the states of an address that a host's client received, without repetitions.
 
         Args:
-            since: monotonic time before which nothing counts.
+            since: a monotonic time. Earlier messages are ignored.
         """
         return [
             body["statename"]
-            for body in self._heard_since(witness, "address", since)
+            for body in self._received_since(observer, "address", since)
             if body["address_name"] == subject
         ]
 
-    def supvisors_of(self, witness: str, since: float = 0.0) -> list[str]:
-        """Return the Supvisors states that a client of a host heard."""
-        return [body["statename"] for body in self._heard_since(witness, "supvisors", since)]
+    def supvisors_of(self, observer: str, since: float = 0.0) -> list[str]:
+        """Return the Supvisors states that a host's client received, without repetitions."""
+        return [body["statename"] for body in self._received_since(observer, "supvisors", since)]
 
-    def lost_since(self, since: float, *witnesses: str) -> list[str]:
-        """Return who told since then, of whatever address, that it is not RUNNING.
+    def lost_since(self, since: float, *observers: str) -> list[str]:
+        """Return one line for each address state other than RUNNING received since a time.
 
         Args:
-            witnesses: hosts whose clients are asked, all by default.
+            observers: the hosts whose clients are checked, by default all.
         """
         return [
-            f"{witness} says that {body['address_name']} is {body['statename']}"
-            for witness in witnesses or self.names
-            for body in self._heard_since(witness, "address", since)
+            f"{observer} says that {body['address_name']} is {body['statename']}"
+            for observer in observers or self.names
+            for body in self._received_since(observer, "address", since)
             if body["statename"] != "RUNNING"
         ]
 
-    def _heard_since(self, witness: str, header: str, since: float) -> list[dict[str, Any]]:
-        """Return bodies in order; of those about one address that say the same state, the first."""
-        heard = self.heard[witness]
+    def _received_since(self, observer: str, header: str, since: float) -> list[dict[str, Any]]:
+        """Return the bodies with this header, in order, except those that repeat a state."""
+        received = self.received[observer]
         found = []
         last: dict[str | None, str] = {}
-        for at, (name, body) in zip(list(heard.times), list(heard.messages), strict=False):
+        for at, (name, body) in zip(list(received.times), list(received.messages), strict=False):
             if name == header and at >= since:
                 subject = body.get("address_name")
                 if last.get(subject) != body["statename"]:
@@ -327,13 +350,13 @@ class Cluster:
         return found
 
     def truth(self, *names: str) -> dict[str, tuple[list[str], set[str]]]:
-        """Return what these hosts' supervisords say: namespec -> where it runs, and the states.
+        """Return the hosts and states of each process, as these hosts' supervisords report them.
 
-        The process of the agent itself is left out.
+        The keys are namespecs. The agent's own process is left out.
         """
         found: dict[str, tuple[list[str], set[str]]] = {}
         for name in names or self.names:
-            for namespec, state in self.sites[name].states().items():
+            for namespec, state in self.by_name[name].states().items():
                 if namespec != "supvisors:supvisors":
                     where, states = found.setdefault(namespec, ([], set()))
                     states.add(state)
@@ -342,7 +365,7 @@ class Cluster:
         return found
 
     def differences(self, *names: str) -> list[str]:
-        """Return where what these hosts show, or their clients heard, is not what is true."""
+        """Return how the status or the client of these hosts differs from the supervisords."""
         chosen = names or self.names
         truth = self.truth(*chosen)
         found = []
@@ -360,34 +383,37 @@ class Cluster:
                 if body["addresses"] != where or not is_state:
                     found.append(f"{name} shows {body}, and it is {states} at {where}")
                 if self._folded(name).get(namespec) != body:
-                    found.append(f"{name}'s client heard {self._folded(name).get(namespec)}")
+                    found.append(f"{name}'s client received {self._folded(name).get(namespec)}")
         return found
 
     def _folded(self, name: str) -> dict[str, dict[str, Any]]:
         return {
             f"{body['application_name']}:{body['process_name']}": body
-            for body in self.heard[name].bodies("process")
+            for body in self.received[name].bodies("process")
         }
 
-    def wait_true(self, *names: str, timeout_s: float = TIMEOUT_S) -> dict[str, Any]:
-        """Wait until these hosts, or all, show the same and that is true; return it."""
-        self.wait_alike(*names, timeout_s=timeout_s)
+    def wait_consistent(self, *names: str, timeout_s: float = TIMEOUT_S) -> dict[str, Any]:
+        """Wait until these hosts, or all, agree with each other and with the supervisords.
+
+        Return their common status.
+        """
+        self.wait_agreement(*names, timeout_s=timeout_s)
         wait_for(
             lambda: not self.differences(*names),
             lambda: "\n".join(self.differences(*names)),
             timeout_s,
             EVERY_S,
         )
-        return self.wait_alike(*names, timeout_s=timeout_s)
+        return self.wait_agreement(*names, timeout_s=timeout_s)
 
     def logs(self) -> str:
         """Return the logs of all agents."""
-        return "\n".join(f"--- {name}\n{site.agent_log()}" for name, site in self.sites.items())
+        return "\n".join(f"--- {name}\n{host.agent_log()}" for name, host in self.by_name.items())
 
 
 @contextmanager
 def cluster(directory: Path, **options: Any) -> Iterator[Cluster]:
-    """Make a cluster; at the end nothing of it may be left."""
+    """Create a cluster without starting it, and check afterwards that it left nothing behind."""
     with ExitStack() as stack:
         made = Cluster(directory, stack, **options)
         try:
@@ -398,10 +424,10 @@ def cluster(directory: Path, **options: Any) -> Iterator[Cluster]:
 
 
 def now() -> float:
-    """Return the time that `Heard.times` are given in."""
+    """Return the current time on the clock of `ReceivedEvents.times`."""
     return time.monotonic()
 
 
 def pause(duration_s: float) -> None:
-    """Let time pass, where its length is what is tested."""
+    """Sleep. Use this only where the duration itself is part of the test."""
     threading.Event().wait(duration_s)

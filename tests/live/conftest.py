@@ -7,40 +7,40 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.harness import Heard, Site, listen
+from tests.live.harness import LiveHost, ReceivedEvents, listen
 from tests.live.probe import Probe
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Iterator[Site]:
-    """A host that the test writes and starts; it is ended, and may leave nothing behind."""
-    site = Site(tmp_path)
+def host(tmp_path: Path) -> Iterator[LiveHost]:
+    """A host that the test configures and starts. The test fails if it leaves anything behind."""
+    host = LiveHost(tmp_path)
     try:
-        yield site
+        yield host
     finally:
-        left = site.clean()
+        left = host.clean()
     assert not left
 
 
 @pytest.fixture(scope="module")
-def module_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    """Like `site`, but shared by the tests of a module, which must leave it unchanged."""
-    site = Site(tmp_path_factory.mktemp("site"))
+def module_host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
+    """Like `host`, but shared by the tests of a module, which must leave it unchanged."""
+    host = LiveHost(tmp_path_factory.mktemp("site"))
     try:
-        yield site
+        yield host
     finally:
-        left = site.clean()
+        left = host.clean()
     assert not left
 
 
 @pytest.fixture
-def probe(site: Site) -> Probe:
-    """Puts a stand-in for the agent into the site, from before its start."""
-    return Probe(site)
+def probe(host: LiveHost) -> Probe:
+    """Replace the host's agent with a stub that records what the tap sends."""
+    return Probe(host)
 
 
 @pytest.fixture
-def heard(site: Site) -> Iterator[Heard]:
-    """A client that listens to the site's event port from before its start."""
-    with listen(site.event_port) as heard:
-        yield heard
+def received(host: LiveHost) -> Iterator[ReceivedEvents]:
+    """The messages of the host's event port. The client subscribes before the host starts."""
+    with listen(host.event_port) as received:
+        yield received

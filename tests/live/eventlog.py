@@ -1,4 +1,4 @@
-"""An event listener of Supervisor: writes down every change of a process that supervisord tells.
+"""A Supervisor event listener that writes every process state change to a file.
 
 Usage, as an [eventlistener:x] for PROCESS_STATE: eventlog.py FILE
 """
@@ -14,7 +14,7 @@ PREFIX = "PROCESS_STATE_"
 
 
 def main(path: Path) -> None:
-    """Write a line 'group name STATE' for each event, until supervisord ends us."""
+    """Write a line 'group name STATE' for each event, until supervisord stops this process."""
     with path.open("w", buffering=1) as out:
         while True:
             header, payload = listener.wait(sys.stdin, sys.stdout)

@@ -1,4 +1,4 @@
-"""A peer that floods: in the place of one agent, at full speed.
+"""Takes the place of one agent and floods its peers at full speed.
 
 Usage: flooder.py ADDRESS OWN_PORT PEER_PORT
 """
@@ -15,7 +15,7 @@ from collections.abc import Iterator
 import zmq
 
 from supvisors.bus.codec import Codec, HeartbeatEnvelope, RecordEnvelope
-from supvisors.bus.endpoint import ASK_PORT_OFFSET
+from supvisors.bus.endpoint import REQUEST_PORT_OFFSET
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.messages import Heartbeat
 from supvisors.model import ProcessState, SupvisorsState
@@ -25,11 +25,13 @@ BATCH = 100
 
 
 def envelopes(address: str) -> Iterator[bytes]:
-    """Yield what is sent, without end: garbage, beats and records, each a third."""
+    """Yield random bytes, a heartbeat and a record in turn, forever."""
     encode = Codec().encode
     for number in itertools.count(1):
         yield os.urandom(200)
-        heartbeat = Heartbeat(number, SupvisorsState.OPERATION, ready=True, heard=("alpha", "beta"))
+        heartbeat = Heartbeat(
+            number, SupvisorsState.OPERATION, ready=True, reachable=("alpha", "beta")
+        )
         yield encode(HeartbeatEnvelope("flood", number, time.time_ns() // 1_000_000, heartbeat))
         change = ProcessChanged(
             address, "boot", number, time.time_ns(), "group", f"p{number}", ProcessState.RUNNING
@@ -42,13 +44,13 @@ def main(address: str, own_port: int, peer_port: int) -> None:
     context = zmq.Context()
     publisher, router, caller = (context.socket(kind) for kind in (zmq.PUB, zmq.ROUTER, zmq.DEALER))
     publisher.bind(f"tcp://{HOST}:{own_port}")
-    router.bind(f"tcp://{HOST}:{own_port + ASK_PORT_OFFSET}")
+    router.bind(f"tcp://{HOST}:{own_port + REQUEST_PORT_OFFSET}")
     caller.setsockopt(zmq.ROUTING_ID, b"stranger")
     caller.setsockopt(zmq.LINGER, 0)
-    caller.connect(f"tcp://{HOST}:{peer_port + ASK_PORT_OFFSET}")
-    told = envelopes(address)
+    caller.connect(f"tcp://{HOST}:{peer_port + REQUEST_PORT_OFFSET}")
+    reported = envelopes(address)
     while not select.select([sys.stdin], [], [], 0)[0]:
-        for data in itertools.islice(told, BATCH):
+        for data in itertools.islice(reported, BATCH):
             publisher.send(data)
         try:
             caller.send(b"who are you", zmq.NOBLOCK)

@@ -1,4 +1,4 @@
-"""A real supervisord with the plugin, on loopback, in a directory of its own."""
+"""Runs a real supervisord with the plugin on loopback, in its own directory."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ from tests.ports import free_port as free_port
 T = TypeVar("T")
 Subscriber = tuple[zmq.Context[Any], zmq.Socket[Any]]
 
-#: Until when a condition must hold; far above what is needed, since the machine is shared.
+#: The default timeout of every wait. It is generous because the machine may be busy.
 TIMEOUT_S = 120.0
 
-#: How often a host that starts is asked; each question takes processor time from its start.
+#: The polling interval for a starting host. Each request takes CPU time away from its startup.
 START_S = 0.04
 
-#: Environment variable by which the processes of a site are found.
+#: The environment variable that marks the processes of a host, so that they can be found.
 MARK = "SUPVISORS_LIVE_SITE"
 
 #: If set, a test fails when its supervisord has another version. See `make test-supervisor-4.2`.
@@ -75,9 +75,10 @@ def wait_for(
     timeout_s: float = TIMEOUT_S,
     every_s: float = 0.005,
 ) -> T:
-    """Return the first true value of `condition`; an AssertionError after `timeout_s`.
+    """Poll `condition` and return its first true value.
 
-    A long wait looks less often than `every_s`: questions to a supervisord cost processor time.
+    Raise `AssertionError` with the description `what` after `timeout_s`. The polling interval
+    starts at `every_s` and grows during a long wait, because requests to supervisord cost CPU time.
     """
     began_s = time.monotonic()
     pause = threading.Event()
@@ -90,7 +91,7 @@ def wait_for(
 
 
 def command_line(pid: int) -> list[str]:
-    """Return the words of a process's command line."""
+    """Return the arguments of a process, including the program name."""
     return Path(f"/proc/{pid}/cmdline").read_bytes().decode().split("\0")[:-1]
 
 
@@ -104,12 +105,12 @@ def descriptors(pid: int) -> list[str]:
 
 
 def wait_program(pid: int, program: str) -> None:
-    """Wait until a process executes a program."""
+    """Wait until a forked process has called `exec` for the given program."""
     wait_for(lambda: command_line(pid)[:1] == [program], f"{pid} executes {program}")
 
 
 def alive(pid: int) -> bool:
-    """Tell whether a process exists and is no zombie."""
+    """Return whether a process exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except OSError:
@@ -117,14 +118,19 @@ def alive(pid: int) -> bool:
 
 
 @dataclass
-class Heard:
-    """Everything that a plain SUB client of the event port heard, in order."""
+class ReceivedEvents:
+    """The messages that a plain SUB client has received from the event port.
+
+    Attributes:
+        messages: the header and body of each message, in order.
+        times: the monotonic arrival time of each message, in seconds.
+    """
 
     messages: list[tuple[str, dict[str, Any]]] = field(default_factory=list)
     times: list[float] = field(default_factory=list)
 
     def bodies(self, header: str, **keys: object) -> list[dict[str, Any]]:
-        """Return the bodies under `header` that have these values."""
+        """Return the bodies of the messages that have this header and these field values."""
         return [
             body
             for name, body in list(self.messages)
@@ -132,7 +138,7 @@ class Heard:
         ]
 
     def wait(self, header: str, count: int = 1, **keys: object) -> dict[str, Any]:
-        """Wait until `count` such bodies were heard; return the last of them."""
+        """Wait until `count` matching messages have arrived, and return the body of the last."""
         wait_for(
             lambda: len(self.bodies(header, **keys)) >= count,
             lambda: f"{count} of {header} {keys}; heard {self.bodies(header)[-20:]}",
@@ -155,7 +161,7 @@ class Heard:
         return found
 
     def state(self) -> dict[str, str]:
-        """Fold the process statuses: namespec -> state name, removed ones left out."""
+        """Return the latest state name of each process by namespec, except for removed ones."""
         folded = {}
         for body in self.bodies("process"):
             namespec = f"{body['application_name']}:{body['process_name']}"
@@ -177,13 +183,13 @@ def _subscriber(port: int) -> Subscriber:
 @contextmanager
 def listen(
     port: int, run: Callable[[Callable[[], Subscriber]], Subscriber] = lambda make: make()
-) -> Iterator[Heard]:
-    """Subscribe to everything on the event port, which need not be bound yet.
+) -> Iterator[ReceivedEvents]:
+    """Subscribe to all messages of an event port, which need not be bound yet.
 
     Args:
-        run: calls what makes the socket, in another network namespace perhaps.
+        run: calls the function that creates the socket, for example in another network namespace.
     """
-    heard = Heard()
+    received = ReceivedEvents()
     stop = threading.Event()
     context, sock = run(lambda: _subscriber(port))
 
@@ -192,13 +198,13 @@ def listen(
             if not sock.poll(50):
                 continue
             header, body = sock.recv_multipart()
-            heard.times.append(time.monotonic())
-            heard.messages.append((header.decode(), json.loads(body)))
+            received.times.append(time.monotonic())
+            received.messages.append((header.decode(), json.loads(body)))
 
     thread = threading.Thread(target=receive)
     thread.start()
     try:
-        yield heard
+        yield received
     finally:
         stop.set()
         thread.join()
@@ -207,7 +213,7 @@ def listen(
 
 
 class OneCallTransport(SupervisorTransport):  # type: ignore[misc]  # it has no types
-    """Supervisor's transport, but that no connection outlives its call."""
+    """Supervisor's XML-RPC transport, changed to close the connection after each call."""
 
     def request(self, *arguments: Any, **options: Any) -> Any:
         try:
@@ -216,15 +222,15 @@ class OneCallTransport(SupervisorTransport):  # type: ignore[misc]  # it has no 
             self.close()
 
 
-class Site:
-    """One host: a supervisord with the plugin and its agent.
+class LiveHost:
+    """One test host: a real supervisord with the plugin and its agent.
 
-    Everything that is started here inherits a variable, by which `clean` finds what was left
-    behind, and a `TMPDIR` of its own.
+    Every process of the host inherits a private `TMPDIR` and the environment variable `MARK`, which
+    `clean` uses to find leftover processes.
 
     Attributes:
-        environment: what supervisord inherits besides these two.
-        prefix: words before the command that starts supervisord.
+        environment: the other environment variables of supervisord.
+        prefix: a wrapper command for supervisord, such as `ip netns exec NAME`.
     """
 
     def __init__(self, directory: Path, event_port: int | None = None) -> None:
@@ -237,7 +243,7 @@ class Site:
 
     @functools.cached_property
     def tmpdir(self) -> Path:
-        """Directory for its temporary files; its path is as short as that of a socket must be."""
+        """The host's `TMPDIR`. Its path is short because socket paths have a length limit."""
         return Path(tempfile.mkdtemp(prefix="sv-"))
 
     # --- configuration ---------------------------------------------------------------------
@@ -253,7 +259,7 @@ class Site:
             f"{text}\n[supvisors]\n{textwrap.dedent(supvisors)}\n{textwrap.dedent(programs)}\n"
         )
 
-    # --- life ------------------------------------------------------------------------------
+    # --- lifecycle -------------------------------------------------------------------------
 
     @property
     def pid(self) -> int:
@@ -261,14 +267,14 @@ class Site:
         return self._process.pid
 
     def start(self, ready: bool = True) -> None:
-        """Start supervisord; with `ready`, wait until its agent serves."""
+        """Start supervisord. With `ready`, also wait until the agent reports OPERATION."""
         self.launch()
         wait_for(self.answers, lambda: "supervisord answers\n" + self.log(), every_s=START_S)
         if ready:
             self.wait_ready()
 
     def launch(self) -> None:
-        """Start supervisord and wait for nothing."""
+        """Start supervisord without waiting for it."""
         self._process = subprocess.Popen(
             [
                 *self.prefix,
@@ -282,7 +288,7 @@ class Site:
         )
 
     def wait_ready(self) -> None:
-        """Wait until the agent answers through the plugin."""
+        """Wait until the agent reports OPERATION through the plugin."""
         wait_for(self._agent_answers, lambda: "the agent answers\n" + self.log(), every_s=START_S)
 
     def answers(self) -> bool:
@@ -291,7 +297,7 @@ class Site:
             raise AssertionError(f"supervisord ended: {self._process.returncode}\n{self.log()}")
         try:
             version = self.rpc().supervisor.getSupervisorVersion()
-        except (OSError, Fault):  # the fault says that it reloads
+        except (OSError, Fault):  # supervisord returns a fault while it reloads
             return False
         assert EXPECTED_SUPERVISOR in (None, version), f"supervisord has version {version}"
         return True
@@ -303,25 +309,25 @@ class Site:
             return False
 
     def stop(self, timeout_s: float = TIMEOUT_S) -> int:
-        """End supervisord with SIGTERM; return its exit status."""
+        """Stop supervisord with SIGTERM and return its exit status."""
         assert self._process is not None
         self.wait_executed()
         self._process.terminate()
         return self._process.wait(timeout_s)
 
     def wait_ended(self) -> int:
-        """Wait until supervisord has ended by itself; return its exit status."""
+        """Wait until supervisord exits, and return its exit status."""
         assert self._process is not None
         return self._process.wait(TIMEOUT_S)
 
     def kill(self) -> None:
-        """End supervisord with SIGKILL."""
+        """Kill supervisord with SIGKILL. Its children keep running."""
         assert self._process is not None
         self._process.kill()
         self._process.wait(TIMEOUT_S)
 
     def clean(self) -> list[str]:
-        """End supervisord; return what is left of this site after that, and remove it."""
+        """Stop supervisord, remove leftover processes and files, and return a list of them."""
         if self._process is not None and self._process.poll() is None:
             os.kill(self._process.pid, signal.SIGCONT)
             try:
@@ -353,7 +359,7 @@ class Site:
         return [int(pid) for pid in children.split()]
 
     def processes(self) -> dict[int, list[str]]:
-        """Return pid -> command line of all living processes of this site, orphans included."""
+        """Return the command line of each live process of this host by PID, including orphans."""
         mark = f"{MARK}={self.directory}".encode()
         found = {}
         for proc in Path("/proc").glob("[0-9]*"):
@@ -361,14 +367,14 @@ class Site:
                 if mark in (proc / "environ").read_bytes().split(b"\0"):
                     found[int(proc.name)] = command_line(int(proc.name))
             except OSError:
-                continue  # it ended, or is another user's
+                continue  # the process has exited, or belongs to another user
         return found
 
     def wait_executed(self, supervisord_pid: int | None = None) -> None:
-        """Wait until every child executes its own program.
+        """Wait until every child of supervisord has called `exec`.
 
-        Until then it has supervisord's signal handlers: a SIGTERM would be lost, and
-        supervisord would wait for its `stopwaitsecs`. In between it has no command line.
+        Before that, a child still has supervisord's signal handlers. A SIGTERM would be lost, and
+        supervisord would wait for `stopwaitsecs`. During the `exec`, the command line is empty.
         """
         own_pid = supervisord_pid or self.pid
         own = command_line(own_pid)
@@ -381,10 +387,10 @@ class Site:
         wait_for(lambda: all(map(executes, self.children(own_pid))), "the programs are executed")
 
     def end_processes(self) -> None:
-        """Kill the processes of this site, as one that lost its supervisord must be."""
+        """Kill all processes of this host, such as those that outlived its supervisord."""
 
         def have_ended() -> bool:
-            # A process has no environment during its `exec`, so one look can miss it.
+            # A process has no environment during its `exec`, so a single scan can miss it.
             found = self.processes()
             for pid in found:
                 with suppress(ProcessLookupError):
@@ -393,7 +399,7 @@ class Site:
 
         wait_for(have_ended, "the processes of the host exit")
 
-    # --- questions -------------------------------------------------------------------------
+    # --- queries ---------------------------------------------------------------------------
 
     def rpc(self) -> Any:
         """Return a proxy of supervisord's XML-RPC interface."""
@@ -413,12 +419,12 @@ class Site:
         return done.stdout + done.stderr
 
     def info(self, namespec: str) -> dict[str, Any]:
-        """Return what supervisord says of a process."""
+        """Return supervisord's `getProcessInfo` result for a process."""
         found: dict[str, Any] = self.rpc().supervisor.getProcessInfo(namespec)
         return found
 
     def wait_state(self, namespec: str, statename: str) -> dict[str, Any]:
-        """Wait until supervisord says that a process is in a state."""
+        """Wait until supervisord reports a process in a state, and return the process info."""
         return wait_for(
             lambda: (info := self.info(namespec))["statename"] == statename and info,
             lambda: f"{namespec} {statename}: {self.info(namespec)}\n{self.log()}",
@@ -443,14 +449,14 @@ class Site:
         wait_for(lambda: text in read(namespec, 0, 0), f"{namespec} writes {text}")
 
     def states(self) -> dict[str, str]:
-        """Return namespec -> state name of every process, as supervisord says it."""
+        """Return supervisord's state name of every process by namespec."""
         return {
             f"{info['group']}:{info['name']}": info["statename"]
             for info in self.rpc().supervisor.getAllProcessInfo()
         }
 
     def agent_pid(self) -> int:
-        """Process id of the agent, 0 when it does not run."""
+        """Return the PID of the agent, or 0 if it is not running."""
         pid: int = self.info("supvisors")["pid"]
         return pid
 
@@ -463,16 +469,16 @@ class Site:
         """Return what the agent printed."""
         text = ""
         for path in sorted(self.directory.glob("supvisors-stdout*")):
-            with suppress(FileNotFoundError):  # a reload removes the logs of before
+            with suppress(FileNotFoundError):  # a reload removes the old logs
                 text += path.read_text()
         return text
 
     def fds(self) -> list[str]:
-        """Return what supervisord's descriptors are."""
+        """Return the files and sockets that supervisord has open."""
         return descriptors(self.pid)
 
     def module_path(self, name: str) -> Path:
-        """Return a path where supervisord and its children find a module before all others."""
+        """Return the path for a module that comes first on this host's `PYTHONPATH`."""
         directory = self.directory / "path"
         directory.mkdir(exist_ok=True)
         inherited = os.environ.get("PYTHONPATH", "")
@@ -480,7 +486,7 @@ class Site:
         return directory / name
 
     def install(self, version: str) -> None:
-        """Give this host a package of its own, which is ours but for the number of its version."""
+        """Give this host its own copy of the package, with another version number."""
         own = self.module_path("supvisors")
         package = Path(supvisors.__file__)
         if not own.exists():
@@ -491,19 +497,19 @@ class Site:
 
 
 @contextmanager
-def serving(directory: Path, programs: str) -> Iterator[Site]:
-    """Start a host of its own, with a state directory; at the end nothing of it is left.
+def serving(directory: Path, programs: str) -> Iterator[LiveHost]:
+    """Run a single host with a state directory, and clean it up afterwards.
 
     Args:
-        programs: sections of its configuration.
+        programs: further sections of its configuration file.
     """
-    site = Site(directory)
-    site.write(
+    host = LiveHost(directory)
+    host.write(
         programs,
-        f"address_list = alpha\nevent_port = {site.event_port}\nstate_dir = %(here)s/state\n",
+        f"address_list = alpha\nevent_port = {host.event_port}\nstate_dir = %(here)s/state\n",
     )
     try:
-        site.start()
-        yield site
+        host.start()
+        yield host
     finally:
-        site.clean()
+        host.clean()

@@ -1,4 +1,7 @@
-"""The site of `managed_rules.xml` on loopback: four applications, twenty programs, three hosts."""
+"""Helpers for clusters with a rules file.
+
+The default is `managed_rules.xml`, with four applications and twenty programs on three hosts.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +15,11 @@ from typing import Any, Final
 
 from supvisors.model import ProcessState
 from tests.live.cluster import EVERY_S, QUICK, Cluster, cluster
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 
 RULES: Final = Path(__file__).with_name("managed_rules.xml")
 
-#: What runs for as long as nobody ends it.
+#: A command that runs until it is stopped.
 STAYS: Final = "sleep 1000"
 APPLICATIONS: Final[Mapping[str, Sequence[str]]] = {
     "storage": ("database", "loader", "cache", "backup"),
@@ -26,10 +29,10 @@ APPLICATIONS: Final[Mapping[str, Sequence[str]]] = {
 }
 #: Unmanaged, and on every host.
 PLAIN: Final = "ntp"
-#: What the site does after its start.
+#: The command of the init job, which exits after a moment.
 LOADER: Final = "sh -c 'sleep 0.3'"
 
-#: A change that a client heard: namespec, address, state.
+#: A process event that a client received: namespec, address and state name.
 Change = tuple[str, str, str]
 
 
@@ -38,12 +41,12 @@ def programs(
     commands: Mapping[str, str] | None = None,
     lines: Mapping[str, str] | None = None,
 ) -> str:
-    """Return programs that do not start by themselves, and one that does and is unmanaged.
+    """Return the sections of programs without `autostart`, and of the unmanaged `PLAIN`.
 
     Args:
-        applications: the programs of each.
-        commands: for some of the programs, what they run.
-        lines: for some of them, further lines, which win over the usual ones.
+        applications: the programs of each application.
+        commands: the command of each program that does not use the default.
+        lines: further lines for some programs, which override the defaults.
     """
     own = {"loader": LOADER, **(commands or {})}
     more = {"loader": "autorestart = false", **(lines or {})}
@@ -68,12 +71,12 @@ def managed(
     written: str | None = None,
     **more: Any,
 ) -> Iterator[Cluster]:
-    """Make the site, whose hosts are not started yet. They share one rules file.
+    """Create a cluster whose hosts share one rules file, without starting it.
 
     Args:
-        rules: text of the rules file, `RULES` by default.
+        rules: the text of the rules file, by default that of `RULES`.
         options: further lines of `[supvisors]`.
-        written: the programs, those of the site by default.
+        written: the program sections, by default `programs()`.
     """
     file = directory / "rules.xml"
     file.write_text(RULES.read_text() if rules is None else rules)
@@ -82,18 +85,18 @@ def managed(
         yield made
 
 
-def everywhere(hosts: Cluster, *names: str) -> list[Site]:
-    """Return the sites of these hosts, or of all."""
-    return [hosts.sites[name] for name in names or hosts.names]
+def everywhere(hosts: Cluster, *names: str) -> list[LiveHost]:
+    """Return the named hosts, or all hosts."""
+    return [hosts.by_name[name] for name in names or hosts.names]
 
 
 def stop_all(hosts: Cluster) -> None:
-    """End every supervisord at once, as an operator ends them one by one."""
+    """Stop all supervisords in parallel with SIGTERM."""
     with ThreadPoolExecutor(len(hosts.names)) as pool:
-        list(pool.map(Site.stop, everywhere(hosts)))
+        list(pool.map(LiveHost.stop, everywhere(hosts)))
 
 
-# --- what is there -------------------------------------------------------------------------
+# --- processes -----------------------------------------------------------------------------
 
 
 def copies(hosts: Cluster, namespec: str, *names: str) -> list[str]:
@@ -101,27 +104,27 @@ def copies(hosts: Cluster, namespec: str, *names: str) -> list[str]:
     return [
         name
         for name in names or hosts.names
-        if hosts.sites[name].info(namespec)["statename"] == "RUNNING"
+        if hosts.by_name[name].info(namespec)["statename"] == "RUNNING"
     ]
 
 
 def wait_copies(hosts: Cluster, namespec: str, expected: Sequence[str], *names: str) -> None:
-    """Wait until supervisord runs a process on the expected hosts alone, and all agents say so.
+    """Wait until a process runs on exactly the expected hosts, and all agents show that.
 
-    Their clients have heard it by then, so that it does not count among what they hear next.
+    The clients have then received the change too, so it is not mistaken for a later event.
 
     Args:
-        names: the hosts that are asked, all by default.
+        names: the hosts to check, by default all.
     """
 
     group, _, process = namespec.partition(":")
 
     def shown() -> list[dict[str, Any]]:
-        rpcs = [site.rpc().supvisors for site in everywhere(hosts, *names)]
+        rpcs = [host.rpc().supvisors for host in everywhere(hosts, *names)]
         bodies = [rpc.get_process_info(namespec)[0] for rpc in rpcs]
         for name in names or hosts.names:
-            heard = hosts.heard[name]
-            bodies += heard.bodies("process", application_name=group, process_name=process)[-1:]
+            received = hosts.received[name]
+            bodies += received.bodies("process", application_name=group, process_name=process)[-1:]
         return bodies
 
     def is_so(body: dict[str, Any]) -> bool:
@@ -140,112 +143,116 @@ def wait_copies(hosts: Cluster, namespec: str, expected: Sequence[str], *names: 
 
 def pid_of(hosts: Cluster, namespec: str, name: str) -> int:
     """Return the process id of a process on a host, 0 when it does not run there."""
-    pid: int = hosts.sites[name].info(namespec)["pid"]
+    pid: int = hosts.by_name[name].info(namespec)["pid"]
     return pid
 
 
 def crash(hosts: Cluster, namespec: str, name: str) -> None:
-    """End a process on a host as a fault of its own does."""
-    os.kill(hosts.sites[name].wait_state(namespec, "RUNNING")["pid"], signal.SIGKILL)
+    """Kill a process on a host with SIGKILL."""
+    os.kill(hosts.by_name[name].wait_state(namespec, "RUNNING")["pid"], signal.SIGKILL)
 
 
-# --- what clients heard --------------------------------------------------------------------
+# --- received events -----------------------------------------------------------------------
 
 
-def told(
-    hosts: Cluster, witness: str, header: str, since: float = 0.0
+def received_bodies(
+    hosts: Cluster, observer: str, header: str, since: float = 0.0
 ) -> list[tuple[float, dict[str, Any]]]:
-    """Return what a client heard under a header since then, in order, with the time of it.
+    """Return the arrival time and body of a client's messages with this header, in order.
 
     Args:
-        since: monotonic time, in s.
+        since: a monotonic time, in seconds. Earlier messages are ignored.
     """
-    heard = hosts.heard[witness]
-    # the times first: the client adds to them first
-    pairs = zip(list(heard.times), list(heard.messages), strict=False)
+    received = hosts.received[observer]
+    # Copy the times first, because the receiving thread appends to them first.
+    pairs = zip(list(received.times), list(received.messages), strict=False)
     return [(at, body) for at, (name, body) in pairs if name == header and at >= since]
 
 
-def changes(hosts: Cluster, witness: str, since: float = 0.0) -> list[Change]:
-    """Return what a client heard of processes, in order."""
+def changes(hosts: Cluster, observer: str, since: float = 0.0) -> list[Change]:
+    """Return the process events that a host's client received, in order."""
     return [
         (f"{body['group']}:{body['name']}", body["address"], ProcessState(body["state"]).name)
-        for _, body in told(hosts, witness, "event", since)
+        for _, body in received_bodies(hosts, observer, "event", since)
     ]
 
 
 def application_states(
-    hosts: Cluster, witness: str, application: str, since: float = 0.0
+    hosts: Cluster, observer: str, application: str, since: float = 0.0
 ) -> list[str]:
-    """Return the states of an application as a client heard them, repetitions left out."""
+    """Return the states of an application that a client received, without repetitions."""
     states: list[str] = []
-    for _, body in told(hosts, witness, "application", since):
+    for _, body in received_bodies(hosts, observer, "application", since):
         if body["application_name"] == application and states[-1:] != [body["statename"]]:
             states.append(body["statename"])
     return states
 
 
 def wait_changes(
-    hosts: Cluster, witness: str, since: float, expected: Collection[Change]
+    hosts: Cluster, observer: str, since: float, expected: Collection[Change]
 ) -> list[Change]:
-    """Wait until a client has heard some changes of processes; return all that it heard."""
+    """Wait until a client has received the expected process events, and return all events."""
     wait_for(
-        lambda: {*expected} <= {*changes(hosts, witness, since)},
-        lambda: f"{expected}: {changes(hosts, witness, since)}\n{hosts.logs()}",
+        lambda: {*expected} <= {*changes(hosts, observer, since)},
+        lambda: f"{expected}: {changes(hosts, observer, since)}\n{hosts.logs()}",
     )
-    return changes(hosts, witness, since)
+    return changes(hosts, observer, since)
 
 
 def wait_stages(
     hosts: Cluster,
-    witness: str,
+    observer: str,
     since: float,
     stages: Sequence[Sequence[str]],
     begin: str,
     ends: Sequence[str],
 ) -> list[Change]:
-    """Wait until a client has heard the ends of all stages, and check their order.
+    """Wait until a client has received the end of every stage, and check their order.
 
     Args:
         stages, begin, ends: as in `check_stages`.
 
     Returns:
-        all that it heard of processes.
+        all process events that the client received.
     """
     names = {name for stage in stages for name in stage}
 
     def ended() -> set[str]:
-        return {name for name, _, state in changes(hosts, witness, since) if state in ends}
+        return {name for name, _, state in changes(hosts, observer, since) if state in ends}
 
     wait_for(lambda: names <= ended(), lambda: f"{names - ended()}\n{hosts.logs()}")
-    heard = changes(hosts, witness, since)
-    check_stages(heard, stages, begin, ends)
-    return heard
+    received = changes(hosts, observer, since)
+    check_stages(received, stages, begin, ends)
+    return received
 
 
 def check_stages(
-    heard: Sequence[Change], stages: Sequence[Sequence[str]], begin: str, ends: Sequence[str]
+    received: Sequence[Change], stages: Sequence[Sequence[str]], begin: str, ends: Sequence[str]
 ) -> None:
-    """Assert that processes came stage by stage: all of one had ended before the next began.
+    """Assert that all processes of each stage finished before any of the next stage began.
 
     Args:
-        stages: namespecs that come together.
-        begin: the state by which a process begins its stage.
-        ends: the states by which it ends it; of each the last one that was heard counts.
+        stages: the namespecs of each stage.
+        begin: the state with which a process begins its stage.
+        ends: the states with which it finishes. The last such event is used.
     """
     positions = [
         (
-            [i for i, (name, _, state) in enumerate(heard) if name in stage and state == begin],
-            [i for i, (name, _, state) in enumerate(heard) if name in stage and state in ends],
+            [i for i, (name, _, state) in enumerate(received) if name in stage and state == begin],
+            [i for i, (name, _, state) in enumerate(received) if name in stage and state in ends],
         )
         for stage in stages
     ]
     for stage, (begins, finishes) in zip(stages, positions, strict=True):
-        assert {heard[i][0] for i in begins} == set(stage), f"{stage} did not all begin: {heard}"
-        assert {heard[i][0] for i in finishes} == set(stage), f"{stage} did not all end: {heard}"
+        assert {received[i][0] for i in begins} == set(stage), (
+            f"{stage} did not all begin: {received}"
+        )
+        assert {received[i][0] for i in finishes} == set(stage), (
+            f"{stage} did not all end: {received}"
+        )
     for (stage, (_, finishes)), (later, (begins, _)) in zip(
         zip(stages, positions, strict=True),
         list(zip(stages, positions, strict=True))[1:],
         strict=False,
     ):
-        assert max(finishes) < min(begins), f"{later} began before {stage} had ended: {heard}"
+        assert max(finishes) < min(begins), f"{later} began before {stage} had ended: {received}"

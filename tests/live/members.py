@@ -1,7 +1,7 @@
-"""Hundreds of members in one process: real cores, each on a connection of its own.
+"""Runs hundreds of members in one process, each with a real core and its own connection.
 
-Their supervisords are made up. `tests/live/large_site.py` starts this program, and gives it orders:
-one line of JSON for each, which is answered by one line.
+Their supervisords are simulated. `tests/live/large_cluster.py` starts this program and sends it one
+line of JSON per command. The response is one line too.
 """
 
 from __future__ import annotations
@@ -21,11 +21,10 @@ import zmq
 
 from supvisors import __version__
 from supvisors.agent.engines import interest_of, make_engine
-from supvisors.agent.tick_phase import until_next_tick_s
 from supvisors.bus import Bus, LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
-from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.config import Settings, digests, parse_settings, shared_options
 from supvisors.core import Core, CoreOptions
@@ -39,7 +38,7 @@ from supvisors.core.inputs import (
     Started,
     Wake,
 )
-from supvisors.core.messages import Digests, Past, PastEvent, PastWanted
+from supvisors.core.messages import Digests, EventHistory, HistoryQuery, PublishedEvent
 from supvisors.core.outputs import (
     AppendRecord,
     FetchStream,
@@ -54,13 +53,13 @@ from supvisors.journal.recall import PAGE_EVENTS
 from supvisors.keys import Keys
 from supvisors.model import AddressState, AddressStatus, ProcessEvent, ProcessInfo, ProcessState
 from supvisors.shared.run_tracker import RunTracker
-from supvisors.storage.roster_file import first_roster
+from supvisors.storage.roster_file import initial_roster
 from supvisors.system.file_limit import raise_limit
 from supvisors.system.host_facts import host_facts
 from supvisors.system.log import Log
 
 PROCESSES: Final = 30
-#: Members that are made before those that run have their turn.
+#: The number of members to create before yielding to the event loop.
 AT_ONCE: Final = 50
 _RESTART: Final = (
     ProcessState.STOPPING,
@@ -81,15 +80,15 @@ def _process(member: str, index: int) -> tuple[str, str]:
 
 
 class Member:
-    """The ring of an agent, without tap, event port and journal.
+    """The event loop logic of an agent, without tap, event port and journal.
 
     Args:
-        keys: in a star; None on a hub.
-        has_witness: it names a witness, whose port refuses.
-        state: of its processes at first.
+        keys: the member's keys in a star, or None in NATS mode.
+        has_probe: announce a liveness probe whose port refuses connections.
+        state: the initial state of its processes.
 
     Attributes:
-        verdicts: how often it has shown a director as SILENT.
+        verdicts: how often it has marked a director as SILENT.
     """
 
     def __init__(
@@ -97,7 +96,7 @@ class Member:
         settings: Settings,
         keys: Keys | None,
         log: Log,
-        has_witness: bool,
+        has_probe: bool,
         state: ProcessState,
     ) -> None:
         self.name = settings.local.name
@@ -106,14 +105,14 @@ class Member:
         self._boot = secrets.token_hex(16)
         self._timer: asyncio.TimerHandle | None = None
         self._silent: set[str] = set()
-        self._past: list[PastEvent] = []
+        self._history: list[PublishedEvent] = []
         self._runs = RunTracker(self._boot, time.time_ns)
         self._seq = 0
         self._outbox: EventOutbox | None = None
         self.verdicts = 0
         self.is_dead = False
         incarnation = secrets.token_hex(8)
-        roster = first_roster(settings, ())
+        roster = initial_roster(settings, ())
         options = CoreOptions(
             quorum=None,
             directors=settings.directors,
@@ -129,68 +128,68 @@ class Member:
             digests=Digests(
                 *digests(settings), options=shared_options(settings), version=__version__
             ),
-            witness=secrets.token_hex(32) * has_witness,
+            probe_secret=secrets.token_hex(32) * has_probe,
         )
         agent = LocalAgent(
             incarnation,
             self._core.peer_list,
-            self._turn,
+            self._step,
             self._recall,
-            handle_nats=self._turn,
+            handle_nats=self._step,
             interest=interest_of(settings),
         )
-        self._bus = self._join_hub(agent, log) if keys is None else self._join(agent, keys, log)
+        self._bus = self._join_nats(agent, log) if keys is None else self._join(agent, keys, log)
         infos = tuple(
             ProcessInfo(*_process(self.name, index), state, pid=index + 1)
             for index in range(PROCESSES)
         )
-        self._turn(Started(roster=roster))
-        self._turn(ProcessListLoaded(self.name, self._boot, 0, infos))
+        self._step(Started(roster=roster))
+        self._step(ProcessListLoaded(self.name, self._boot, 0, infos))
         self._loop.call_later(secrets.randbelow(1000) / 1000, self._tick)
 
     @property
     def events(self) -> int:
-        """How many events it has told."""
-        return len(self._past)
+        """The number of events that this member has published."""
+        return len(self._history)
 
     def change(self) -> None:
-        """Let its next event happen."""
-        self._tell(*nth_event(self.name, self.events + 1))
+        """Publish the next process event."""
+        self._publish(*nth_event(self.name, self.events + 1))
 
-    def _obey(self, order: RunLocal) -> None:
-        self._turn(LocalResult(order.call_id, "", ""))
-        namespec = order.namespec
+    def _run_command(self, command: RunLocal) -> None:
+        self._step(LocalResult(command.call_id, "", ""))
+        namespec = command.namespec
         group, _, name = namespec.partition(":")
-        if order.run is None:
+        if command.run is None:
             return
-        if order.verb == "start" and self._runs.start_by_command(namespec, order.run) is None:
-            self._tell(group, name, ProcessState.STARTING)
+        if command.action == "start" and self._runs.start_by_command(namespec, command.run) is None:
+            self._publish(group, name, ProcessState.STARTING)
             self._runs.running(namespec)
-            self._tell(group, name, ProcessState.RUNNING)
-        elif order.verb == "stop" and self._runs.stop_by_command(namespec, order.run):
-            self._tell(group, name, ProcessState.STOPPING)
+            self._publish(group, name, ProcessState.RUNNING)
+        elif command.action == "stop" and self._runs.stop_by_command(namespec, command.run):
+            self._publish(group, name, ProcessState.STOPPING)
             self._runs.gone(namespec)
-            self._tell(group, name, ProcessState.STOPPED)
-        self._runs.cancel(namespec, order.run)
+            self._publish(group, name, ProcessState.STOPPED)
+        self._runs.cancel(namespec, command.run)
         if reports := self._runs.take_changes():
             self._seq += 1
-            self._turn(ReportsChanged(self.name, self._boot, self._seq, reports))
+            self._step(ReportsChanged(self.name, self._boot, self._seq, reports))
 
-    def _tell(self, group: str, name: str, state: ProcessState) -> None:
+    def _publish(self, group: str, name: str, state: ProcessState) -> None:
         number = self.events + 1
         self._seq += 1
         source = self.name, self._boot, self._seq, time.time_ns()
         report = self._runs.take_change(f"{group}:{name}")
-        self._turn(
+        self._step(
             ProcessChanged(*source, group, name, state, pid=number, number=number, report=report)
         )
 
     def die(self) -> None:
-        """Fall silent without a good-bye."""
+        """Disconnect without a leave notice."""
         self.is_dead = True
         self._bus.close()
 
-    def _join_hub(self, agent: LocalAgent, log: Log) -> Bus:
+    def _join_nats(self, agent: LocalAgent, log: Log) -> Bus:
         engine, store = make_engine(self._settings, zmq.Context.instance(), None, agent, log)
         assert store is not None
         self._outbox = EventOutbox(self.name, store, dict, self._recall, None, log)
@@ -199,19 +198,21 @@ class Member:
     def _join(self, agent: LocalAgent, keys: Keys, log: Log) -> Bus:
         ends = {e.name: Endpoint(e.name, e.host, e.port or 0) for e in self._settings.known}
         context: zmq.Context[Any] = zmq.Context()
-        local = LocalEnd(context, ends.pop(self.name), CurveSecurity(context, keys, self.name, log))
+        local = LocalLinkConfig(
+            context, ends.pop(self.name), CurveSecurity(context, keys, self.name, log)
+        )
         return ZmqTransport(local, list(ends.values()), agent, log)
 
-    def _recall(self, wanted: PastWanted, answer: Callable[[Past], None]) -> None:
-        events = self._past[wanted.after : wanted.after + PAGE_EVENTS]
-        answer(Past(wanted.number, self.name, ((self._boot, self.events),), tuple(events)))
+    def _recall(self, wanted: HistoryQuery, answer: Callable[[EventHistory], None]) -> None:
+        events = self._history[wanted.after : wanted.after + PAGE_EVENTS]
+        answer(EventHistory(wanted.number, self.name, ((self._boot, self.events),), tuple(events)))
 
     def _tick(self) -> None:
         ms = time.time_ns() // 1_000_000
-        self._turn(LocalTick(self.name, ms, ms))
-        self._loop.call_later(until_next_tick_s(1.0, time.time(), None), self._tick)
+        self._step(LocalTick(self.name, ms, ms))
+        self._loop.call_later(1.0, self._tick)
 
-    def _turn(self, input_: Input) -> None:
+    def _step(self, input_: Input) -> None:
         if self.is_dead:
             return
         for output in self._core.handle(self._loop.time(), input_):
@@ -225,7 +226,7 @@ class Member:
 
     def _wake(self) -> None:
         self._timer = None
-        self._turn(Wake())
+        self._step(Wake())
 
     def _perform(self, output: Output) -> None:
         match output:
@@ -238,11 +239,11 @@ class Member:
             case SendCallResult(address, answer):
                 self._bus.answer(address, answer)
             case RunLocal():
-                self._loop.call_soon(self._obey, output)
+                self._loop.call_soon(self._run_command, output)
             case Publish(ProcessEvent() as body, (_, boot, number)):
-                self._past.append(PastEvent(number, body))
+                self._history.append(PublishedEvent(number, body))
                 if self._outbox is not None:
-                    self._outbox.take(boot, self._past[-1])
+                    self._outbox.add(boot, self._history[-1])
             case Publish(AddressStatus(name, AddressState.SILENT)):
                 self.verdicts += name not in self._silent
                 self._silent.add(name)
@@ -259,11 +260,11 @@ def _member(plan: dict[str, Any], name: str, log: Log) -> Member:
     )
     keys = Keys(own["public"], own["secret"], plan["keys"], {}) if plan["keys"] else None
     state = ProcessState.STOPPED if plan["is_managed"] else ProcessState.RUNNING
-    return Member(settings, keys, log, plan["has_witness"], state)
+    return Member(settings, keys, log, plan["has_probe"], state)
 
 
-async def _tell(members: list[Member], count: int, seconds: float) -> None:
-    """Let so many events happen, at even distances, and at one member after the other."""
+async def _publish(members: list[Member], count: int, seconds: float) -> None:
+    """Publish `count` events evenly over `seconds`, from each member in turn."""
     living = [member for member in members if not member.is_dead]
     began_s = time.monotonic()
     for index in range(count):
@@ -275,30 +276,30 @@ async def _tell(members: list[Member], count: int, seconds: float) -> None:
 async def _run(plan: dict[str, Any], names: list[str]) -> None:
     loop = asyncio.get_running_loop()
     log = Log()
-    orders = asyncio.StreamReader()
+    commands = asyncio.StreamReader()
     log.set_level("error")
-    await loop.connect_read_pipe(partial(asyncio.StreamReaderProtocol, orders), sys.stdin)
+    await loop.connect_read_pipe(partial(asyncio.StreamReaderProtocol, commands), sys.stdin)
     members: dict[str, Member] = {}
     for count, name in enumerate(names, 1):
         members[name] = _member(plan, name, log)
         if count % AT_ONCE == 0:
             await asyncio.sleep(0)
-    while line := await orders.readline():
+    while line := await commands.readline():
         match json.loads(line):
             case ["die", name] if name in members:
                 members[name].die()
             case ["tell", count, seconds]:
-                await _tell(list(members.values()), count, seconds)
+                await _publish(list(members.values()), count, seconds)
         counts = {name: (member.events, member.verdicts) for name, member in members.items()}
         print(json.dumps(counts), file=sys.__stdout__, flush=True)
 
 
 def main(path: str, *names: str) -> None:
-    """Let these members of a plan run, until the standard input ends."""
+    """Run the named members of a plan file until standard input is closed."""
     raise_limit()
-    sys.stdout = sys.stderr  # the log, and no answer
+    sys.stdout = sys.stderr  # keeps the log out of the responses
     gc.set_threshold(100_000)  # a collection would stop hundreds of hosts at once
-    bytearray(1 << 20)  # else malloc asks the system anew for the buffer of each read
+    bytearray(1 << 20)  # otherwise malloc needs a system call for each read buffer
     asyncio.run(_run({**json.loads(Path(path).read_text()), "host": host_facts()}, list(names)))
 
 

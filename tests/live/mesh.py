@@ -1,8 +1,8 @@
-"""One real host among hundreds of peers: real cores and CURVE sockets, in a few processes.
+"""Runs one real host among hundreds of simulated peers with real cores and CURVE sockets.
 
-Each peer has the whole address list, and a link to the real host alone. So that host does all the
-work of a member of a full mesh, which would itself need a processor for every twenty hosts. It is
-the only director, because no peer could reach a majority of the others.
+Each peer has the whole address list, but connects only to the real host. That host therefore has
+the full load of a mesh member, whereas a complete mesh would need one processor per twenty hosts.
+It is the only director, because no peer could reach a majority of the others.
 """
 
 from __future__ import annotations
@@ -22,11 +22,10 @@ from typing import Any, Final
 import zmq
 
 from supvisors import __version__
-from supvisors.agent.tick_phase import until_next_tick_s
 from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
-from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.cli.conf.section import settings_of
 from supvisors.cli.conf.supervisor_conf import read
@@ -39,7 +38,7 @@ from supvisors.keys import Keys, KeyStore
 from supvisors.model import ProcessInfo, ProcessState
 from supvisors.system.file_limit import raise_limit
 from supvisors.system.log import Log
-from tests.live.harness import Site
+from tests.live.harness import LiveHost
 from tests.ports import free_port
 
 LOCAL: Final = "alpha"
@@ -47,9 +46,9 @@ PROCESSES: Final = 30
 PEER_PROCESSES: Final = 2
 
 
-def write_mesh(site: Site, size: int, files: int) -> None:
-    """Give a site keys, a list of so many addresses, and a hard limit of open files."""
-    store = KeyStore(str(site.directory / "state"))
+def write_mesh(host: LiveHost, size: int, files: int) -> None:
+    """Configure a host with keys, `size` addresses and a hard limit of `files` open files."""
+    store = KeyStore(str(host.directory / "state"))
     store.init()
     pairs = {f"peer{n:03}": [key.decode() for key in zmq.curve_keypair()] for n in range(1, size)}
     (name, (public, _)), *others = pairs.items()
@@ -58,22 +57,22 @@ def write_mesh(site: Site, size: int, files: int) -> None:
     for name, (public, _) in others:  # `add` would read all keys for each, and wait for the disk
         file.with_stem(name).write_text(f"{public}\n")
         file.with_stem(name).chmod(file.stat().st_mode)
-    (site.directory / "pairs.json").write_text(json.dumps(pairs))
+    (host.directory / "pairs.json").write_text(json.dumps(pairs))
     entries = ", ".join(f"<{name}>127.0.0.1:{free_port(5)}" for name in (LOCAL, *pairs))
-    site.write(
-        supvisors=f"address_list = {entries}\nevent_port = {site.event_port}\n"
+    host.write(
+        supvisors=f"address_list = {entries}\nevent_port = {host.event_port}\n"
         f"state_dir = %(here)s/state\ndirectors = {LOCAL}\n"
     )
-    site.prefix = ("prlimit", f"--nofile=1024:{files}")
+    host.prefix = ("prlimit", f"--nofile=1024:{files}")
 
 
 @contextmanager
-def peers_of(site: Site) -> Iterator[None]:
-    """Let all peers of a site that `write_mesh` has written run."""
+def peers_of(host: LiveHost) -> Iterator[None]:
+    """Run all peers of a host that `write_mesh` has configured."""
     with ExitStack() as stack:
         processes = []
         for part in range(PEER_PROCESSES):
-            command = [sys.executable, "-m", "tests.live.mesh", str(site.conf), str(part)]
+            command = [sys.executable, "-m", "tests.live.mesh", str(host.conf), str(part)]
             process = subprocess.Popen(
                 command, cwd=Path(__file__).parents[2], stdout=subprocess.PIPE
             )
@@ -86,9 +85,9 @@ def peers_of(site: Site) -> Iterator[None]:
         yield
 
 
-def running(site: Site) -> int:
-    """Return how many addresses a site shows as RUNNING."""
-    addresses = site.rpc().supvisors.get_all_addresses_info()
+def running(host: LiveHost) -> int:
+    """Return how many addresses a host shows as RUNNING."""
+    addresses = host.rpc().supvisors.get_all_addresses_info()
     return sum(address["statename"] == "RUNNING" for address in addresses)
 
 
@@ -98,7 +97,6 @@ class Peer:
     def __init__(self, name: str, settings: Settings, keys: Keys) -> None:
         self._name = name
         self._loop = asyncio.get_running_loop()
-        self._size = len(settings.addresses)
         self._timer: asyncio.TimerHandle | None = None
         incarnation = secrets.token_hex(8)
         context = zmq.Context()
@@ -113,25 +111,25 @@ class Peer:
         )
         ends = {e.name: Endpoint(e.name, e.host, e.port or 0) for e in settings.addresses}
         self._bus = ZmqTransport(
-            LocalEnd(context, ends[name], CurveSecurity(context, keys, name, log)),
+            LocalLinkConfig(context, ends[name], CurveSecurity(context, keys, name, log)),
             [ends[LOCAL]],
-            LocalAgent(incarnation, self._core.peer_list, self._turn),
+            LocalAgent(incarnation, self._core.peer_list, self._step),
             log,
         )
         infos = tuple(
             ProcessInfo(f"app{n % 5}", f"{name}-{n}", ProcessState.RUNNING, pid=n + 1)
             for n in range(PROCESSES)
         )
-        self._turn(Started())
-        self._turn(ProcessListLoaded(name, incarnation, 0, infos))
+        self._step(Started())
+        self._step(ProcessListLoaded(name, incarnation, 0, infos))
         self._loop.call_later(secrets.randbelow(1000) / 1000, self._tick)
 
     def _tick(self) -> None:
         ms = time.time_ns() // 1_000_000
-        self._turn(LocalTick(self._name, ms, ms))
-        self._loop.call_later(until_next_tick_s(1.0, time.time(), self._size), self._tick)
+        self._step(LocalTick(self._name, ms, ms))
+        self._loop.call_later(1.0, self._tick)
 
-    def _turn(self, input_: Input) -> None:
+    def _step(self, input_: Input) -> None:
         for output in self._core.handle(self._loop.time(), input_):
             match output:
                 case SendHeartbeat(heartbeat):
@@ -143,7 +141,7 @@ class Peer:
         if self._timer is not None:
             self._timer.cancel()
         if (due_s := self._core.deadline()) is not None:
-            self._timer = self._loop.call_at(due_s, partial(self._turn, Wake()))
+            self._timer = self._loop.call_at(due_s, partial(self._step, Wake()))
 
 
 async def _run(conf: Path, part: int) -> None:

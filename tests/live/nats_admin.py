@@ -70,25 +70,27 @@ class Authority:
         )
 
 
-def use_tls(hub: NatsServers) -> Authority:
+def use_tls(nats_servers: NatsServers) -> Authority:
     """Give loopback servers a certificate for clients and for each other; before they start."""
-    authority = Authority(hub.directory / "ca")
-    hub.places = [replace(place, host="localhost") for place in hub.places]
-    hub.tls = dict.fromkeys(hub.names, authority.server_block())
-    hub.configure()
+    authority = Authority(nats_servers.directory / "ca")
+    nats_servers.places = [replace(place, host="localhost") for place in nats_servers.places]
+    nats_servers.tls = dict.fromkeys(nats_servers.names, authority.server_block())
+    nats_servers.configure()
     return authority
 
 
-def connect(hub: NatsServers, role: Role, index: int | None = None) -> RawUser:
+def connect(nats_servers: NatsServers, role: Role, index: int | None = None) -> RawUser:
     """Connect to one server, by default the one that has run longest."""
-    url = hub.urls[next(iter(hub.processes)) if index is None else index]
-    return RawUser(url, hub.seed_of(role))
+    url = nats_servers.urls[next(iter(nats_servers.processes)) if index is None else index]
+    return RawUser(url, nats_servers.seed_of(role))
 
 
-def request(hub: NatsServers, role: Role, subject: str, body: object = None) -> dict[str, Any]:
+def request(
+    nats_servers: NatsServers, role: Role, subject: str, body: object = None
+) -> dict[str, Any]:
     """Return the response to one request, or an empty one if there is none within a second."""
     try:
-        user = connect(hub, role)
+        user = connect(nats_servers, role)
     except (ssl.SSLError, ConnectionError):  # on a busy machine, the TLS handshake can time out
         return {}
     with closing(user):
@@ -98,11 +100,13 @@ def request(hub: NatsServers, role: Role, subject: str, body: object = None) -> 
     return response
 
 
-def current_replicas(hub: NatsServers, site: str) -> dict[str, set[str]]:
+def current_replicas(nats_servers: NatsServers, cluster_name: str) -> dict[str, set[str]]:
     """Return the servers with a current copy of the lease, the table and the events."""
-    subjects = Subjects(site)
+    subjects = Subjects(cluster_name)
     return {
-        stream: _current(request(hub, Role.OPERATOR, api("INFO", stream)).get("cluster", {}))
+        stream: _current(
+            request(nats_servers, Role.OPERATOR, api("INFO", stream)).get("cluster", {})
+        )
         for stream in (subjects.lease_stream, subjects.table_stream, subjects.event_stream)
     }
 
@@ -116,58 +120,65 @@ def _current(group: dict[str, Any]) -> set[str]:
     }
 
 
-def wait_replicated(hub: NatsServers, site: str) -> None:
+def wait_replicated(nats_servers: NatsServers, cluster_name: str) -> None:
     """Wait until every server has a current copy of all three streams."""
     wait_for(
-        lambda: all(names == set(hub.names) for names in current_replicas(hub, site).values()),
-        lambda: f"copies on {hub.names}: {current_replicas(hub, site)}",
+        lambda: all(
+            names == set(nats_servers.names)
+            for names in current_replicas(nats_servers, cluster_name).values()
+        ),
+        lambda: f"copies on {nats_servers.names}: {current_replicas(nats_servers, cluster_name)}",
         every_s=POLL_S,
     )
 
 
-def start_replacement(hub: NatsServers, index: int, *, keeps_address: bool = False) -> str:
+def start_replacement(nats_servers: NatsServers, index: int, *, keeps_address: bool = False) -> str:
     """Destroy a server and its data, and start one with a new name; return the old name."""
-    old_name = hub.names[index]
-    if index in hub.processes:
-        hub.kill(index)
-    shutil.rmtree(hub.directory / old_name)
-    new_name = f"n{max(int(name[1:]) for name in hub.names) + 1}"
-    hub.names[index] = new_name
+    old_name = nats_servers.names[index]
+    if index in nats_servers.processes:
+        nats_servers.kill(index)
+    shutil.rmtree(nats_servers.directory / old_name)
+    new_name = f"n{max(int(name[1:]) for name in nats_servers.names) + 1}"
+    nats_servers.names[index] = new_name
     if not keeps_address:
-        hub.places[index] = replace(hub.places[index], port=free_port(), route_port=free_port())
-    if hub.tls:
-        hub.tls[new_name] = hub.tls[old_name]
-    hub.configure()
-    hub.reload()
-    hub.start(index)
+        nats_servers.places[index] = replace(
+            nats_servers.places[index], port=free_port(), route_port=free_port()
+        )
+    if nats_servers.tls:
+        nats_servers.tls[new_name] = nats_servers.tls[old_name]
+    nats_servers.configure()
+    nats_servers.reload()
+    nats_servers.start(index)
 
     def has_joined() -> bool:
         reports = (
-            request(hub, Role.SYSTEM, "$SYS.REQ.SERVER.PING.JSZ", {"server_name": name})
-            for name in hub.names
+            request(nats_servers, Role.SYSTEM, "$SYS.REQ.SERVER.PING.JSZ", {"server_name": name})
+            for name in nats_servers.names
         )
         groups = (report.get("data", {}).get("meta_cluster", {}) for report in reports)
-        return any(_current(group) >= set(hub.names) for group in groups)
+        return any(_current(group) >= set(nats_servers.names) for group in groups)
 
     wait_for(has_joined, f"{new_name} joins the JetStream cluster", every_s=POLL_S)
     return old_name
 
 
-def replace_server(hub: NatsServers, index: int, site: str, *, keeps_address: bool = False) -> None:
+def replace_server(
+    nats_servers: NatsServers, index: int, cluster_name: str, *, keeps_address: bool = False
+) -> None:
     """Replace one of three servers for good, and wait until the new one has all the data.
 
     Args:
-        keeps_address: the new server listens where the old one did. Otherwise `hub.urls` changes.
+        keeps_address: the new server listens where the old one did. Otherwise the URLs change.
     """
-    remove_peer(hub, start_replacement(hub, index, keeps_address=keeps_address))
-    wait_replicated(hub, site)
+    remove_peer(nats_servers, start_replacement(nats_servers, index, keeps_address=keeps_address))
+    wait_replicated(nats_servers, cluster_name)
 
 
-def remove_peer(hub: NatsServers, name: str) -> None:
+def remove_peer(nats_servers: NatsServers, name: str) -> None:
     """Remove a server from JetStream, as `nats server cluster peer-remove` does."""
 
     def is_removed() -> bool:
-        response = request(hub, Role.SYSTEM, "$JS.API.SERVER.REMOVE", {"peer": name})
+        response = request(nats_servers, Role.SYSTEM, "$JS.API.SERVER.REMOVE", {"peer": name})
         # The response to an earlier attempt may have come too late.
         return "success" in response or response.get("error", {}).get("err_code") == _NOT_A_PEER
 

@@ -20,9 +20,9 @@ from tests.contract.raw_user import RawUser
 REPEATS = 500
 
 
-def allowed_subjects(site: str, name: str, directors: Sequence[str]) -> list[str]:
+def allowed_subjects(cluster_name: str, name: str, directors: Sequence[str]) -> list[str]:
     """Return the subjects of the member's permissions, with several words for each wildcard."""
-    patterns = permissions(site, name, directors)["publish"]
+    patterns = permissions(cluster_name, name, directors)["publish"]
     words = ("beat", "rec", HELLO)
     return sorted({each.replace("*", w).replace(">", w) for each in patterns for w in words})
 

@@ -1,4 +1,4 @@
-"""The keys of hosts that are not on loopback."""
+"""Creates the keys that hosts need when they do not communicate over loopback."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ NAMES = ("alpha", "beta", "gamma", "delta", "epsilon")
 
 
 def make_keys(directory: Path, names: Sequence[str] = NAMES) -> Path:
-    """Make the `state` directory of each host, with all keys; return the directory of all."""
+    """Create `NAME/state` with all keys for each host in `directory`, and return `directory`."""
     stores = {name: KeyStore(str(directory / name / "state")) for name in names}
     public = {name: store.init() for name, store in stores.items()}
     for name, store in stores.items():

@@ -1,8 +1,8 @@
-"""Several hosts, each in a network namespace of its own, with a network of our own between them.
+"""Runs hosts in separate network namespaces, connected by a simulated network.
 
-Each namespace has a TUN device; a thread carries the packets from one to the others. So who hears
-whom, how late and with which loss is said here, per direction, from one seed; and no bridge, no
-firewall and no `netem` is needed, which not every kernel has.
+Each namespace has a TUN device, and a thread forwards the packets between them. A test can
+therefore set reachability, delay and loss per direction, with a fixed random seed. This needs no
+bridge, firewall or `netem`, which not every kernel has.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from tests.live.cluster import Cluster
-from tests.live.harness import Heard, Site, listen
+from tests.live.harness import LiveHost, ReceivedEvents, listen
 
 T = TypeVar("T")
 
@@ -41,7 +41,7 @@ _IFF_TUN = 0x0001
 _IFF_NO_PI = 0x1000
 _CLONE_NEWNET = 0x40000000
 _TCP = 6
-_nets = itertools.count()  # the name of a device is short: packets are counted apart
+_nets = itertools.count()  # separate from `_packets`, to keep device names short
 _packets = itertools.count()
 
 
@@ -50,15 +50,15 @@ def _ip(*words: str) -> None:
 
 
 class Net:
-    """Namespaces, and the wire between them.
+    """Network namespaces and the simulated network between them.
 
     Attributes:
-        cut: pairs (from, to) between which no packet passes.
-        mute: triples (from, to, port): what `from` sends from this TCP port does not pass.
-        delay_s: of every packet.
-        delays_s: what is added to it, for each pair (from, to).
-        jitters_s: up to so much more for each packet of a pair: some overtake others.
-        loss: share of the packets that are lost, in [0;1].
+        cut: pairs (from, to) between which all packets are dropped.
+        mute: triples (from, to, port). Packets sent from this TCP port are dropped.
+        delay_s: the delay of every packet.
+        delays_s: an additional delay for each pair (from, to).
+        jitters_s: the maximum additional random delay for each pair, which reorders packets.
+        loss: the fraction of packets that are dropped, from 0 to 1.
         losses: the same for each pair.
     """
 
@@ -93,7 +93,7 @@ class Net:
         return self._spaces[name]
 
     def open(self, *without: str) -> None:
-        """Make the namespaces; those of `without` have no interface yet."""
+        """Create the namespaces. The hosts in `without` get no interface until `attach`."""
         for name in self.names:
             _ip("netns", "add", self._spaces[name])
             _ip("-n", self._spaces[name], "link", "set", "lo", "up")
@@ -127,7 +127,7 @@ class Net:
         _ip("-n", self._spaces[name], "address", action, address, "dev", self._devices[name])
 
     def close(self) -> None:
-        """Remove it all."""
+        """Stop forwarding packets and delete the namespaces."""
         self._ended = True
         os.write(self._waker, b".")
         if self._thread.ident is not None:
@@ -140,9 +140,9 @@ class Net:
                 _ip("netns", "del", space)
 
     def inside(self, name: str, call: Callable[[], T]) -> T:
-        """Call something in the namespace of a host, in a thread that ends with it.
+        """Call a function in a host's namespace, on a temporary thread, and return its result.
 
-        Threads that it starts, such as those of ZeroMQ, stay in the namespace.
+        Threads that the function starts, such as those of ZeroMQ, stay in the namespace.
         """
         found: list[T] = []
 
@@ -159,10 +159,10 @@ class Net:
         (result,) = found
         return result
 
-    # --- who hears whom --------------------------------------------------------------------
+    # --- partitions ------------------------------------------------------------------------
 
     def partition(self, *sides: Sequence[str]) -> None:
-        """Cut the network into parts."""
+        """Drop all packets between hosts on different sides."""
         side = {name: number for number, names in enumerate(sides) for name in names}
         self.cut = {
             (one, other)
@@ -171,11 +171,11 @@ class Net:
         }
 
     def heal(self) -> None:
-        """Let everything pass again."""
+        """Remove all partitions."""
         self.cut = set()
         self.mute = set()
 
-    # --- the wire --------------------------------------------------------------------------
+    # --- forwarding ------------------------------------------------------------------------
 
     def _carry(self) -> None:
         while not self._ended:
@@ -225,10 +225,10 @@ def _packed(ip: str) -> bytes:
 
 
 class NetCluster(Cluster):
-    """Hosts in namespaces, which talk with keys.
+    """A cluster whose hosts run in network namespaces and authenticate with keys.
 
     Args:
-        keys: for each host a directory with its keys, see `tests/live/netkeys.py`.
+        keys: the directory that `make_keys` returned.
     """
 
     def __init__(self, net: Net, keys: Path, *arguments: Any, **options: Any) -> None:
@@ -239,13 +239,13 @@ class NetCluster(Cluster):
     def _place(self, name: str) -> str:
         return f"{self.net.ip(name)}:{INTERNAL_PORT}"
 
-    def _site(self, name: str) -> Site:
-        site = Site(self.directory / name, EVENT_PORT)
-        site.prefix = ("ip", "netns", "exec", self.net.space(name))
-        shutil.copytree(self._keys / name / "state", site.directory / "state")
-        return site
+    def _host(self, name: str) -> LiveHost:
+        host = LiveHost(self.directory / name, EVENT_PORT)
+        host.prefix = ("ip", "netns", "exec", self.net.space(name))
+        shutil.copytree(self._keys / name / "state", host.directory / "state")
+        return host
 
-    def _listen(self, name: str) -> AbstractContextManager[Heard]:
+    def _listen(self, name: str) -> AbstractContextManager[ReceivedEvents]:
         return listen(EVENT_PORT, lambda make: self.net.inside(name, make))
 
     def write(self, name: str, order: Sequence[str], options: str | None = None) -> None:
@@ -262,12 +262,12 @@ def net_cluster(
     guests: Sequence[str] = (),
     **options: Any,
 ) -> Iterator[NetCluster]:
-    """Make hosts in namespaces; at the end nothing of them may be left.
+    """Create hosts in namespaces, and check afterwards that they left nothing behind.
 
     Args:
-        keys: made by `tests/live/netkeys.py`.
-        without: hosts that have no interface yet.
-        guests: namespaces on the same network for something else.
+        keys: the directory that `make_keys` returned.
+        without: hosts that have no network interface yet.
+        guests: further namespaces on the same network, for example for NATS servers.
     """
     net = Net((*names, *guests))
     with ExitStack() as stack:

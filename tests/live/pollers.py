@@ -1,4 +1,4 @@
-"""Connections that ask supervisord something without a pause, in a process of their own."""
+"""Polls a supervisord continuously over several connections, from a separate process."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 from xmlrpc.client import dumps
 
-from tests.live.harness import Site
+from tests.live.harness import LiveHost
 
 METHOD: Final = "supvisors.get_all_process_info"
 _BLOCK: Final = 1 << 16
@@ -23,7 +23,7 @@ _LENGTH: Final = b"content-length:"
 
 
 def request(method: str) -> bytes:
-    """Return the HTTP request of a call without parameters, on a connection that stays."""
+    """Return the HTTP keep-alive request for an XML-RPC call without parameters."""
     body = dumps((), method).encode()
     head = (
         "POST /RPC2 HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/xml\r\n"
@@ -33,10 +33,10 @@ def request(method: str) -> bytes:
 
 
 class Connection:
-    """One connection, with one question under way.
+    """One connection, which always has one request pending.
 
     Attributes:
-        answers: how many were read.
+        answers: the number of complete responses.
     """
 
     def __init__(self, path: str, asked: bytes) -> None:
@@ -48,7 +48,7 @@ class Connection:
         self.sock.sendall(asked)
 
     def take(self) -> None:
-        """Read what there is; when that ends the answer, ask again."""
+        """Read the available data, and send the next request if the response is complete."""
         block = self.sock.recv(_BLOCK)
         assert block, f"supervisord closed the connection: {self._read!r}"
         self._read += block
@@ -69,7 +69,7 @@ class Connection:
 
 
 def ask(path: str, method: str, count: int) -> None:
-    """Ask until SIGTERM; then print how many answers there were."""
+    """Poll until SIGTERM, then print the number of responses."""
     asked = request(method)
     connections = [Connection(path, asked) for _ in range(count)]
     selector = selectors.DefaultSelector()
@@ -86,33 +86,33 @@ def ask(path: str, method: str, count: int) -> None:
 
 @dataclass
 class Answers:
-    """How many answers there were, once it is over."""
+    """The number of responses, available once polling has stopped."""
 
     count: int = 0
 
 
 @contextmanager
-def polling(site: Site, count: int, method: str = METHOD) -> Iterator[Answers]:
-    """Have so many connections to a supervisord ask all the time."""
-    path = f"{site.directory}/supervisor.sock"
-    asker = subprocess.Popen(
+def polling(host: LiveHost, count: int, method: str = METHOD) -> Iterator[Answers]:
+    """Poll a host continuously over `count` connections."""
+    path = f"{host.directory}/supervisor.sock"
+    caller = subprocess.Popen(
         [sys.executable, "-m", "tests.live.pollers", path, method, str(count)],
         cwd=Path(__file__).parents[2],
         stdout=subprocess.PIPE,
         text=True,
     )
-    assert asker.stdout is not None
+    assert caller.stdout is not None
     answers = Answers()
     try:
-        assert asker.stdout.readline() == "asking\n"
+        assert caller.stdout.readline() == "asking\n"
         yield answers
-        assert asker.poll() is None, "the connections were closed"
-        asker.terminate()
-        answers.count = int(asker.stdout.readline())
+        assert caller.poll() is None, "the connections were closed"
+        caller.terminate()
+        answers.count = int(caller.stdout.readline())
     finally:
-        asker.kill()
-        asker.wait()
-        asker.stdout.close()
+        caller.kill()
+        caller.wait()
+        caller.stdout.close()
 
 
 if __name__ == "__main__":

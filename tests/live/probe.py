@@ -1,4 +1,4 @@
-"""A stand-in for the agent of a site, which records what the tap tells it."""
+"""Replaces a host's agent with a stub, and reads what the stub received from the tap."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from typing import Any
 
 from supvisors import __version__
 from supvisors.agent.input_trace import TRACE_VARIABLE
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 
 
-class Told:
-    """What the agents of a site were told, life after life: the file of `SUPVISORS_TRACE`."""
+class InputLog:
+    """The inputs that all successive agents of a host recorded in `SUPVISORS_TRACE`."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -34,14 +34,14 @@ class Told:
         """Wait until `count` such inputs were recorded; return the last of them."""
         wait_for(
             lambda: len(self.lines(kind, **keys)) >= count,
-            lambda: f"{count} of {kind} {keys}; told {self.lines()[-20:]}",
+            lambda: f"{count} of {kind} {keys}; recorded {self.lines()[-20:]}",
         )
         return self.lines(kind, **keys)[count - 1]
 
     def numbered(self) -> list[dict[str, Any]]:
         """Return the records of the tap, in the order of their recording."""
-        told = [line for line in self.lines() if "seq" in line]
-        return [line for line in told if line["input"] != "ProcessListLoaded"]
+        reported = [line for line in self.lines() if "seq" in line]
+        return [line for line in reported if line["input"] != "ProcessListLoaded"]
 
     def states(self, group: str, name: str | None = None) -> list[int]:
         """Return the states that a process went through."""
@@ -59,15 +59,15 @@ class Told:
         self._lines += lines
 
 
-#: What a change replaces of a process.
+#: The fields of a process that a `ProcessChanged` input updates.
 CHANGED = ("state", "expected", "pid", "cause", "restarts", "again")
 
 
 def recorded(found: bytes) -> tuple[list[dict[str, Any]], int]:
-    """Return the inputs in a piece of a trace, and how many bytes of it they take.
+    """Return the inputs in a part of a trace, and the number of bytes that they occupy.
 
-    The last line may be one that is just being written. One that an agent was killed in is
-    left out: it was not handled, and its record is told again.
+    An incomplete last line is left for the next call. A line that was truncated because the agent
+    was killed is skipped: its record was not handled, so the tap sends it again.
     """
     complete, newline, _ = found.rpartition(b"\n")
     lines = []
@@ -78,7 +78,7 @@ def recorded(found: bytes) -> tuple[list[dict[str, Any]], int]:
 
 
 def replayed(lines: Iterable[dict[str, Any]]) -> dict[str, dict[str, Any]]:
-    """Return the processes, by namespec, that inputs in the form of a trace lead to."""
+    """Apply the inputs of a trace, and return the resulting processes by namespec."""
     processes: dict[str, dict[str, Any]] = {}
 
     def leave(group: str) -> None:
@@ -100,17 +100,17 @@ def replayed(lines: Iterable[dict[str, Any]]) -> dict[str, dict[str, Any]]:
 
 
 class Probe:
-    """The stand-in of `probe_agent.py` in place of the agent of a site.
+    """Installs the stub of `probe_agent.py` as a host's agent, and controls it.
 
-    It is the module that the plugin's own `[program:supvisors]` runs: a package in front of
-    the real one on the path of the site's processes holds it.
+    The stub is placed in a package that shadows `supvisors.agent` on the host's `PYTHONPATH`, so
+    the plugin's own `[program:supvisors]` runs it.
     """
 
-    def __init__(self, site: Site) -> None:
-        self.site = site
-        self.told = Told(site.directory / "trace.jsonl")
-        site.environment[TRACE_VARIABLE] = str(self.told.path)
-        package = site.module_path("supvisors")
+    def __init__(self, host: LiveHost) -> None:
+        self.host = host
+        self.inputs = InputLog(host.directory / "trace.jsonl")
+        host.environment[TRACE_VARIABLE] = str(self.inputs.path)
+        package = host.module_path("supvisors")
         for folder in (package, package / "agent"):
             folder.mkdir()
             folder.joinpath("__init__.py").write_text(
@@ -120,24 +120,24 @@ class Probe:
         stand_in = Path(__file__).with_name("probe_agent.py")
         package.joinpath("agent", "__main__.py").symlink_to(stand_in)
 
-    def say(self, *lines: dict[str, object]) -> None:
-        """Write lines to the standard input of the stand-in, all at once."""
+    def send(self, *lines: dict[str, object]) -> None:
+        """Write JSON lines to the standard input of the stub, in one call."""
         text = "".join(json.dumps(line) + "\n" for line in lines)
-        self.site.rpc().supervisor.sendProcessStdin("supvisors", text)
+        self.host.rpc().supervisor.sendProcessStdin("supvisors", text)
 
-    def order(self, name: str, after: int) -> None:
-        """Have an order carried out `after` records from now; it is known when this returns."""
-        count = len(self.told.lines("Ordered"))
-        self.say({"order": name, "after": after})
-        self.told.wait("Ordered", count + 1)
+    def schedule_fault(self, name: str, after: int) -> None:
+        """Make the stub inject a fault after `after` more records; wait until it confirms."""
+        count = len(self.inputs.lines("Ordered"))
+        self.send({"order": name, "after": after})
+        self.inputs.wait("Ordered", count + 1)
 
-    def do(self, verb: str, **arguments: object) -> tuple[str, str]:
-        """Let supervisord perform a verb; return fault and text, both '' when it was done."""
-        done = self.done(verb, **arguments)
+    def do(self, action: str, **arguments: object) -> tuple[str, str]:
+        """Have the plugin run an action. Return the fault name and text, both '' on success."""
+        done = self.done(action, **arguments)
         return done["fault"], done["text"]
 
-    def done(self, verb: str, **arguments: object) -> dict[str, Any]:
-        """Let supervisord perform a verb; return all of its result."""
-        count = len(self.told.lines("DoneFrame"))
-        self.say({"do": verb, **arguments})
-        return self.told.wait("DoneFrame", count + 1)
+    def done(self, action: str, **arguments: object) -> dict[str, Any]:
+        """Have the plugin run an action, and return the complete result."""
+        count = len(self.inputs.lines("DoneFrame"))
+        self.send({"do": action, **arguments})
+        return self.inputs.wait("DoneFrame", count + 1)

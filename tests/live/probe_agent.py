@@ -1,12 +1,14 @@
-"""A stand-in for the agent that records what the tap tells and does as a test bids.
+"""A stub agent that records what the tap sends and runs the commands of a test.
 
-`harness.Probe` puts it in the agent's place: supervisord starts it as the plugin's own
-`[program:supvisors]`. It speaks through the real `TapLink`, with the agent's own cursor and
-trace, so that the trace holds what the core would hear. A line of JSON on its standard input
-is a verb, `{"do": verb, …}`, whose result is recorded, or an order, `{"order": name}`.
-The orders `cut` and `die` are carried out when `after` further records were recorded; that
-they are known is recorded too. `{"instructions": …}` is passed to the plugin.
-An option `refuse` in `[supvisors]` is a mistake that it refuses, with the option's text.
+`Probe` in `probe.py` installs it, and supervisord starts it as the plugin's own
+`[program:supvisors]`. It uses the real `TapLink`, cursor and trace, so the trace contains what the
+core would receive.
+
+Each line on standard input is a JSON object. `{"do": action, ...}` runs a plugin action and records
+the result. `{"instructions": ...}` is passed to the plugin. `{"order": name}` injects a fault. The
+faults `cut` and `die` happen after `after` more records, and their scheduling is recorded too.
+
+If `[supvisors]` has the option `refuse`, the stub reports its value as a startup error.
 """
 
 from __future__ import annotations
@@ -33,13 +35,13 @@ STOPPING = 40
 
 
 class Ordered(msgspec.Struct):
-    """An order is known; before that, records may come that it does not count."""
+    """Confirms that a fault is scheduled. Only later records count towards its `after`."""
 
     order: str
 
 
 class Probe:
-    """The connections and the recording of one life."""
+    """The connections and the trace of one run of the stub."""
 
     def __init__(self, tap: str) -> None:
         self._loop = asyncio.get_running_loop()
@@ -55,33 +57,33 @@ class Probe:
         self._order_due_in = 0
 
     async def serve(self) -> int:
-        """Record until told to end, or refuse; return the exit status."""
+        """Record inputs until stopped, or report a startup error. Return the exit status."""
         hello = await self._link.open()
         self._record(hello)
-        if (mistake := hello.options.get("refuse")) is not None:
-            self._link.refuse(mistake)
+        if (error := hello.options.get("refuse")) is not None:
+            self._link.report_startup_error(error)
             await asyncio.sleep(0)
             return 3
-        self._link.serves()
-        self._loop.add_signal_handler(signal.SIGTERM, self._told_to_end)
+        self._link.report_ready()
+        self._loop.add_signal_handler(signal.SIGTERM, self._on_sigterm)
         self._loop.add_reader(0, self._from_stdin)
         self._link.start("alpha", self._from_tap)
-        self._beat()
+        self._heartbeat()
         await self.end
         self._link.close()
         return 0
 
-    def _record(self, happening: Any) -> None:
-        self._trace.write(self._loop.time(), happening)
+    def _record(self, record: Any) -> None:
+        self._trace.write(self._loop.time(), record)
 
-    def _beat(self) -> None:
-        self._link.heartbeat()
-        self._loop.call_later(HEARTBEAT_PERIOD_S, self._beat)
+    def _heartbeat(self) -> None:
+        self._link.send_heartbeat()
+        self._loop.call_later(HEARTBEAT_PERIOD_S, self._heartbeat)
 
-    def _from_tap(self, happening: Any) -> None:
-        self._record(happening)
+    def _from_tap(self, record: Any) -> None:
+        self._record(record)
         self._carry_out()
-        own = getattr(happening, "pid", 0) == os.getpid() and happening.state == STOPPING
+        own = getattr(record, "pid", 0) == os.getpid() and record.state == STOPPING
         if own and not self.end.done():
             self.end.set_result(None)
 
@@ -94,8 +96,8 @@ class Probe:
         elif self._order == "die":  # the record is in the trace, but not yet in the cursor
             os.kill(os.getpid(), signal.SIGKILL)
 
-    def _told_to_end(self) -> None:
-        # what was told before our own STOPPING is heard before we go
+    def _on_sigterm(self) -> None:
+        # Keep reading, to receive all records up to this process's own STOPPING.
         self._loop.call_later(LAST_RECORDS_TIMEOUT_S, self.end.cancel)
 
     def _gone(self) -> None:
@@ -106,11 +108,11 @@ class Probe:
             case "get_master_address":
                 return  # never answered
             case "get_supvisors_state":
-                self._link.answer(call.id, result={"statename": "OPERATION"})
+                self._link.respond(call.id, result={"statename": "OPERATION"})
             case "get_application_info":
-                self._link.answer(call.id, fault="NO_SUCH_FAULT", text="of no known code")
+                self._link.respond(call.id, fault="NO_SUCH_FAULT", text="of no known code")
             case _:
-                self._link.answer(
+                self._link.respond(
                     call.id, result=[call.method, *map(msgspec.json.decode, call.params)]
                 )
 

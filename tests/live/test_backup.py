@@ -48,14 +48,14 @@ def running(hosts: Cluster) -> dict[tuple[str, str], int]:
     return {
         (info["name"], host): info["pid"]
         for host in hosts.names
-        for info in hosts.sites[host].rpc().supervisor.getAllProcessInfo()
+        for info in hosts.by_name[host].rpc().supervisor.getAllProcessInfo()
         if info["group"] in ("shop", "tools") and info["pid"]
     }
 
 
 def operate(hosts: Cluster, file: Path) -> str:
     """Give commands before and after a backup, and return the digest of the rules."""
-    api: Any = hosts.sites["alpha"].rpc().supvisors
+    api: Any = hosts.by_name["alpha"].rpc().supvisors
     digest: str = api.apply_rules(RULES)["digest"]
     wait_copies(hosts, "shop:db", ["beta"])
     api.restart_application("", "shop", True)
@@ -69,18 +69,18 @@ def operate(hosts: Cluster, file: Path) -> str:
     assert done.returncode == 0, done.stderr
 
     api.stop_process("tools:t_stopped_later", True)
-    hosts.sites["alpha"].rpc().supervisor.stopProcess("tools:t_stopped_locally")
+    hosts.by_name["alpha"].rpc().supervisor.stopProcess("tools:t_stopped_locally")
     api.start_process("", "tools:t_started_later", "", True)
     return digest
 
 
 def lose_state(hosts: Cluster) -> None:
     """Delete every state directory while the programs keep running."""
-    for site in hosts.sites.values():
-        site.ctl("stop", "supvisors")
-    for name, site in hosts.sites.items():
+    for host in hosts.by_name.values():
+        host.ctl("stop", "supvisors")
+    for name, host in hosts.by_name.items():
         shutil.rmtree(hosts.directory / name / "state")
-        site.rpc().supervisor.startProcess("supvisors", False)
+        host.rpc().supervisor.startProcess("supvisors", False)
     hosts.wait_operation()
 
 
@@ -122,11 +122,11 @@ def test_a_restore_leaves_running_programs_newer_stops_and_jobs_alone(
 
 
 @pytest.mark.long("live-long")
-def test_a_restore_after_all_hosts_were_rebuilt(tmp_path: Path) -> None:
+def test_restore_recovers_the_state_after_all_hosts_were_rebuilt(tmp_path: Path) -> None:
     file = tmp_path / "backup.json"
     with in_topology(tmp_path, "star", written(tmp_path)) as hosts:
         hosts.start()
-        api = hosts.sites["alpha"].rpc().supvisors
+        api = hosts.by_name["alpha"].rpc().supvisors
         api.add_address("new", "127.0.0.1", 1234, "")
         operate(hosts, file)
         api.fence("far")
@@ -156,8 +156,8 @@ def test_supervisorctl_backs_up_and_restores_a_single_host(tmp_path: Path) -> No
     rules = tmp_path / "new.xml"
     rules.write_text(RULES.replace("beta,", ""))
     file = tmp_path / "backup.json"
-    with serving(tmp_path, f"{written(tmp_path)}\n{CTL_PLUGIN}") as site:
-        wait_for(lambda: "OPERATION" in site.ctl("sstate"), site.agent_log)
-        assert "alpha: applied" in site.ctl("sapply_rules", str(rules))
-        file.write_text(site.ctl("sbackup"))
-        assert "changes: none" in site.ctl("srestore", str(file))
+    with serving(tmp_path, f"{written(tmp_path)}\n{CTL_PLUGIN}") as host:
+        wait_for(lambda: "OPERATION" in host.ctl("sstate"), host.agent_log)
+        assert "alpha: applied" in host.ctl("sapply_rules", str(rules))
+        file.write_text(host.ctl("sbackup"))
+        assert "changes: none" in host.ctl("srestore", str(file))

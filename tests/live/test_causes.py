@@ -1,5 +1,7 @@
-"""Each change of a process tells why it was started or stopped last, how often Supervisor started
-it again by itself, and whether it is about to; its list tells what its configuration says."""
+"""Process events report their cause, the restart count and whether a restart will follow.
+
+The process snapshot also includes the configured timing options.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ from supvisors.model import (
     BY_SHUTDOWN,
     ProcessState,
 )
-from tests.live.harness import Site
+from tests.live.harness import LiveHost
 from tests.live.probe import Probe
 
 STARTING = ProcessState.STARTING
@@ -39,20 +41,20 @@ SLEEPER = """
 
 
 def changes(probe: Probe, name: str) -> list[tuple[int, str, int, bool]]:
-    """Return what each change of a process told."""
-    lines = probe.told.lines("ProcessChanged", name=name)
+    """Return the state, cause, restart count and restart flag of each event of a process."""
+    lines = probe.inputs.lines("ProcessChanged", name=name)
     return [(i["state"], i["cause"], i["restarts"], i["again"]) for i in lines]
 
 
 def cause_of(probe: Probe, count: int = 1, **keys: object) -> str:
-    cause: str = probe.told.wait("ProcessChanged", count, **keys)["cause"]
+    cause: str = probe.inputs.wait("ProcessChanged", count, **keys)["cause"]
     return cause
 
 
-def kill(site: Site, probe: Probe, count: int) -> None:
-    """Kill the sleeper in the run that is its `count`th."""
-    pid = probe.told.wait("ProcessChanged", count, name="sleeper", state=RUNNING)["pid"]
-    site.wait_executed()
+def kill(host: LiveHost, probe: Probe, count: int) -> None:
+    """Kill the sleeper during its run number `count`."""
+    pid = probe.inputs.wait("ProcessChanged", count, name="sleeper", state=RUNNING)["pid"]
+    host.wait_executed()
     os.kill(pid, signal.SIGKILL)
 
 
@@ -62,12 +64,12 @@ def start_quick(probe: Probe) -> None:
     assert fault in ("", "SPAWN_ERROR")
 
 
-def test_what_supervisor_starts_by_itself(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER.format(autorestart="unexpected"))
-    site.start()
-    kill(site, probe, 1)
-    kill(site, probe, 2)
-    probe.told.wait("ProcessChanged", 3, name="sleeper", state=RUNNING)
+def test_autostart_and_autorestart_are_reported_as_causes(host: LiveHost, probe: Probe) -> None:
+    host.write(SLEEPER.format(autorestart="unexpected"))
+    host.start()
+    kill(host, probe, 1)
+    kill(host, probe, 2)
+    probe.inputs.wait("ProcessChanged", 3, name="sleeper", state=RUNNING)
     assert changes(probe, "sleeper") == [
         (STARTING, BY_AUTOSTART, 0, False),
         (RUNNING, BY_AUTOSTART, 0, False),
@@ -80,19 +82,21 @@ def test_what_supervisor_starts_by_itself(site: Site, probe: Probe) -> None:
     ]
 
 
-def test_what_is_ordered_and_what_is_commanded(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER.format(autorestart="true"))
-    site.start()
-    kill(site, probe, 1)
-    probe.told.wait("ProcessChanged", 2, name="sleeper", state=RUNNING)
-    site.wait_executed()
+def test_agent_and_supervisorctl_commands_report_their_own_cause(
+    host: LiveHost, probe: Probe
+) -> None:
+    host.write(SLEEPER.format(autorestart="true"))
+    host.start()
+    kill(host, probe, 1)
+    probe.inputs.wait("ProcessChanged", 2, name="sleeper", state=RUNNING)
+    host.wait_executed()
     assert probe.do("stop", namespec="sleeper", cause="conciliation") == ("", "")
-    probe.told.wait("ProcessChanged", name="sleeper", state=STOPPED)
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=STOPPED)
     assert probe.do("start", namespec="sleeper", cause="rule of rank 2") == ("", "")
-    probe.told.wait("ProcessChanged", 3, name="sleeper", state=RUNNING)
-    site.wait_executed()
-    site.ctl("restart", "sleeper")
-    probe.told.wait("ProcessChanged", 4, name="sleeper", state=RUNNING)
+    probe.inputs.wait("ProcessChanged", 3, name="sleeper", state=RUNNING)
+    host.wait_executed()
+    host.ctl("restart", "sleeper")
+    probe.inputs.wait("ProcessChanged", 4, name="sleeper", state=RUNNING)
     assert changes(probe, "sleeper")[3:] == [
         *((state, BY_AUTORESTART, 1, False) for state in (STARTING, RUNNING)),
         *((state, "conciliation", 1, False) for state in (STOPPING, STOPPED)),
@@ -102,8 +106,8 @@ def test_what_is_ordered_and_what_is_commanded(site: Site, probe: Probe) -> None
     ]
 
 
-def test_a_further_try_keeps_the_cause_of_its_start(site: Site, probe: Probe) -> None:
-    site.write(
+def test_start_retry_keeps_the_cause_of_the_first_attempt(host: LiveHost, probe: Probe) -> None:
+    host.write(
         """
         [program:quick]
         command = sh -c "exit 7"
@@ -113,9 +117,9 @@ def test_a_further_try_keeps_the_cause_of_its_start(site: Site, probe: Probe) ->
         autorestart = true
         """
     )
-    site.start()
+    host.start()
     start_quick(probe)
-    probe.told.wait("ProcessChanged", name="quick", state=FATAL)
+    probe.inputs.wait("ProcessChanged", name="quick", state=FATAL)
     assert changes(probe, "quick") == [
         (state, "a rule", 0, False) for state in (STARTING, BACKOFF, STARTING, BACKOFF, FATAL)
     ]
@@ -125,10 +129,10 @@ def test_a_further_try_keeps_the_cause_of_its_start(site: Site, probe: Probe) ->
     ("autorestart", "code", "again"),
     [("false", 3, False), ("unexpected", 3, True), ("unexpected", 0, False), ("true", 0, True)],
 )
-def test_who_is_about_to_be_started_again(
-    site: Site, probe: Probe, autorestart: str, code: int, again: bool
+def test_exit_event_reports_whether_autorestart_will_follow(
+    host: LiveHost, probe: Probe, autorestart: str, code: int, again: bool
 ) -> None:
-    site.write(
+    host.write(
         f"""
         [program:one]
         command = sh -c "sleep 0.1; exit {code}"
@@ -137,13 +141,13 @@ def test_who_is_about_to_be_started_again(
         stopasgroup = true
         """
     )
-    site.start()
-    ended = probe.told.wait("ProcessChanged", name="one", state=EXITED)
+    host.start()
+    ended = probe.inputs.wait("ProcessChanged", name="one", state=EXITED)
     assert (ended["again"], ended["cause"]) == (again, BY_AUTOSTART)
     if again:
-        probe.told.wait("ProcessChanged", 2, name="one", state=STARTING)
+        probe.inputs.wait("ProcessChanged", 2, name="one", state=STARTING)
     else:
-        site.ctl("start", "one")
+        host.ctl("start", "one")
         assert cause_of(probe, 2, name="one", state=STARTING) == BY_COMMAND
 
 
@@ -156,34 +160,38 @@ BACKS_OFF = """
 """
 
 
-@pytest.mark.parametrize(("verb", "cause"), [("restart", BY_RELOAD), ("shutdown", BY_SHUTDOWN)])
-def test_a_supervisord_that_leaves(site: Site, probe: Probe, verb: str, cause: str) -> None:
-    site.write(SLEEPER.format(autorestart="true") + BACKS_OFF)
-    site.start()
+@pytest.mark.parametrize(("action", "cause"), [("restart", BY_RELOAD), ("shutdown", BY_SHUTDOWN)])
+def test_reload_and_shutdown_are_reported_as_stop_causes(
+    host: LiveHost, probe: Probe, action: str, cause: str
+) -> None:
+    host.write(SLEEPER.format(autorestart="true") + BACKS_OFF)
+    host.start()
     start_quick(probe)
     assert cause_of(probe, name="quick", state=BACKOFF) == "a rule"
-    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
-    site.wait_executed()
-    probe.say({"do": verb})
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    host.wait_executed()
+    probe.send({"do": action})
     for state in (STOPPING, STOPPED):
         assert cause_of(probe, name="sleeper", state=state) == cause
     assert cause_of(probe, name="quick", state=FATAL) == cause, "it is given up, not stopped"
-    if verb == "shutdown":
-        site.wait_ended()
+    if action == "shutdown":
+        host.wait_ended()
         return
-    reset = probe.told.wait("GroupsReset")
+    reset = probe.inputs.wait("GroupsReset")
     assert {process["cause"] for process in reset["processes"]} == {""}
-    site.wait_ready()
+    host.wait_ready()
 
 
-def test_a_list_tells_facts_and_configuration(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER.format(autorestart="true"))
-    site.start()
-    kill(site, probe, 1)
-    probe.told.wait("ProcessChanged", 2, name="sleeper", state=RUNNING)
-    os.kill(site.agent_pid(), signal.SIGKILL)
-    site.wait_ready()
-    again = probe.told.wait("ProcessListLoaded", 2)
+def test_process_snapshot_includes_cause_restart_count_and_timing(
+    host: LiveHost, probe: Probe
+) -> None:
+    host.write(SLEEPER.format(autorestart="true"))
+    host.start()
+    kill(host, probe, 1)
+    probe.inputs.wait("ProcessChanged", 2, name="sleeper", state=RUNNING)
+    os.kill(host.agent_pid(), signal.SIGKILL)
+    host.wait_ready()
+    again = probe.inputs.wait("ProcessListLoaded", 2)
     assert _process(again)["timing"] == {"startsecs": 0, "startretries": 7, "stopwaitsecs": 11}
     assert (_process(again)["cause"], _process(again)["restarts"]) == (BY_AUTORESTART, 1)
 

@@ -1,4 +1,4 @@
-"""`supvisors check` beside a supervisord that runs: its own ports are as they should be."""
+"""`supvisors check` on a running supervisord does not report that supervisord's own ports."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ import json
 import socket
 
 from tests.cli.harness import run
-from tests.live.harness import Site, free_port
+from tests.live.harness import LiveHost, free_port
 
 
-def test_the_own_supervisord_is_no_stranger(site: Site) -> None:
+def test_check_reports_a_used_port_only_if_another_process_holds_it(host: LiveHost) -> None:
     """It holds its HTTP port, and its agent the event port."""
     users = "username = me\npassword = secret\n"
-    site.write(f"[inet_http_server]\nport = 127.0.0.1:{free_port()}\n{users}")
-    site.start()
-    assert json.loads(run("check", site.conf, "--json").stdout)["findings"] == []
-    with socket.create_server(("127.0.0.1", 0)) as stranger:
-        port = stranger.getsockname()[1]
-        site.write("", f"address_list = alpha\nevent_port = {port}\n")
-        (finding,) = json.loads(run("check", site.conf, "--json").stdout)["findings"]
+    host.write(f"[inet_http_server]\nport = 127.0.0.1:{free_port()}\n{users}")
+    host.start()
+    assert json.loads(run("check", host.conf, "--json").stdout)["findings"] == []
+    with socket.create_server(("127.0.0.1", 0)) as other_client:
+        port = other_client.getsockname()[1]
+        host.write("", f"address_list = alpha\nevent_port = {port}\n")
+        (finding,) = json.loads(run("check", host.conf, "--json").stdout)["findings"]
     assert finding["problem"] == f"another process is listening on 127.0.0.1:{port}"

@@ -1,4 +1,4 @@
-"""Clients in three forms hear a real agent: plain pyzmq, plain libzmq from C++, the thread."""
+"""The example clients receive events from a real agent, using pyzmq, libzmq or the library."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ import pytest
 
 from tests.client.harness import Publisher
 from tests.client.program import Program, running
-from tests.live.harness import Site
+from tests.live.harness import LiveHost
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 CAMERA = "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n"
 
 
 def cpp_client(directory: Path) -> str:
-    """Build the C++ example as its first lines say; return the program."""
+    """Build the C++ example with the command in its header, and return the program."""
     source = EXAMPLES / "cpp" / "plain_sub.cpp"
     build = re.search(r"^// Build: (.+)$", source.read_text(), re.M)
     assert build
@@ -31,11 +31,11 @@ def cpp_client(directory: Path) -> str:
 
 
 @contextmanager
-def listening(site: Site, command: list[str]) -> Iterator[Program]:
-    """Run a client that is seen to listen, so that it misses nothing of what starts then."""
-    publisher = Publisher(site.event_port)
+def listening(host: LiveHost, command: list[str]) -> Iterator[Program]:
+    """Run a client and wait until it has subscribed, so that it misses no later event."""
+    publisher = Publisher(host.event_port)
     try:
-        with running(*command, str(site.event_port)) as program:
+        with running(*command, str(host.event_port)) as program:
             publisher.next_subscription()
             publisher.close()
             yield program
@@ -52,35 +52,37 @@ def listening(site: Site, command: list[str]) -> Iterator[Program]:
         pytest.param("cpp", marks=pytest.mark.needs("cpp")),
     ],
 )
-def test_it_hears_the_life_of_a_program(site: Site, tmp_path: Path, form: str) -> None:
+def test_example_client_receives_the_start_of_a_program(
+    host: LiveHost, tmp_path: Path, form: str
+) -> None:
     if form == "cpp":
         command = [cpp_client(tmp_path)]
     else:
         command = [sys.executable, "-u", str(EXAMPLES / form)]
-    site.write(CAMERA)
-    with listening(site, command) as program:
-        site.start()
+    host.write(CAMERA)
+    with listening(host, command) as program:
+        host.start()
         wanted = [
             r"INITIALIZATION",
             r'"?address_name.*RUNNING',
             r"camera.*STARTING",
             r"camera.*RUNNING",
         ]
-        heard = []
+        received = []
         while wanted:
-            heard.append(program.next_line())
-            if re.search(wanted[0], heard[-1]):
+            received.append(program.next_line())
+            if re.search(wanted[0], received[-1]):
                 wanted.pop(0)
 
 
-def test_the_subscriber_reconnects_to_a_new_agent(site: Site) -> None:
-    site.write(CAMERA)
+def test_the_subscriber_reconnects_to_a_new_agent(host: LiveHost) -> None:
+    host.write(CAMERA)
     command = [sys.executable, "-u", str(EXAMPLES / "print_events.py")]
-    with listening(site, command) as program:
-        site.start()
+    with listening(host, command) as program:
+        host.start()
         for _ in range(2):
             while "OPERATION" not in program.next_line():
                 pass
-            site.rpc().supervisor.signalProcess("supvisors", "KILL")
+            host.rpc().supervisor.signalProcess("supvisors", "KILL")
         while "OPERATION" not in program.next_line():
             pass

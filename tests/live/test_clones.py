@@ -14,11 +14,11 @@ from supvisors.agent.relay.router import STREAM_MARK
 from supvisors.system.position_file import PositionFile
 from tests.live.clones import CLONE, booted_clone, wait_for_rejection
 from tests.live.cluster import QUICK
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 from tests.live.managed import programs
-from tests.live.nethub import SERVERS, net_servers
 from tests.live.netkeys import make_keys
 from tests.live.netns import NetCluster, net_cluster
+from tests.live.netns_nats import SERVERS, net_servers
 
 pytestmark = [pytest.mark.long("live-long"), pytest.mark.needs("netns"), pytest.mark.timeout(400)]
 
@@ -48,17 +48,17 @@ def running(directory: Path, topology: str, host: str) -> Iterator[NetCluster]:
         if topology == "nats":
             stack.enter_context(net_servers(hosts, ["alpha"]))
         hosts.start()
-        wait_for(lambda: db_pid(hosts.sites[host]), hosts.logs, every_s=0.3)
+        wait_for(lambda: db_pid(hosts.by_name[host]), hosts.logs, every_s=0.3)
         yield hosts
 
 
-def db_pid(site: Site) -> int:
-    return int(site.info("shop:db")["pid"])
+def db_pid(host: LiveHost) -> int:
+    return int(host.info("shop:db")["pid"])
 
 
-def streamed_boot(site: Site) -> str:
+def streamed_boot(host: LiveHost) -> str:
     """Return the supervisord whose event the NATS stream last accepted from a host, or ''."""
-    with closing(PositionFile(str(site.directory / "state" / STREAM_MARK))) as mark:
+    with closing(PositionFile(str(host.directory / "state" / STREAM_MARK))) as mark:
         position = mark.read()
     return position[0] if position is not None else ""
 
@@ -66,12 +66,12 @@ def streamed_boot(site: Site) -> str:
 @pytest.mark.parametrize(
     ("topology", "name"), [("mesh", "alpha"), ("star", "beta"), ("nats", "alpha"), ("nats", "beta")]
 )
-def test_a_clone_gets_nothing_while_the_agents_restart(
+def test_clone_is_rejected_even_while_the_agents_restart(
     tmp_path: Path, topology: str, name: str
 ) -> None:
     with running(tmp_path, topology, name) as hosts:
-        original = hosts.sites[name]
-        (other,) = (hosts.sites[each] for each in hosts.others(name))
+        original = hosts.by_name[name]
+        (other,) = (hosts.by_name[each] for each in hosts.others(name))
         ips = hosts.net.ip(name), hosts.net.ip(CLONE)
         pid = db_pid(original)
         original.ctl("stop", "supvisors")
@@ -84,7 +84,7 @@ def test_a_clone_gets_nothing_while_the_agents_restart(
 
             original.ctl("start", "supvisors")
             hosts.wait_operation()
-            director = hosts.sites["alpha"].rpc().supvisors
+            director = hosts.by_name["alpha"].rpc().supvisors
             with pytest.raises(Fault, match="still running"):
                 director.replace_address(name)
             assert db_pid(original) == pid
@@ -96,9 +96,9 @@ def test_a_clone_gets_nothing_while_the_agents_restart(
 
 def test_a_clone_takes_the_name_of_a_dead_member_on_command(tmp_path: Path) -> None:
     with running(tmp_path, "nats", "beta") as hosts:
-        director = hosts.sites["alpha"].rpc().supvisors
-        boot = wait_for(lambda: streamed_boot(hosts.sites["beta"]), hosts.logs, every_s=0.3)
-        with booted_clone(hosts.sites["beta"], hosts.net, tmp_path / CLONE) as clone:
+        director = hosts.by_name["alpha"].rpc().supvisors
+        boot = wait_for(lambda: streamed_boot(hosts.by_name["beta"]), hosts.logs, every_s=0.3)
+        with booted_clone(hosts.by_name["beta"], hosts.net, tmp_path / CLONE) as clone:
             wait_for_rejection(clone, hosts.net.ip("beta"), hosts.net.ip(CLONE))
             hosts.kill_host("beta")
             wait_for(

@@ -1,4 +1,4 @@
-"""Three hosts on loopback come together and tell one story."""
+"""Three hosts on loopback form a cluster and agree on its state."""
 
 from __future__ import annotations
 
@@ -12,28 +12,28 @@ from tests.live.harness import wait_for
 pytestmark = pytest.mark.slow
 
 
-def test_three_hosts_come_together(tmp_path: Path) -> None:
+def test_three_hosts_form_a_cluster_and_show_the_same_state(tmp_path: Path) -> None:
     with cluster(tmp_path) as hosts:
         hosts.start()
-        shown = hosts.wait_true()
+        shown = hosts.wait_consistent()
         assert shown["master"] == "alpha"
         assert shown["addresses"] == dict.fromkeys(hosts.names, "RUNNING")
         for name in hosts.names:
             assert hosts.supvisors_of(name) == ["INITIALIZATION", "DEPLOYMENT", "OPERATION"], name
             assert hosts.status(name)["warnings"] == [], name
             for subject in hosts.names:
-                told = hosts.states_of(subject, name)
-                assert told == ["UNKNOWN", "CHECKING", "RUNNING"], (name, subject)
+                reported = hosts.states_of(subject, name)
+                assert reported == ["UNKNOWN", "CHECKING", "RUNNING"], (name, subject)
         for name in hosts.names:
             hosts.poke(name)
-        hosts.wait_true()
+        hosts.wait_consistent()
 
 
 def _warned_of_order(hosts: Cluster, name: str) -> bool:
     return any("address_list" in warning for warning in hosts.status(name)["warnings"])
 
 
-def test_other_orders_of_the_list_give_one_master_and_a_warning(tmp_path: Path) -> None:
+def test_differently_ordered_address_lists_give_one_master_and_a_warning(tmp_path: Path) -> None:
     orders = {"beta": ("gamma", "beta", "alpha"), "gamma": ("beta", "gamma", "alpha")}
     with cluster(tmp_path, options=QUICK, orders=orders) as hosts:
         hosts.start()
@@ -45,15 +45,17 @@ def test_other_orders_of_the_list_give_one_master_and_a_warning(tmp_path: Path) 
         hosts.poke("gamma")
 
 
-def test_a_host_that_is_not_there_is_waited_for_and_then_done_without(tmp_path: Path) -> None:
+def test_cluster_starts_without_a_missing_host_after_synchro_timeout(tmp_path: Path) -> None:
     with cluster(tmp_path, options=QUICK) as hosts:
         begin = now()
         hosts.start("beta", "gamma")
-        assert now() - begin >= 5, "it is waited for as long as synchro_timeout says"
-        shown = hosts.wait_alike("beta", "gamma")
+        assert now() - begin >= 5, "the hosts wait for synchro_timeout"
+        shown = hosts.wait_agreement("beta", "gamma")
         assert shown["master"] == "beta"
         assert shown["addresses"]["alpha"] == "SILENT"
         hosts.start("alpha")
-        assert hosts.wait_true()["master"] == "beta", "who joins does not unseat the master"
+        assert hosts.wait_consistent()["master"] == "beta", (
+            "a joining host does not replace the master"
+        )
         hosts.wait_address("alpha", "RUNNING", "gamma")
         assert hosts.states_of("alpha", "gamma")[-2:] == ["CHECKING", "RUNNING"]

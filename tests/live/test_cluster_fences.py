@@ -20,7 +20,7 @@ STATE = f"{QUICK}\nstate_dir = %(here)s/state"
 
 
 def _order(hosts: Cluster, at: str, method: str, address: str) -> None:
-    assert getattr(hosts.sites[at].rpc().supvisors, method)(address) is True
+    assert getattr(hosts.by_name[at].rpc().supvisors, method)(address) is True
 
 
 def _refused(hosts: Cluster, at: str, method: str, address: str) -> str:
@@ -45,11 +45,11 @@ def _wait_isolated(hosts: Cluster, at: str, *addresses: str) -> None:
 
 def _restart_agent(hosts: Cluster, name: str) -> None:
     begun = now()
-    hosts.sites[name].ctl("restart", "supvisors")
-    hosts.wait_address(name, "RUNNING", name, since=begun)  # who is isolated leads nobody
+    hosts.by_name[name].ctl("restart", "supvisors")
+    hosts.wait_address(name, "RUNNING", name, since=begun)  # an isolated host has no master
 
 
-def test_a_fence_is_mutual_and_outlives_the_agents(tmp_path: Path) -> None:
+def test_fence_is_mutual_and_survives_agent_restarts(tmp_path: Path) -> None:
     with cluster(tmp_path, options=STATE) as hosts:
         hosts.start()
         assert "a host cannot fence itself" in _refused(hosts, "alpha", "fence", "alpha")
@@ -64,7 +64,7 @@ def test_a_fence_is_mutual_and_outlives_the_agents(tmp_path: Path) -> None:
         assert "run 'supvisors unfence beta' on" in _refused(hosts, "beta", "unfence", "alpha")
         warnings = hosts.status("beta")["warnings"]
         assert any("alpha has fenced this host" in warning for warning in warnings), warnings
-        hosts.wait_alike("alpha", "gamma")
+        hosts.wait_agreement("alpha", "gamma")
 
         fenced = now()
         for name in ("gamma", "alpha", "beta"):
@@ -78,7 +78,7 @@ def test_a_fence_is_mutual_and_outlives_the_agents(tmp_path: Path) -> None:
         for name in hosts.names:
             _wait_isolated(hosts, name)
         hosts.wait_operation()
-        assert set(hosts.wait_true()["addresses"].values()) == {"RUNNING"}
+        assert set(hosts.wait_consistent()["addresses"].values()) == {"RUNNING"}
         hosts.poke("beta")
 
 
@@ -102,17 +102,17 @@ def full_disk(path: Path) -> Iterator[None]:
 
 
 @pytest.mark.needs(*["mount"] if os.getuid() == 0 else [])
-def test_a_fence_acts_though_the_disk_is_full(tmp_path: Path) -> None:
+def test_fence_takes_effect_even_if_the_disk_is_full(tmp_path: Path) -> None:
     with full_disk(tmp_path / "disk"), cluster(tmp_path, options=QUICK) as hosts:
         hosts.write("alpha", hosts.names, f"{QUICK}\nstate_dir = {tmp_path}/disk/state")
         hosts.start()
         assert "applied, but not saved" in _refused(hosts, "alpha", "fence", "beta")
         for name in ("alpha", "gamma"):
             _wait_isolated(hosts, name, "beta")
-        wait_for(lambda: "cannot be written" in hosts.sites["alpha"].agent_log(), hosts.logs)
+        wait_for(lambda: "cannot be written" in hosts.by_name["alpha"].agent_log(), hosts.logs)
         wait_for(lambda: "cannot be written" in str(hosts.status("alpha")["warnings"]), hosts.logs)
         warnings = "\n".join(hosts.status("alpha")["warnings"])
         assert "Make sure that the disk is not full" in warnings
         assert "applied, but not saved" in _refused(hosts, "alpha", "unfence", "beta")
         hosts.wait_operation()
-        hosts.wait_true()
+        hosts.wait_consistent()

@@ -1,4 +1,4 @@
-"""A peer that sends garbage, and what looks right, as fast as it can."""
+"""One peer sends invalid and plausible messages as fast as it can."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 #: Longer than the inactivity limit.
 FLOOD_S = LIMIT_S + 2
 MEMORY_GROWTH_MAX_KB = 100_000
-#: Messages of one kind that must have come, until it was a flood.
+#: The test continues until this many messages of one kind have been dropped.
 FLOOD_MIN = 5000
 
 
@@ -39,13 +39,13 @@ def flood(hosts: Cluster, name: str, victim: str) -> Iterator[None]:
 
 def memory_kb(hosts: Cluster, name: str) -> int:
     """Return the resident memory of an agent."""
-    status = Path(f"/proc/{hosts.sites[name].agent_pid()}/status").read_text()
+    status = Path(f"/proc/{hosts.by_name[name].agent_pid()}/status").read_text()
     (line,) = (line for line in status.splitlines() if line.startswith("VmRSS:"))
     return int(line.split()[1])
 
 
 @pytest.mark.long("live-long")
-def test_a_flood_of_one_peer_harms_nobody_else(tmp_path: Path) -> None:
+def test_flooding_peer_does_not_affect_the_other_hosts(tmp_path: Path) -> None:
     options = "synchro_timeout = 2"
     with cluster(tmp_path, options=options) as hosts:
         healthy = ["alpha", "beta"]
@@ -55,7 +55,7 @@ def test_a_flood_of_one_peer_harms_nobody_else(tmp_path: Path) -> None:
         with flood(hosts, "gamma", "alpha"):
             wait_for(lambda: len(_drops(hosts, "alpha")) >= 2, hosts.logs)
             while now() - begin < FLOOD_S or max(_counts(hosts, "alpha")) <= FLOOD_MIN:
-                hosts.poke("beta", witnesses=healthy)
+                hosts.poke("beta", observers=healthy)
                 pause(0.2)
             for name in healthy:
                 growth = memory_kb(hosts, name) - before[name]
@@ -65,12 +65,12 @@ def test_a_flood_of_one_peer_harms_nobody_else(tmp_path: Path) -> None:
                 assert any(
                     "from gamma were dropped: invalid message format" in drop for drop in drops
                 ), drops
-        strangers = [drop for drop in _drops(hosts, "alpha") if "unknown sender" in drop]
-        assert strangers, hosts.status("alpha")["warnings"]
-        told = hosts.lost_since(begin, *healthy)
-        assert not [line for line in told if "gamma" not in line], told
-        assert not [s for n in healthy for s in hosts.supvisors_of(n, begin)], "nobody was unseated"
-        hosts.poke("alpha", witnesses=healthy)
+        unknown_sender_drops = [drop for drop in _drops(hosts, "alpha") if "unknown sender" in drop]
+        assert unknown_sender_drops, hosts.status("alpha")["warnings"]
+        reported = hosts.lost_since(begin, *healthy)
+        assert not [line for line in reported if "gamma" not in line], reported
+        assert not [s for n in healthy for s in hosts.supvisors_of(n, begin)], "no state change"
+        hosts.poke("alpha", observers=healthy)
 
 
 def _drops(hosts: Cluster, name: str) -> list[str]:

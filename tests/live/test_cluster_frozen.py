@@ -1,4 +1,4 @@
-"""Hosts, agents and supervisords that stand still for a while."""
+"""Hosts, agents and supervisords are frozen with SIGSTOP for a while."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 SHORT_S = LIMIT_S / 2
 
 
-def test_a_frozen_host_is_lost_and_comes_back_by_itself(tmp_path: Path) -> None:
+def test_frozen_host_becomes_silent_and_rejoins_when_resumed(tmp_path: Path) -> None:
     with cluster(tmp_path, options=QUICK) as hosts:
         hosts.start()
         for name in ("beta", "alpha"):  # alpha is the master
@@ -25,22 +25,22 @@ def test_a_frozen_host_is_lost_and_comes_back_by_itself(tmp_path: Path) -> None:
             hosts.wait_address(name, "SILENT", since=frozen)
             others = hosts.others(name)
             hosts.wait_operation(*others)
-            assert hosts.wait_alike(*others)["master"] == others[0]
-            # what happens meanwhile, the frozen host hears later
-            supervisor = hosts.sites["gamma"].rpc().supervisor
+            assert hosts.wait_agreement(*others)["master"] == others[0]
+            # The frozen host receives this event later.
+            supervisor = hosts.by_name["gamma"].rpc().supervisor
             supervisor.startProcess("station:radio")
             thawed = now()
             hosts.signal_host(name, signal.SIGCONT)
             hosts.wait_address(name, "RUNNING", since=thawed)
-            shown = hosts.wait_true()
+            shown = hosts.wait_consistent()
             assert shown["addresses"] == dict.fromkeys(hosts.names, "RUNNING")
             supervisor.stopProcess("station:radio")
-            hosts.wait_true()
-            assert not hosts.lost_since(frozen, name), "it did not run, and so judges nobody"
+            hosts.wait_consistent()
+            assert not hosts.lost_since(frozen, name), "the frozen host marks no host as lost"
 
 
 @pytest.mark.long("live-long")
-def test_a_freeze_that_is_shorter_than_the_limit_is_nobodys_death(tmp_path: Path) -> None:
+def test_freeze_shorter_than_the_inactivity_timeout_loses_no_host(tmp_path: Path) -> None:
     with cluster(tmp_path) as hosts:
         hosts.start()
         begin = now()
@@ -52,11 +52,11 @@ def test_a_freeze_that_is_shorter_than_the_limit_is_nobodys_death(tmp_path: Path
             hosts.poke("gamma")
         wait_for(lambda: hosts.status("beta")["supvisors"]["statename"] == "OPERATION", hosts.logs)
         assert not hosts.lost_since(begin), hosts.logs()
-        hosts.wait_true()
+        hosts.wait_consistent()
 
 
 @pytest.mark.long("live-long")
-def test_a_frozen_supervisord_has_an_agent_that_lives(tmp_path: Path) -> None:
+def test_host_stays_running_while_only_its_supervisord_is_frozen(tmp_path: Path) -> None:
     with cluster(tmp_path, options=QUICK) as hosts:
         hosts.start()
         begin = now()
@@ -69,16 +69,16 @@ def test_a_frozen_supervisord_has_an_agent_that_lives(tmp_path: Path) -> None:
         assert not hosts.lost_since(begin), hosts.logs()
 
 
-def test_a_frozen_host_holds_up_nobodys_shutdown(tmp_path: Path) -> None:
+def test_frozen_host_does_not_block_the_shutdown_of_other_hosts(tmp_path: Path) -> None:
     with cluster(tmp_path, options=QUICK) as hosts:
         hosts.start()
         hosts.signal_host("beta", signal.SIGSTOP)
         begin = now()
-        assert hosts.sites["gamma"].stop() == 0
+        assert hosts.by_name["gamma"].stop() == 0
         took_s = now() - begin
         print("shut down after", round(took_s, 2))
         assert took_s < QUICK_LIMIT_S + 5
         hosts.wait_address("gamma", "SILENT", "alpha", since=begin)
         begin = now()
-        assert hosts.sites["alpha"].stop() == 0
+        assert hosts.by_name["alpha"].stop() == 0
         assert now() - begin < QUICK_LIMIT_S + 5

@@ -1,4 +1,4 @@
-"""A host is lost with all that ran there, and comes back."""
+"""A host is killed together with its programs, and rejoins later."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ def process(shown: dict[str, Any], name: str) -> tuple[str, list[str]]:
 
 
 def kill(hosts: Cluster, name: str) -> float:
-    """End a host with a process that runs nowhere else; return when."""
-    hosts.sites[name].rpc().supervisor.startProcess("station:radio")
-    for witness in hosts.names:
-        hosts.heard[witness].wait("process", process_name="radio", addresses=[name])
+    """Kill a host that runs the only copy of a process, and return the time of the kill."""
+    hosts.by_name[name].rpc().supervisor.startProcess("station:radio")
+    for observer in hosts.names:
+        hosts.received[observer].wait("process", process_name="radio", addresses=[name])
     killed = now()
     hosts.kill_host(name)
     return killed
@@ -34,7 +34,9 @@ def kill(hosts: Cluster, name: str) -> float:
     ("name", "master"),
     [pytest.param("beta", "alpha", marks=pytest.mark.long("live-long")), ("alpha", "beta")],
 )
-def test_a_host_is_killed_and_comes_back(tmp_path: Path, name: str, master: str) -> None:
+def test_killed_host_becomes_silent_and_rejoins_after_a_restart(
+    tmp_path: Path, name: str, master: str
+) -> None:
     with cluster(tmp_path) as hosts:
         hosts.start()
         killed = kill(hosts, name)
@@ -43,15 +45,15 @@ def test_a_host_is_killed_and_comes_back(tmp_path: Path, name: str, master: str)
         print(f"{name} is SILENT after", {n: round(at - killed, 2) for n, at in silent.items()})
         hosts.wait_operation(*others)
         print("OPERATION after", round(now() - killed, 2))
-        hosts.heard[master].wait("process", process_name="radio", statename="FATAL")
-        shown = hosts.wait_alike(*others)
+        hosts.received[master].wait("process", process_name="radio", statename="FATAL")
+        shown = hosts.wait_agreement(*others)
         assert shown["master"] == master
         assert process(shown, "camera") == ("RUNNING", others)
         assert process(shown, "radio") == ("FATAL", [])
         for other in others:
             assert hosts.supvisors_of(other)[-1] == "OPERATION"
         hosts.start(name)
-        shown = hosts.wait_true()
+        shown = hosts.wait_consistent()
         assert shown["master"] == master
         assert process(shown, "radio") == ("STOPPED", [])
         assert shown["addresses"] == dict.fromkeys(hosts.names, "RUNNING")
@@ -69,17 +71,17 @@ def test_a_lost_host_is_fenced_until_it_is_unfenced(tmp_path: Path, name: str) -
         for other in others:
             assert hosts.states_of(name, other, killed)[-2:] == ["ISOLATING", "ISOLATED"]
         hosts.wait_operation(*others)
-        hosts.heard[others[0]].wait("process", process_name="radio", statename="FATAL")
-        assert process(hosts.wait_alike(*others), "radio") == ("FATAL", [])
+        hosts.received[others[0]].wait("process", process_name="radio", statename="FATAL")
+        assert process(hosts.wait_agreement(*others), "radio") == ("FATAL", [])
 
         back = now()
-        hosts.sites[name].launch()  # isolated, it has no quorum and does not operate
+        hosts.by_name[name].launch()  # isolated, it has no quorum and does not operate
         for other in others:  # isolation is mutual
             wait_for(lambda other=other: other in _isolated(hosts, name), hosts.logs)  # type: ignore[misc]
             assert set(hosts.states_of(name, other, back)) <= {"ISOLATED"}
-        assert hosts.sites[others[1]].rpc().supvisors.unfence(name)
+        assert hosts.by_name[others[1]].rpc().supvisors.unfence(name)
         hosts.wait_address(name, "RUNNING", since=back)
-        shown = hosts.wait_true()
+        shown = hosts.wait_consistent()
         assert shown["addresses"] == dict.fromkeys(hosts.names, "RUNNING")
         hosts.poke(name)
 

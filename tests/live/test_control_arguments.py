@@ -1,4 +1,4 @@
-"""A program that was started with extra arguments has them after its host is lost, too."""
+"""A program keeps its extra arguments after a restart and after a failover."""
 
 from __future__ import annotations
 
@@ -41,22 +41,22 @@ def arguments(hosts: Cluster, name: str) -> list[str]:
 
 def stored_arguments(hosts: Cluster, name: str) -> dict[str, str]:
     """Return the extra arguments that a host has on its disk, by namespec."""
-    saved = TableFile(str(hosts.sites[name].directory / "state")).load()
+    saved = TableFile(str(hosts.by_name[name].directory / "state")).load()
     desired = (each for each in saved.table.records if isinstance(each, DesiredState))
     return {each.name: each.arguments.arguments for each in desired if each.arguments.arguments}
 
 
-def test_they_outlive_a_restart_and_a_host(tmp_path: Path) -> None:
+def test_extra_arguments_survive_a_restart_and_a_failover(tmp_path: Path) -> None:
     written = programs({"app": ("server",)}, {"server": SERVER})
     with managed(tmp_path, RULES, written=written) as hosts:
         hosts.start()
         wait_copies(hosts, "app:server", ["gamma"])
-        rpc = hosts.sites["alpha"].rpc().supvisors
+        rpc = hosts.by_name["alpha"].rpc().supvisors
         assert rpc.restart_process("CONFIG", "app:server", "-v 'one two'", True) is True
         assert arguments(hosts, "gamma") == ["-v", "one two"]
         assert rpc.restart_application("CONFIG", "app", True) is True
         assert arguments(hosts, "gamma") == ["-v", "one two"]
-        hosts.wait_true()
+        hosts.wait_consistent()
         hosts.kill_host("gamma")
         wait_copies(hosts, "app:server", ["beta"], "alpha", "beta")
         assert arguments(hosts, "beta") == ["-v", "one two"]
@@ -64,4 +64,4 @@ def test_they_outlive_a_restart_and_a_host(tmp_path: Path) -> None:
         assert rpc.stop_process("app:server", True) is True
         assert rpc.start_application("CONFIG", "app", True) is True
         assert arguments(hosts, "beta") == []
-        hosts.wait_true("alpha", "beta")
+        hosts.wait_consistent("alpha", "beta")

@@ -1,4 +1,4 @@
-"""Duplicates that operators of single supervisords made: each conciliation strategy, and USER."""
+"""Duplicates started with Supervisor's own commands are resolved by each conciliation strategy."""
 
 from __future__ import annotations
 
@@ -57,16 +57,16 @@ COMPANION = "stopped:companion"
 def start_plainly(hosts: Cluster, namespec: str, *names: str) -> None:
     """Start a process by Supervisor's own command, one host after the other."""
     for name in names:
-        assert hosts.sites[name].rpc().supervisor.startProcess(namespec)
+        assert hosts.by_name[name].rpc().supervisor.startProcess(namespec)
 
 
 def states(hosts: Cluster, since: float) -> list[list[str]]:
-    """Return the Supvisors states that the client of each host heard."""
+    """Return the Supvisors states that the client of each host received."""
     return [hosts.supvisors_of(name, since) for name in hosts.names]
 
 
 def wait_states(hosts: Cluster, since: float, *expected: str) -> None:
-    """Wait until the clients of all hosts have heard exactly these Supvisors states."""
+    """Wait until the clients of all hosts have received exactly these Supvisors states."""
     wait_for(
         lambda: states(hosts, since) == [[*expected]] * len(hosts.names),
         lambda: f"{expected}: {states(hosts, since)}\n{hosts.logs()}",
@@ -74,12 +74,12 @@ def wait_states(hosts: Cluster, since: float, *expected: str) -> None:
 
 
 def doubled(hosts: Cluster, namespec: str, *names: str) -> float:
-    """Make one copy of a process into several; return when this began."""
+    """Start duplicates of a process on these hosts, and return the time before the first start."""
     begin = now()
     start_plainly(hosts, namespec, *names)
     wait_copies(hosts, namespec, copies(hosts, namespec))  # the third one too
     wait_states(hosts, begin, "CONCILIATION")
-    conflicts = hosts.sites["gamma"].rpc().supvisors.get_conflicts()
+    conflicts = hosts.by_name["gamma"].rpc().supvisors.get_conflicts()
     assert [f"{c['application_name']}:{c['process_name']}" for c in conflicts] == [namespec]
     return begin
 
@@ -87,13 +87,13 @@ def doubled(hosts: Cluster, namespec: str, *names: str) -> float:
 def conciliated(
     hosts: Cluster, strategy: str, namespec: str, begin: float, left: Sequence[str]
 ) -> None:
-    """Have conflicts resolved by an operator; wait until all is well."""
-    assert hosts.sites["beta"].rpc().supvisors.conciliate(strategy) is True
+    """Resolve the conflict with a strategy, and wait until the cluster is in OPERATION."""
+    assert hosts.by_name["beta"].rpc().supvisors.conciliate(strategy) is True
     wait_copies(hosts, namespec, left)
     wait_states(hosts, begin, "CONCILIATION", "OPERATION")
 
 
-def test_each_strategy_of_an_operator(tmp_path: Path) -> None:
+def test_operator_resolves_conflicts_with_each_strategy(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, written=PROGRAMS) as hosts:
         hosts.start()
         begin = now()
@@ -102,21 +102,21 @@ def test_each_strategy_of_an_operator(tmp_path: Path) -> None:
         wait_copies(hosts, f"{PLAIN}:{PLAIN}", hosts.names)
         wait_copies(hosts, SINGLE, ["alpha"])
         with pytest.raises(Fault, match="FAILED: there is no conflict to resolve"):
-            hosts.sites["beta"].rpc().supvisors.conciliate("SENICIDE")
+            hosts.by_name["beta"].rpc().supvisors.conciliate("SENICIDE")
         user_waits(hosts)
         stop_and_restart(hosts)
         running_failure(hosts)
-        # what is not in conflict was never touched, and the conflicts of one were its own
-        heard = [name for name, _, _ in changes(hosts, "alpha", begin)]
-        assert heard.count("app:each") == 2 * len(hosts.names)
-        assert not {"ntp:ntp", "app:mate"} & set(heard)
+        # Processes without a conflict were never touched.
+        received = [name for name, _, _ in changes(hosts, "alpha", begin)]
+        assert received.count("app:each") == 2 * len(hosts.names)
+        assert not {"ntp:ntp", "app:mate"} & set(received)
 
 
 def user_waits(hosts: Cluster) -> None:
-    """USER waits for an operator, and blocks its own process alone; then the youngest stays."""
+    """Check that USER blocks only the duplicated process, then SENICIDE and INFANTICIDE."""
     begin = doubled(hosts, SINGLE, "gamma")
     with pytest.raises(Fault, match="USER"):
-        hosts.sites["beta"].rpc().supvisors.conciliate("USER")
+        hosts.by_name["beta"].rpc().supvisors.conciliate("USER")
     other = pid_of(hosts, "app:other", "gamma")
     crash(hosts, "app:other", "gamma")
     wait_for(lambda: pid_of(hosts, "app:other", "gamma") not in (0, other), hosts.logs)
@@ -141,7 +141,7 @@ def stop_and_restart(hosts: Cluster) -> None:
 
 
 def running_failure(hosts: Cluster) -> None:
-    """All copies are stopped, and then the strategy of the process counts: STOP_APPLICATION."""
+    """Check that all copies stop, and that the process's STOP_APPLICATION then applies."""
     start_plainly(hosts, COMPANION, "beta")
     start_plainly(hosts, DOUBLED, "beta")
     wait_copies(hosts, DOUBLED, ["beta"])
@@ -150,7 +150,7 @@ def running_failure(hosts: Cluster) -> None:
     wait_copies(hosts, COMPANION, [])
 
 
-def test_the_strategy_of_the_option(tmp_path: Path) -> None:
+def test_configured_strategy_resolves_a_conflict_automatically(tmp_path: Path) -> None:
     options = f"{QUICK}\nconciliation_strategy = SENICIDE"
     with managed(tmp_path, RULES, options, PROGRAMS) as hosts:
         hosts.start()
@@ -161,5 +161,5 @@ def test_the_strategy_of_the_option(tmp_path: Path) -> None:
         wait_for(lambda: hosts.supvisors_of("alpha", begin) == ["CONCILIATION", "OPERATION"])
         hosts.wait_operation()
         wait_copies(hosts, f"{PLAIN}:{PLAIN}", hosts.names)
-        why = hosts.sites["gamma"].rpc().supvisors.why(SINGLE)
+        why = hosts.by_name["gamma"].rpc().supvisors.why(SINGLE)
         assert "SENICIDE" in str(why), why

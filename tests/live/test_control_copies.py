@@ -1,4 +1,4 @@
-"""Programs that run on many hosts: each host has its copy, and keeps it; restarts count copies."""
+"""Programs with `<instances>each</instances>` keep one copy per host, and restart per copy."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ RULES: Final = """
 """
 
 
-def test_each_host_has_its_copy(tmp_path: Path) -> None:
+def test_instances_each_keeps_one_copy_per_host_through_changes(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, written=programs({"e": ("e",)})) as hosts:
         hosts.start("alpha", "beta")
-        hosts.sites["beta"].ctl("stop", "e:e")
+        hosts.by_name["beta"].ctl("stop", "e:e")
         wait_copies(hosts, "e:e", ["alpha"], "alpha", "beta")
         hosts.start("gamma")  # late
         wait_copies(hosts, "e:e", ["alpha", "gamma"])
@@ -48,25 +48,25 @@ def test_each_host_has_its_copy(tmp_path: Path) -> None:
             other_rules_want_one_copy,
         ):
             step(hosts)
-            hosts.wait_true()
+            hosts.wait_consistent()
         for name in ("e:e", f"{PLAIN}:{PLAIN}"):
             copies_restart(hosts, name)
-            hosts.wait_true()
+            hosts.wait_consistent()
 
 
 def two_hosts_come_back(hosts: Cluster) -> None:
-    """One where an operator stopped its copy, and one that is drained."""
-    rpc = hosts.sites["alpha"].rpc().supvisors
+    """Restart a host whose copy was stopped manually, and a host that is drained."""
+    rpc = hosts.by_name["alpha"].rpc().supvisors
     with pytest.raises(Fault, match="e:e stays on gamma"):
         rpc.drain("gamma", True)
     wait_copies(hosts, "e:e", ["alpha", "gamma"])
     begin = now()
     hosts.kill_host("gamma")
-    hosts.sites["beta"].stop()
+    hosts.by_name["beta"].stop()
     for name in ("beta", "gamma"):
         hosts.wait_address(name, "SILENT", "alpha", since=begin)
     hosts.start("beta", "gamma")
-    hosts.wait_true()
+    hosts.wait_consistent()
     wait_copies(hosts, "e:e", ["alpha"])
     assert rpc.undrain("gamma") is True
     wait_copies(hosts, "e:e", ["alpha", "gamma"])
@@ -81,15 +81,15 @@ def the_group_of_one_host_is_updated(hosts: Cluster) -> None:
     before = {host: pid_of(hosts, "e:e", host) for host in hosts.names}
     hosts.programs = programs({"e": ("e",)}, lines={"e": "stopwaitsecs = 9"})
     hosts.write("beta", hosts.names)
-    assert "e: updated process group" in hosts.sites["beta"].ctl("update")
+    assert "e: updated process group" in hosts.by_name["beta"].ctl("update")
     wait_copies(hosts, "e:e", hosts.names)
     after = {host: pid_of(hosts, "e:e", host) for host in hosts.names}
     assert [host for host in hosts.names if before[host] != after[host]] == ["beta"]
 
 
 def other_rules_want_one_copy(hosts: Cluster) -> None:
-    """The others are one too many until an operator says which stays; then they come back."""
-    rpc = hosts.sites["gamma"].rpc().supvisors
+    """Check that rules with one instance cause a conflict, and that the old rules undo it."""
+    rpc = hosts.by_name["gamma"].rpc().supvisors
     file = hosts.directory / "rules.xml"
     file.write_text(RULES.replace("each", "one"))
     rpc.reload_rules()
@@ -103,8 +103,8 @@ def other_rules_want_one_copy(hosts: Cluster) -> None:
 
 
 def copies_restart(hosts: Cluster, name: str) -> None:
-    """Each starts again, one after the other where that is asked for."""
-    rpc = hosts.sites["beta"].rpc().supvisors
+    """Check that a restart replaces every copy, and a rolling restart one at a time."""
+    rpc = hosts.by_name["beta"].rpc().supvisors
     before = [pid_of(hosts, name, host) for host in hosts.names]
     master = hosts.status("alpha")["master"]
     begin = now()

@@ -1,7 +1,6 @@
-"""A required program that fails to start, one that crashes, one whose host is lost: each strategy.
+"""Each failure strategy, for a required program that fails to start, crashes or loses its host.
 
-What the loss of a host costs is printed: from the publication that it is SILENT to RUNNING
-elsewhere.
+The test prints the failover time, from the SILENT event to RUNNING on another host.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from tests.live.managed import (
     managed,
     pid_of,
     programs,
-    told,
+    received_bodies,
     wait_copies,
 )
 
@@ -40,7 +39,7 @@ RUNNING: Final[Mapping[str, str]] = {
 
 
 def program(name: str, rank: int, *more: tuple[str, str]) -> str:
-    """Return a required program of a rank as the rules file has it."""
+    """Return the rule of a required program with the start sequence `rank`."""
     elements = (("required", "true"), ("start_sequence", str(rank)), *more)
     lines = "".join(f"<{element}>{value}</{element}>" for element, value in elements)
     return f'<program name="{name}">{lines}</program>'
@@ -76,7 +75,9 @@ def written() -> str:
     return programs(applications, broken, lines)
 
 
-def test_each_failure_strategy(tmp_path: Path) -> None:
+def test_each_failure_strategy_applies_to_failed_starts_crashes_and_host_loss(
+    tmp_path: Path,
+) -> None:
     with managed(tmp_path, rules(), written=written()) as hosts:
         hosts.start()
         starting_failures(hosts)
@@ -86,7 +87,7 @@ def test_each_failure_strategy(tmp_path: Path) -> None:
         }
         crashes(hosts, pids)
         for name in ("keeps", "ends"):
-            assert hosts.sites["beta"].rpc().supvisors.start_application("CONFIG", name, True)
+            assert hosts.by_name["beta"].rpc().supvisors.start_application("CONFIG", name, True)
         assert all(victim_pid(hosts, name, "gamma") for name in RUNNING)
         loss(hosts)
 
@@ -95,18 +96,18 @@ def victim_pid(hosts: Cluster, name: str, host: str) -> int:
     return pid_of(hosts, f"{name}:{name}_victim", host)
 
 
-def application(hosts: Cluster, witness: str, name: str) -> tuple[str, bool]:
+def application(hosts: Cluster, observer: str, name: str) -> tuple[str, bool]:
     """Return state and major failure of an application."""
-    info: dict[str, Any] = hosts.sites[witness].rpc().supvisors.get_application_info(name)
+    info: dict[str, Any] = hosts.by_name[observer].rpc().supvisors.get_application_info(name)
     return info["statename"], info["major_failure"]
 
 
 def starting_failures(hosts: Cluster) -> None:
-    hosts.wait_true()
-    heard = changes(hosts, "alpha")
+    hosts.wait_consistent()
+    received = changes(hosts, "alpha")
 
     def states(name: str) -> list[str]:
-        return [state for namespec, _, state in heard if namespec == name]
+        return [state for namespec, _, state in received if namespec == name]
 
     for name in STARTING:
         # a start that failed is not tried again by itself
@@ -117,10 +118,10 @@ def starting_failures(hosts: Cluster) -> None:
     )
     assert states("aborts:aborts_last") == states("stops:stops_last") == []
     assert states("stops:stops_first") == ["STARTING", "RUNNING", "STOPPING", "STOPPED"]
-    for witness in hosts.names:
-        assert application(hosts, witness, "aborts") == ("RUNNING", True)
-        assert application(hosts, witness, "stops") == ("STOPPED", False)
-        assert application(hosts, witness, "goes_on") == ("RUNNING", True)
+    for observer in hosts.names:
+        assert application(hosts, observer, "aborts") == ("RUNNING", True)
+        assert application(hosts, observer, "stops") == ("STOPPED", False)
+        assert application(hosts, observer, "goes_on") == ("RUNNING", True)
 
 
 def crashes(hosts: Cluster, pids: Mapping[str, tuple[int, int]]) -> None:
@@ -131,32 +132,32 @@ def crashes(hosts: Cluster, pids: Mapping[str, tuple[int, int]]) -> None:
     settled(hosts, "anew", "gamma", begin)
     wait_copies(hosts, "ends:ends_mate", [])
     wait_copies(hosts, "keeps:keeps_victim", [])
-    hosts.wait_true()
+    hosts.wait_consistent()
     mates = {name: pid_of(hosts, f"{name}:{name}_mate", "alpha") for name in RUNNING}
     assert (mates["keeps"], mates["again"]) == (pids["keeps"][0], pids["again"][0])
     assert mates["anew"] not in (0, pids["anew"][0])
     assert mates["ends"] == 0
     assert victim_pid(hosts, "again", "gamma") not in (0, pids["again"][1])
     assert victim_pid(hosts, "keeps", "gamma") == 0
-    for witness in hosts.names:
-        assert application(hosts, witness, "keeps") == ("RUNNING", True)
-        assert application(hosts, witness, "ends") == ("STOPPED", False)
-    check_anew(changes(hosts, "alpha", begin), "gamma")
-    why = hosts.sites["beta"].rpc().supvisors.why("again:again_victim")
+    for observer in hosts.names:
+        assert application(hosts, observer, "keeps") == ("RUNNING", True)
+        assert application(hosts, observer, "ends") == ("STOPPED", False)
+    check_restarted(changes(hosts, "alpha", begin), "gamma")
+    why = hosts.by_name["beta"].rpc().supvisors.why("again:again_victim")
     assert "RESTART_PROCESS" in str(why), why
     assert "signal 9" in str(why), why
 
 
 def settled(hosts: Cluster, name: str, host: str, since: float) -> None:
-    """Wait until an application is whole again, its victim on a host."""
+    """Wait until the victim of an application is running again on a host."""
     running = (f"{name}:{name}_victim", host, "RUNNING")
     wait_for(lambda: running in changes(hosts, "alpha", since), hosts.logs)
     wait_copies(hosts, running[0], [host])
 
 
-def check_anew(heard: list[Change], host: str) -> None:
+def check_restarted(received: list[Change], host: str) -> None:
     """Assert that an application was stopped as a whole, then started in order."""
-    own = [change for change in heard if change[0].startswith("anew:")]
+    own = [change for change in received if change[0].startswith("anew:")]
     expected = [
         ("anew:anew_mate", "alpha", "STOPPED"),
         ("anew:anew_mate", "alpha", "STARTING"),
@@ -175,45 +176,45 @@ def loss(hosts: Cluster) -> None:
     for name in ("again", "anew"):
         settled_elsewhere(hosts, name, begin)
     wait_copies(hosts, "ends:ends_mate", [], "alpha", "beta")
-    check_anew(changes(hosts, "alpha", begin), "beta")
-    shown = {p["process_name"]: p for p in hosts.wait_alike("alpha", "beta")["processes"]}
+    check_restarted(changes(hosts, "alpha", begin), "beta")
+    shown = {p["process_name"]: p for p in hosts.wait_agreement("alpha", "beta")["processes"]}
     assert (shown["keeps_victim"]["statename"], shown["keeps_victim"]["addresses"]) == ("FATAL", [])
     assert pid_of(hosts, "keeps:keeps_mate", "alpha") == mates["keeps"]
     assert pid_of(hosts, "again:again_mate", "alpha") == mates["again"]
     assert pid_of(hosts, "anew:anew_mate", "alpha") not in (0, mates["anew"])
-    for witness in ("alpha", "beta"):
-        wait_stopped(hosts, witness, "ends", begin)
-        says_why(hosts, witness, "keeps:keeps_victim")
+    for observer in ("alpha", "beta"):
+        wait_stopped(hosts, observer, "ends", begin)
+        check_loss_is_explained(hosts, observer, "keeps:keeps_victim")
     returns(hosts)
 
 
-def wait_stopped(hosts: Cluster, witness: str, name: str, since: float) -> None:
-    """Wait until the last that a client heard of an application is that it is STOPPED."""
+def wait_stopped(hosts: Cluster, observer: str, name: str, since: float) -> None:
+    """Wait until the latest state of an application that a client received is STOPPED."""
     wait_for(
-        lambda: application_states(hosts, witness, name, since)[-1:] == ["STOPPED"], hosts.logs
+        lambda: application_states(hosts, observer, name, since)[-1:] == ["STOPPED"], hosts.logs
     )
 
 
-def says_why(hosts: Cluster, witness: str, name: str) -> None:
-    """What was lost and not moved: its reasons, facts and past say so, with the date."""
-    rpc = hosts.sites[witness].rpc().supvisors
+def check_loss_is_explained(hosts: Cluster, observer: str, name: str) -> None:
+    """Check that `why`, the process facts and the history report the loss, and its time."""
+    rpc = hosts.by_name[observer].rpc().supvisors
     last = rpc.why(name)["transitions"][-1]
     assert (last["from"], last["to"], last["why"]) == ("RUNNING", "UNKNOWN", "lost with gamma")
     (there,) = (fact for fact in rpc.get_process_facts(name) if fact["address"] == "gamma")
     assert there["cause"] == last["why"]
-    assert abs(there["event_time_ms"] - last["date_ms"]) < 1000  # beats say how clocks stand
-    done = run("events", "--since", "1h", "--process", name, "-c", hosts.sites[witness].conf)
+    assert abs(there["event_time_ms"] - last["date_ms"]) < 1000  # heartbeats give the clock offset
+    done = run("events", "--since", "1h", "--process", name, "-c", hosts.by_name[observer].conf)
     assert "gamma: is lost; it was running " in done.stdout
 
 
 def returns(hosts: Cluster) -> None:
-    """What was not moved runs again, with what was stopped because of it; what was moved stays."""
+    """Restart gamma. Programs that stayed down start again, and moved programs stay moved."""
     back = now()
     hosts.start("gamma")
     wait_copies(hosts, "keeps:keeps_victim", ["gamma"])
     wait_copies(hosts, "ends:ends_victim", ["gamma"])
     wait_copies(hosts, "ends:ends_mate", ["alpha"])
-    hosts.wait_true()
+    hosts.wait_consistent()
     here = {name for name, host, _ in changes(hosts, "gamma", back) if host == "gamma"}
     assert not here & {"again:again_victim", "anew:anew_victim"}
     wait_copies(hosts, "again:again_victim", ["beta"])
@@ -223,16 +224,16 @@ def settled_elsewhere(hosts: Cluster, name: str, since: float) -> None:
     """Wait until a lost process runs on beta; print how long that took."""
     silent = hosts.wait_address("gamma", "SILENT", since=since)
 
-    def running(witness: str) -> float:
+    def running(observer: str) -> float:
         found = [
             at
-            for at, body in told(hosts, witness, "event", since)
+            for at, body in received_bodies(hosts, observer, "event", since)
             if (body["name"], body["address"]) == (f"{name}_victim", "beta")
             and body["state"] == ProcessState.RUNNING
         ]
         return found[0] if found else 0.0
 
-    for witness in ("alpha", "beta"):
-        at = wait_for(lambda w=witness: running(w), hosts.logs)  # type: ignore[misc]
-        taken_s = at - silent[witness]
-        print(f"{name}: RUNNING {taken_s:.3f} s after SILENT, as the client of {witness} heard it")
+    for observer in ("alpha", "beta"):
+        at = wait_for(lambda w=observer: running(w), hosts.logs)  # type: ignore[misc]
+        taken_s = at - silent[observer]
+        print(f"{name}: RUNNING {taken_s:.3f} s after SILENT, at the client of {observer}")

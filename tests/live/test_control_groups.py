@@ -1,4 +1,4 @@
-"""Groups go and come: what an update or a reload stopped starts again, what an operator did not."""
+"""Programs stopped by an update or a reload start again. Manually stopped programs do not."""
 
 from __future__ import annotations
 
@@ -35,29 +35,29 @@ SHOP: Final = {"shop": ("loader", "db")}
 BOTH: Final = {**SHOP, "office": ("mail",)}
 
 
-def test_groups_that_go_and_come(tmp_path: Path) -> None:
+def test_update_and_reload_restart_programs_unless_stopped_manually(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, written=programs(BOTH)) as hosts:
         hosts.start()
         wait_copies(hosts, "shop:db", ["beta"])
         wait_copies(hosts, "office:mail", ["beta"])
         for step in (updated, reloaded, stopped_and_removed):
             step(hosts)
-            hosts.wait_true()
+            hosts.wait_consistent()
 
 
 def updated(hosts: Cluster) -> None:
     """The whole application starts again, in order; the one beside it runs on."""
     begin = now()
-    pid = hosts.sites["beta"].info("office:mail")["pid"]
+    pid = hosts.by_name["beta"].info("office:mail")["pid"]
     write(hosts, programs(BOTH, lines={"db": "stopwaitsecs = 9"}))
-    assert "shop: updated process group" in hosts.sites["beta"].ctl("update")
+    assert "shop: updated process group" in hosts.by_name["beta"].ctl("update")
     starts_as_a_whole(hosts, begin)
-    assert hosts.sites["beta"].info("office:mail")["pid"] == pid
+    assert hosts.by_name["beta"].info("office:mail")["pid"] == pid
 
 
 def reloaded(hosts: Cluster) -> None:
     begin = now()
-    hosts.sites["beta"].ctl("reload")
+    hosts.by_name["beta"].ctl("reload")
     starts_as_a_whole(hosts, begin)
     wait_copies(hosts, "office:mail", ["beta"])
 
@@ -65,8 +65,8 @@ def reloaded(hosts: Cluster) -> None:
 def starts_as_a_whole(hosts: Cluster, begin: float) -> None:
     done = ("shop:loader", "beta", "EXITED")
     runs = ("shop:db", "beta", "RUNNING")
-    heard = wait_changes(hosts, "alpha", begin, [done, runs])
-    assert heard.index(done) < heard.index(runs)
+    received = wait_changes(hosts, "alpha", begin, [done, runs])
+    assert received.index(done) < received.index(runs)
     wait_copies(hosts, "shop:db", ["beta"])
     wait_for(lambda: not any(failures(hosts)), lambda: f"{failures(hosts)}\n{hosts.logs()}")
 
@@ -77,18 +77,18 @@ def failures(hosts: Cluster) -> list[bool]:
 
 
 def stopped_and_removed(hosts: Cluster) -> None:
-    """An operator's stop outlives the group, and the stop of an update is none."""
-    beta = hosts.sites["beta"]
+    """Check that a manual stop survives the removal of its group, unlike a stop by an update."""
+    beta = hosts.by_name["beta"]
     assert "shop:db: stopped" in beta.ctl("stop", "shop:*")
     assert "removed process group" in beta.ctl("remove", "shop")
     write(hosts, programs(SHOP))
     assert "office: removed process group" in beta.ctl("update", "office")
     wait_copies(hosts, "office:mail", ["gamma"], "alpha", "gamma")
     assert "shop: added process group" in beta.ctl("add", "shop")
-    facts = hosts.sites["alpha"].rpc().supvisors.get_process_facts
+    facts = hosts.by_name["alpha"].rpc().supvisors.get_process_facts
     wait_for(lambda: "beta" in [fact["address"] for fact in facts("shop:db")], hosts.logs)
     assert copies(hosts, "shop:db") == []
-    assert hosts.sites["alpha"].rpc().supvisors.start_application("CONFIG", "shop", True) is True
+    assert hosts.by_name["alpha"].rpc().supvisors.start_application("CONFIG", "shop", True) is True
     wait_copies(hosts, "shop:db", ["beta"])
 
 

@@ -1,4 +1,4 @@
-"""Two operators at once, and an operator who changes the rules."""
+"""Two operators start one process concurrently, and an operator changes the rules."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ROUNDS: Final = 5
 NAME: Final = "ingest:replay"
 
 
-def test_operators(tmp_path: Path) -> None:
+def test_concurrent_starts_run_one_copy_and_only_valid_rules_reload(tmp_path: Path) -> None:
     with managed(tmp_path) as hosts:
         hosts.start()
         for _ in range(ROUNDS):
@@ -35,7 +35,7 @@ def two_start_the_same(hosts: Cluster) -> None:
     begin = now()
 
     def start(name: str) -> str:
-        rpc = hosts.sites[name].rpc().supvisors
+        rpc = hosts.by_name[name].rpc().supvisors
         barrier.wait()
         try:
             assert rpc.start_process("LESS_LOADED", NAME, "", True) is True
@@ -44,9 +44,9 @@ def two_start_the_same(hosts: Cluster) -> None:
         return ""
 
     with ThreadPoolExecutor(2) as pool:
-        told = sorted(pool.map(start, ("beta", "gamma")))
-    assert told[0] == ""
-    assert "conflicting request is in progress" in told[1] or "ALREADY_STARTED" in told[1]
+        reported = sorted(pool.map(start, ("beta", "gamma")))
+    assert reported[0] == ""
+    assert "conflicting request is in progress" in reported[1] or "ALREADY_STARTED" in reported[1]
     assert len(copies(hosts, NAME)) == 1
 
     def starts() -> list[Change]:
@@ -54,14 +54,14 @@ def two_start_the_same(hosts: Cluster) -> None:
 
     wait_for(starts, hosts.logs)
     assert len(starts()) == 1
-    assert hosts.sites["alpha"].rpc().supvisors.stop_process(NAME, True) is True
+    assert hosts.by_name["alpha"].rpc().supvisors.stop_process(NAME, True) is True
     wait_copies(hosts, NAME, [])
 
 
 def loadings(hosts: Cluster) -> list[int]:
-    """Return what each agent says that a process loads its host with."""
+    """Return the expected loading of the process in the rules of each agent."""
     return [
-        hosts.sites[name].rpc().supvisors.get_process_rules(NAME)[0]["expected_loading"]
+        hosts.by_name[name].rpc().supvisors.get_process_rules(NAME)[0]["expected_loading"]
         for name in hosts.names
     ]
 
@@ -73,25 +73,25 @@ def changed_rules(hosts: Cluster, rules: Path) -> None:
     text = rules.read_text()
     assert '<program name="replay"/>' in text
     rules.write_text(text.replace('<program name="replay"/>', changed))
-    assert loadings(hosts) == [0, 0, 0]  # not before somebody says so
-    told = hosts.sites["beta"].rpc().supvisors.reload_rules()
-    assert [line.partition(":")[0] for line in told.splitlines()] == [*hosts.names]
+    assert loadings(hosts) == [0, 0, 0]  # not before the reload
+    reported = hosts.by_name["beta"].rpc().supvisors.reload_rules()
+    assert [line.partition(":")[0] for line in reported.splitlines()] == [*hosts.names]
     assert loadings(hosts) == [7, 7, 7]
-    assert not changes(hosts, "alpha", begin)  # what runs goes on
+    assert not changes(hosts, "alpha", begin)  # running programs are not affected
     wait_for(lambda: not hosts.status("alpha")["warnings"], lambda: str(hosts.status("alpha")))
 
 
 def broken_rules(hosts: Cluster, rules: Path) -> None:
-    """A file with a mistake is refused whole, and the rules before stay."""
+    """Check that an invalid file is rejected as a whole, and the previous rules stay active."""
     text = rules.read_text()
     line = next(i for i, each in enumerate(text.splitlines(), 1) if 'name="replay"' in each)
     broken = text.replace(">7</expected_loading>", ">seven</expected_loading>")
     rules.write_text(broken.replace("<start_sequence>4<", "<start_sequence>9<"))
     with pytest.raises(Fault) as refused:
-        hosts.sites["gamma"].rpc().supvisors.reload_rules()
-    said = refused.value.faultString
-    assert f"{rules}, line {line}" in said or f"{rules}:{line}" in said, said
-    assert "seven" in said
+        hosts.by_name["gamma"].rpc().supvisors.reload_rules()
+    output = refused.value.faultString
+    assert f"{rules}, line {line}" in output or f"{rules}:{line}" in output, output
+    assert "seven" in output
     assert loadings(hosts) == [7, 7, 7]
-    application = hosts.sites["alpha"].rpc().supvisors.get_application_rules("watch")
+    application = hosts.by_name["alpha"].rpc().supvisors.get_application_rules("watch")
     assert application["start_sequence"] == 4

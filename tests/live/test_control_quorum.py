@@ -1,4 +1,4 @@
-"""Too few hosts, and a host that comes late: what is not done, and done later."""
+"""Starts and repairs wait for a late host, and for a lost quorum to return."""
 
 from __future__ import annotations
 
@@ -33,9 +33,9 @@ RULES: Final = """
 </root>
 """
 PROGRAMS: Final = programs({"app": ("base", "moves", "late", "idle")})
-#: What gamma alone has besides.
+#: The additional program that only gamma has.
 OWN: Final = programs({"own": ("late_only",)}).partition("[group:own]")[2]
-#: What starts something by the master.
+#: Commands that need the master because they start a process.
 STARTS: Final = (
     ("start_process", "CONFIG", "app:idle", "", True),
     ("start_application", "CONFIG", "app", True),
@@ -44,9 +44,9 @@ STARTS: Final = (
 )
 
 
-def test_a_late_host_and_a_lost_quorum(tmp_path: Path) -> None:
+def test_starts_wait_for_a_late_host_and_fail_without_a_quorum(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, written=PROGRAMS) as hosts:
-        conf = hosts.sites["gamma"].conf
+        conf = hosts.by_name["gamma"].conf
         conf.write_text(f"{conf.read_text()}\n[group:own]{OWN}")
         hosts.start("alpha", "beta")
         comes_late(hosts)
@@ -65,7 +65,7 @@ def comes_late(hosts: Cluster) -> None:
 
 
 def wait_copies_of_gamma_only(hosts: Cluster) -> None:
-    """Wait until a program that only gamma has runs there, and all agents say so."""
+    """Wait until all agents show that gamma's additional program runs on gamma."""
     wait_for(
         lambda: all(
             [
@@ -86,7 +86,7 @@ def quorum_is_lost(hosts: Cluster) -> None:
     hosts.kill_host("beta", "gamma")
     for name in ("beta", "gamma"):
         hosts.wait_address(name, "SILENT", "alpha", since=begin)
-    rpc = hosts.sites["alpha"].rpc().supvisors
+    rpc = hosts.by_name["alpha"].rpc().supvisors
     for method, *params in STARTS:
         with pytest.raises(Fault, match="no quorum"):
             getattr(rpc, method)(*params)
@@ -94,11 +94,11 @@ def quorum_is_lost(hosts: Cluster) -> None:
     # without the master: a local start, and stops
     assert rpc.start_args("app:idle", "", True) is True
     assert rpc.stop_process("app:idle", True) is True
-    heard = wait_changes(hosts, "alpha", begin, [("app:idle", "alpha", "STOPPED")])
-    assert {name for name, _, _ in heard} == {"app:idle"}  # nothing is repaired
+    received = wait_changes(hosts, "alpha", begin, [("app:idle", "alpha", "STOPPED")])
+    assert {name for name, _, _ in received} == {"app:idle"}  # nothing is repaired
 
 
 def comes_back(hosts: Cluster) -> None:
-    """With the quorum, what was lost is repaired."""
+    """Check that the lost programs start again once there is a quorum."""
     wait_copies(hosts, "app:moves", ["beta"], "alpha", "beta")
     wait_copies(hosts, "app:base", ["alpha"], "alpha", "beta")

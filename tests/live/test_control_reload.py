@@ -1,4 +1,4 @@
-"""A host is reloaded again and again: what runs there alone runs there again each time."""
+"""A program that may run on only one host starts again after each reload of that host."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from xmlrpc.client import Fault
 import pytest
 
 from tests.live.cluster import LONG
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 from tests.live.managed import managed, pid_of, programs, wait_copies
 
 pytestmark = pytest.mark.slow
@@ -30,23 +30,23 @@ TIMES: Final = 10 if LONG else 3
 
 
 @pytest.mark.long("live-long")
-def test_what_runs_on_one_host_alone_runs_after_each_reload(tmp_path: Path) -> None:
+def test_pinned_program_runs_again_after_each_reload_of_its_host(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, written=programs({"app": ("only",)})) as hosts:
         hosts.start()
         wait_copies(hosts, "app:only", ["gamma"])
-        gamma = hosts.sites["gamma"]
+        gamma = hosts.by_name["gamma"]
         for _ in range(TIMES):
             before = pid_of(hosts, "app:only", "gamma")
             gamma.ctl("reload")
-            wait_for(lambda pid=before: runs_anew(gamma, pid), hosts.logs)  # type: ignore[misc]
-            hosts.wait_true()
+            wait_for(lambda pid=before: runs_again(gamma, pid), hosts.logs)  # type: ignore[misc]
+            hosts.wait_consistent()
         wait_copies(hosts, "app:only", ["gamma"])
 
 
-def runs_anew(gamma: Site, before: int) -> bool:
-    """Tell whether the program runs again, as a process that was not there before."""
+def runs_again(gamma: LiveHost, before: int) -> bool:
+    """Return whether the program is running with a new PID."""
     try:
         info = gamma.info("app:only")
-    except (OSError, Fault):  # supervisord ends, or begins
+    except (OSError, Fault):  # supervisord is reloading
         return False
     return bool(info["statename"] == "RUNNING" and info["pid"] != before)

@@ -1,4 +1,4 @@
-"""The site of the example starts and stops as its rules say, seen by clients of every host."""
+"""The applications of `managed_rules.xml` start and stop in sequence, as all clients see."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.live.managed import (
     changes,
     managed,
     pid_of,
-    told,
+    received_bodies,
     wait_copies,
     wait_stages,
 )
@@ -40,7 +40,7 @@ SHOP_STOPS: Final = (STARTS[7], STARTS[6])
 APPLICATIONS: Final = ("storage", "ingest", "shop", "watch")
 
 
-def test_what_the_rules_say_is_what_happens(tmp_path: Path) -> None:
+def test_applications_start_stop_and_restart_in_the_order_of_the_rules(tmp_path: Path) -> None:
     with managed(tmp_path) as hosts:
         hosts.start()
         master = hosts.status("beta")["master"]
@@ -52,65 +52,65 @@ def test_what_the_rules_say_is_what_happens(tmp_path: Path) -> None:
 
 
 def started(hosts: Cluster, master: str) -> None:
-    # the client of the master hears what the master knows, in the order in which it learns it
-    heard = wait_stages(hosts, master, 0.0, STARTS, "STARTING", ("RUNNING", "EXITED"))
-    loader = [state for name, _, state in heard if name == "storage:loader"]
+    # The master's client receives the events in the order in which the master handles them.
+    received = wait_stages(hosts, master, 0.0, STARTS, "STARTING", ("RUNNING", "EXITED"))
+    loader = [state for name, _, state in received if name == "storage:loader"]
     assert loader == ["STARTING", "RUNNING", "EXITED"]
-    cache = heard.index(next(c for c in heard if c[0] == "storage:cache"))
-    assert ("storage:loader", heard[cache - 1][1], "EXITED") in heard[:cache]
+    cache = received.index(next(c for c in received if c[0] == "storage:cache"))
+    assert ("storage:loader", received[cache - 1][1], "EXITED") in received[:cache]
     for index, name in enumerate(DECODERS):
         wait_copies(hosts, name, [hosts.names[index]])
     wait_copies(hosts, "watch:collector", hosts.names)
     wait_copies(hosts, f"{PLAIN}:{PLAIN}", hosts.names)
     never = {"storage:backup", "ingest:replay", "shop:web_admin"}
-    assert not never & {name for name, _, _ in heard}
-    hosts.wait_true()
-    bodies = [body for _, body in told(hosts, master, "application")]
+    assert not never & {name for name, _, _ in received}
+    hosts.wait_consistent()
+    bodies = [body for _, body in received_bodies(hosts, master, "application")]
     assert not [body for body in bodies if body["major_failure"] or body["minor_failure"]]
-    for witness in hosts.names:
+    for observer in hosts.names:
         expected = ["INITIALIZATION", "DEPLOYMENT", "OPERATION"]
-        assert hosts.supvisors_of(witness) == expected, witness
+        assert hosts.supvisors_of(observer) == expected, observer
         for name in APPLICATIONS:
-            states = application_states(hosts, witness, name)
-            assert states in (["STOPPED", "STARTING", "RUNNING"], ["STARTING", "RUNNING"]), witness
+            states = application_states(hosts, observer, name)
+            assert states in (["STOPPED", "STARTING", "RUNNING"], ["STARTING", "RUNNING"]), observer
 
 
 def stopped(hosts: Cluster, master: str) -> None:
     for name, stages in (("shop", SHOP_STOPS), ("ingest", INGEST_STOPS)):
         begin = now()
-        assert hosts.sites["gamma"].rpc().supvisors.stop_application(name, True) is True
+        assert hosts.by_name["gamma"].rpc().supvisors.stop_application(name, True) is True
         wait_stages(hosts, master, begin, stages, "STOPPING", ("STOPPED",))
-        for witness in hosts.names:
-            wait_for(lambda w=witness, n=name, b=begin: ended(hosts, w, n, b) == "STOPPED")  # type: ignore[misc]
-            states = application_states(hosts, witness, name, begin)
-            assert states == ["STOPPING", "STOPPED"], f"{witness}: {states}\n{hosts.logs()}"
+        for observer in hosts.names:
+            wait_for(lambda w=observer, n=name, b=begin: ended(hosts, w, n, b) == "STOPPED")  # type: ignore[misc]
+            states = application_states(hosts, observer, name, begin)
+            assert states == ["STOPPING", "STOPPED"], f"{observer}: {states}\n{hosts.logs()}"
 
 
-def ended(hosts: Cluster, witness: str, application: str, since: float) -> str:
-    """Return the state of an application that a client heard last."""
-    return (application_states(hosts, witness, application, since) or [""])[-1]
+def ended(hosts: Cluster, observer: str, application: str, since: float) -> str:
+    """Return the latest state of an application that a client received."""
+    return (application_states(hosts, observer, application, since) or [""])[-1]
 
 
 def restarted(hosts: Cluster, master: str) -> None:
     begin = now()
-    rpc = hosts.sites["beta"].rpc().supvisors
+    rpc = hosts.by_name["beta"].rpc().supvisors
     assert rpc.start_application("LESS_LOADED", "ingest", True) is True
     wait_stages(hosts, master, begin, STARTS[3:6], "STARTING", ("RUNNING",))
-    for witness in hosts.names:
-        wait_for(lambda w=witness, b=begin: ended(hosts, w, "ingest", b) == "RUNNING")  # type: ignore[misc]
+    for observer in hosts.names:
+        wait_for(lambda w=observer, b=begin: ended(hosts, w, "ingest", b) == "RUNNING")  # type: ignore[misc]
     pids = {name: pid_of(hosts, name, hosts.names[i]) for i, name in enumerate(DECODERS)}
     begin = now()
     assert rpc.restart_application("", "ingest", True) is True
     wait_stages(hosts, master, begin, INGEST_STOPS, "STOPPING", ("STOPPED",))
-    heard = wait_stages(hosts, master, begin, STARTS[3:6], "STARTING", ("RUNNING",))
-    assert max(i for i, change in enumerate(heard) if change[2] == "STOPPED") < min(
-        i for i, change in enumerate(heard) if change[2] == "STARTING"
+    received = wait_stages(hosts, master, begin, STARTS[3:6], "STARTING", ("RUNNING",))
+    assert max(i for i, change in enumerate(received) if change[2] == "STOPPED") < min(
+        i for i, change in enumerate(received) if change[2] == "STARTING"
     )
     for index, name in enumerate(DECODERS):
         wait_copies(hosts, name, [hosts.names[index]])
         assert pid_of(hosts, name, hosts.names[index]) != pids[name]
-    for witness in hosts.names:
-        wait_for(lambda w=witness, b=begin: ended(hosts, w, "ingest", b) == "RUNNING")  # type: ignore[misc]
-        states = application_states(hosts, witness, "ingest", begin)
+    for observer in hosts.names:
+        wait_for(lambda w=observer, b=begin: ended(hosts, w, "ingest", b) == "RUNNING")  # type: ignore[misc]
+        states = application_states(hosts, observer, "ingest", begin)
         expected = ["STOPPING", "STARTING", "RUNNING"]
-        assert states == expected, f"{witness}: {states}\n{hosts.logs()}"
+        assert states == expected, f"{observer}: {states}\n{hosts.logs()}"

@@ -1,4 +1,4 @@
-"""What is wrong on three hosts has a warning on each of them, and none when it is over."""
+"""Each problem causes a warning on all three hosts, which clears when the problem is fixed."""
 
 from __future__ import annotations
 
@@ -24,28 +24,28 @@ RULES = """
 def wait_warned(hosts: Cluster, *words: str, of: tuple[str, ...] = ()) -> None:
     """Wait until these hosts, or all, have a warning with each of these words, and no other."""
 
-    def told(name: str) -> list[str]:
+    def reported(name: str) -> list[str]:
         return sorted(hosts.status(name)["warnings"])
 
     def is_so() -> bool:
         return all(
             len(warnings) == len(words)
             and all(word in warning for warning, word in zip(warnings, words, strict=True))
-            for warnings in map(told, of or hosts.names)
+            for warnings in map(reported, of or hosts.names)
         )
 
-    wait_for(is_so, lambda: f"{[told(name) for name in of or hosts.names]}\n{hosts.logs()}")
+    wait_for(is_so, lambda: f"{[reported(name) for name in of or hosts.names]}\n{hosts.logs()}")
 
 
-def test_warnings_come_and_go_with_their_causes(tmp_path: Path) -> None:
+def test_warnings_appear_on_all_hosts_and_clear_with_their_cause(tmp_path: Path) -> None:
     written = programs({"shop": ("database", "web")}, lines={"web": "autorestart = false"})
     with managed(tmp_path, RULES, written=written) as hosts:
         hosts.start()
-        alpha = hosts.sites["alpha"]
-        beta = hosts.sites["beta"]
+        alpha = hosts.by_name["alpha"]
+        beta = hosts.by_name["beta"]
         wait_copies(hosts, "shop:web", ["alpha"])
         wait_warned(hosts)
-        hosts.wait_true()
+        hosts.wait_consistent()
         done = run("status", "--check", "-c", alpha.conf)
         assert (done.returncode, done.stdout, done.stderr) == (0, "OK: no warnings\n", "")
 
@@ -61,14 +61,19 @@ def test_warnings_come_and_go_with_their_causes(tmp_path: Path) -> None:
         beta.rpc().supervisor.stopProcess("shop:database")
         assert run("start", "shop:web", "-c", beta.conf).returncode == 0
         wait_warned(hosts)
-        hosts.wait_true()
+        hosts.wait_consistent()
 
-        hosts.kill_host("gamma")
-        wait_warned(hosts, "gamma", of=("alpha", "beta"))
-        hosts.start("gamma")
-        wait_warned(hosts)
-        hosts.wait_true()
-        hosts.sites["gamma"].stop()
-        wait_warned(hosts, "gamma is SILENT: its supervisord was shut down", of=("alpha", "beta"))
-        assert run("absent", "gamma", "-c", alpha.conf).returncode == 0
-        wait_warned(hosts, of=("alpha", "beta"))
+        check_silent_host_warnings(hosts)
+
+
+def check_silent_host_warnings(hosts: Cluster) -> None:
+    """Check that a silent host causes a warning until it returns or is marked as absent."""
+    hosts.kill_host("gamma")
+    wait_warned(hosts, "gamma", of=("alpha", "beta"))
+    hosts.start("gamma")
+    wait_warned(hosts)
+    hosts.wait_consistent()
+    hosts.by_name["gamma"].stop()
+    wait_warned(hosts, "gamma is SILENT: its supervisord was shut down", of=("alpha", "beta"))
+    assert run("absent", "gamma", "-c", hosts.by_name["alpha"].conf).returncode == 0
+    wait_warned(hosts, of=("alpha", "beta"))

@@ -1,5 +1,4 @@
-"""`supvisors demo` shows real events of real programs on some hosts, what it does to these, and
-leaves nothing however it ends."""
+"""`supvisors demo` prints real events and its own steps, and always cleans up."""
 
 from __future__ import annotations
 
@@ -17,24 +16,25 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.bus.nats.server_conf import Role
 from supvisors.config import BUS_PORT_OFFSETS
 from tests.live.harness import TIMEOUT_S, alive, wait_for
 
 #: Environment variable by which the processes of a demo are found.
 MARK = "SUPVISORS_DEMO_TEST"
-#: Its event is shown too, but where it ended before somebody listened.
-LOADED = r"(event|process) +survey:loader +EXITED"
+#: The process status matches too, because the event may be published before the demo subscribes.
+LOADED = r"(event|process) +shop:loader +EXITED"
 
 
 class Demo:
-    """A demo that runs, with a directory for temporary files of its own."""
+    """A running demo with its own directory for temporary files."""
 
     def __init__(
         self, directory: Path, *options: str, stdout: int | None = None, has_page: bool = False
     ) -> None:
         options += () if has_page else ("--no-page",)
         self.output = directory / "output"
-        # short, since paths of unix sockets are
+        # The path is short because Unix socket paths have a length limit.
         self.tmpdir = Path(tempfile.mkdtemp(prefix="sv-"))
         with self.output.open("w") as output:
             self.process = subprocess.Popen(
@@ -59,7 +59,7 @@ class Demo:
         return [pid for pid in self.descendants() if _state(pid) == "T"]
 
     def descendants(self) -> list[int]:
-        """Return the processes that this demo is or has started, whoever owns them now."""
+        """Return the PIDs of the demo and of all processes that it started, including orphans."""
         mark = f"{MARK}={self.tmpdir}".encode()
         found = []
         for path in Path("/proc").glob("[0-9]*/environ"):
@@ -74,7 +74,7 @@ class Demo:
         """Check that it ends at once, and leaves nothing."""
         began = time.monotonic()
         assert self.process.wait(TIMEOUT_S) == 0, self.text()
-        assert time.monotonic() - began < 10, "so long supervisord waits for who does not stop"
+        assert time.monotonic() - began < 10, "no process needed its stopwaitsecs"
         self.check_nothing_left()
 
     def check_nothing_left(self) -> None:
@@ -101,49 +101,48 @@ def demos() -> Iterator[list[Demo]]:
         shutil.rmtree(demo.tmpdir)
 
 
-def test_it_shows_all_kinds_of_programs_and_ends_by_itself(
+def test_demo_shows_all_kinds_of_programs_and_exits_after_its_time_limit(
     tmp_path: Path, demos: list[Demo]
 ) -> None:
     began = time.monotonic()
-    demo = Demo(tmp_path, "--addresses", "1", "--seconds", "12")
+    demo = Demo(tmp_path, "--addresses", "1", "--seconds", "20", "--pause", "0")
     demos.append(demo)
     assert demo.process.wait(TIMEOUT_S) == 0, demo.text()
-    assert time.monotonic() - began >= 12
+    assert time.monotonic() - began >= 20
 
     for shown in (
         r"supvisors .*INITIALIZATION",
         r"supvisors .*OPERATION",
         r"address +alpha +RUNNING",
         r"process +station:camera +RUNNING",
-        r"event +station:radio +EXITED.*unexpected",
+        r"event +office:printer +FATAL",
         LOADED,
-        r"event +survey:worker +RUNNING",
-        r"event +survey:worker +STOPPED",
+        r"event +office:reports +RUNNING",
+        r"event +office:reports +STOPPED",
         r"application +station +RUNNING",
     ):
         assert re.search(shown, demo.text(), re.M), f"{shown}\n{demo.text()}"
-    assert ">>> " not in demo.text(), "a single host is left alone"
+    assert "the demo kills" not in demo.text(), "the only host must not be killed"
     assert "Traceback" not in demo.text()
     demo.check_nothing_left()
 
 
-def test_it_kills_a_host_brings_it_back_and_freezes_another(
+def test_demo_prints_the_events_of_a_stop_a_failover_and_a_conflict(
     tmp_path: Path, demos: list[Demo]
 ) -> None:
-    demo = Demo(tmp_path)
+    demo = Demo(tmp_path, "--pause", "0.5")
     demos.append(demo)
     wait_for(lambda: demo.has("all demo steps are done"), demo.text, timeout_s=150)
     in_order = (
         r"supvisors .*OPERATION",
+        r"event +office:reports +STOPPED",
         r">>> +the demo kills beta",
         r"address +beta +SILENT",
-        r"beta is reported as SILENT after ",
+        r">>> +shop:database now runs on gamma",
         r">>> +the demo brings beta back",
         r"address +beta +RUNNING",
-        r">>> +the demo freezes gamma",
-        r"address +gamma +SILENT",
-        r">>> +the demo resumes gamma",
-        r"address +gamma +RUNNING",
+        r"supvisors .*CONCILIATION",
+        r">>> +the demo has resolved the conflict",
     )
     position = 0
     for shown in in_order:
@@ -153,7 +152,8 @@ def test_it_kills_a_host_brings_it_back_and_freezes_another(
     # a program on all hosts is shown with all, and without the lost one
     assert demo.has(r"process +station:camera +RUNNING +on alpha, beta, gamma$")
     assert demo.has(r"process +station:camera +RUNNING +on alpha, gamma$")
-    assert demo.has(r"process +survey:probe +FATAL")
+    assert demo.has(r"process +shop:database +FATAL")
+    assert not demo.has("skips a step|click it|look at")
     assert demo.has(LOADED)
 
     pids = demo.descendants()
@@ -163,20 +163,20 @@ def test_it_kills_a_host_brings_it_back_and_freezes_another(
     assert "Traceback" not in demo.text()
 
 
-def test_a_cluster_has_servers_and_a_member_and_nothing_is_left_of_it(
+def test_demo_in_nats_mode_starts_a_member_and_cleans_up_when_killed(
     tmp_path: Path, demos: list[Demo]
 ) -> None:
     demo = Demo(tmp_path, "--cluster", "--addresses", "2")
     demos.append(demo)
     demo.wait_text("Directors.*: alpha. Members: beta.", "OPERATION", r"address +beta +RUNNING")
     (users,) = demo.tmpdir.glob("*/nats/n0.conf")
-    assert users.read_text().count("nkey:") == 2
+    assert users.read_text().count("nkey:") == 2 + len(Role), "one user per host and per role"
     demo.process.kill()
     demo.check_nothing_left()
 
 
 @pytest.mark.long("live-long")
-def test_the_hosts_are_given_ports_of_their_own(tmp_path: Path, demos: list[Demo]) -> None:
+def test_demo_gives_each_host_its_own_ports(tmp_path: Path, demos: list[Demo]) -> None:
     demo = Demo(tmp_path, "--addresses", "5")
     demos.append(demo)
     demo.wait_text("Ctrl-C ends")
@@ -196,7 +196,9 @@ def test_the_hosts_are_given_ports_of_their_own(tmp_path: Path, demos: list[Demo
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-def test_it_ends_on_a_signal(tmp_path: Path, demos: list[Demo], number: signal.Signals) -> None:
+def test_demo_exits_and_cleans_up_on_a_signal(
+    tmp_path: Path, demos: list[Demo], number: signal.Signals
+) -> None:
     demo = Demo(tmp_path, "--addresses", "1")
     demos.append(demo)
     demo.wait_text("OPERATION")
@@ -209,12 +211,14 @@ def test_it_ends_on_a_signal(tmp_path: Path, demos: list[Demo], number: signal.S
 
 @pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])
 @pytest.mark.long("live-long")
-def test_nothing_is_left_when_it_ends_while_a_host_is_frozen(
+def test_demo_cleans_up_while_a_host_is_frozen(
     tmp_path: Path, demos: list[Demo], ending: signal.Signals
 ) -> None:
     demo = Demo(tmp_path, "--addresses", "2")
     demos.append(demo)
-    wait_for(lambda: demo.has("the demo freezes beta"), demo.text, timeout_s=100)
+    demo.wait_text("OPERATION")
+    (pid_file,) = demo.tmpdir.glob("*/beta/supervisord.pid")
+    os.kill(int(pid_file.read_text()), signal.SIGSTOP)
     wait_for(lambda: demo.frozen(), demo.text)
     demo.process.send_signal(ending)
     if ending is signal.SIGINT:
@@ -222,7 +226,7 @@ def test_nothing_is_left_when_it_ends_while_a_host_is_frozen(
     demo.check_nothing_left()
 
 
-def test_nothing_is_left_of_a_demo_that_is_killed(tmp_path: Path, demos: list[Demo]) -> None:
+def test_demo_cleans_up_when_killed(tmp_path: Path, demos: list[Demo]) -> None:
     demo = Demo(tmp_path, "--addresses", "1")
     demos.append(demo)
     demo.wait_text("OPERATION")
@@ -230,7 +234,7 @@ def test_nothing_is_left_of_a_demo_that_is_killed(tmp_path: Path, demos: list[De
     demo.check_nothing_left()
 
 
-def test_nothing_is_left_when_nobody_reads_on(tmp_path: Path, demos: list[Demo]) -> None:
+def test_demo_cleans_up_when_its_output_pipe_is_closed(tmp_path: Path, demos: list[Demo]) -> None:
     """As after `supvisors demo | head`."""
     read_end, write_end = os.pipe()
     demo = Demo(tmp_path, "--addresses", "1", stdout=write_end)
@@ -244,10 +248,10 @@ def test_nothing_is_left_when_nobody_reads_on(tmp_path: Path, demos: list[Demo])
 
 
 @pytest.mark.long("live-long")
-def test_nothing_is_left_when_its_time_is_over_in_the_middle(
+def test_demo_cleans_up_when_its_time_limit_expires_during_a_step(
     tmp_path: Path, demos: list[Demo]
 ) -> None:
-    """Whatever is under way then: it starts, kills, or waits."""
+    """The limit expires while the demo starts hosts, kills one, or waits."""
     for seconds in ("1", "2.5", "5"):
         demo = Demo(tmp_path, "--addresses", "3", "--seconds", seconds)
         demos.append(demo)

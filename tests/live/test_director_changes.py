@@ -17,8 +17,8 @@ from supvisors.cli.demo.servers import NatsServers
 from supvisors.keys import KeyStore
 from tests.live.cluster import EVERY_S, QUICK, Cluster
 from tests.live.harness import wait_for
-from tests.live.hub import SITE, as_user, on_hub, servers
 from tests.live.managed import managed, pid_of, programs, wait_copies
+from tests.live.nats_setup import CLUSTER_NAME, as_user, nats_options, servers
 
 pytestmark = [pytest.mark.slow, pytest.mark.long("live-long")]
 
@@ -39,15 +39,15 @@ PROGRAMS: Final = programs({"shop": ("db", "web", "job")})
 
 
 def _run(hosts: Cluster, at: str, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
-    conf = hosts.sites[at].directory / "supervisord.conf"
+    conf = hosts.by_name[at].directory / "supervisord.conf"
     command = [sys.executable, "-m", "supvisors.cli", *words, "-c", str(conf)]
     return subprocess.run(
         command, input=stdin, capture_output=True, text=True, timeout=150, check=False
     )
 
 
-def _change(hosts: Cluster, at: str, verb: str, name: str) -> None:
-    result = _run(hosts, at, "cluster", verb, name)
+def _change(hosts: Cluster, at: str, action: str, name: str) -> None:
+    result = _run(hosts, at, "cluster", action, name)
     assert result.returncode == 0, f"{result.stderr}\n{hosts.logs()}"
 
 
@@ -84,14 +84,14 @@ def _give_keys(directory: Path) -> None:
                 store.add(other, public[other])
 
 
-def _reload_users(hosts: Cluster, hub: NatsServers, at: str, *options: str) -> None:
-    lines = "".join(f"{n} {public_nkey(hub.seed_of(n).read_bytes())}\n" for n in NAMES)
+def _reload_users(hosts: Cluster, nats_servers: NatsServers, at: str, *options: str) -> None:
+    lines = "".join(f"{n} {public_nkey(nats_servers.seed_of(n).read_bytes())}\n" for n in NAMES)
     result = _run(hosts, at, "keys", "nats", *options, "-", stdin=lines)
     assert result.returncode == 0, result.stderr
-    log = hub.directory / "n0.log"
+    log = nats_servers.directory / "n0.log"
     reloads = log.read_text().count("Reloaded server configuration")
-    hub.configure(result.stdout)
-    hub.reload()
+    nats_servers.configure(result.stdout)
+    nats_servers.reload()
     wait_for(
         lambda: log.read_text().count("Reloaded server configuration") > reloads, log.read_text
     )
@@ -104,40 +104,44 @@ def running(
     """Three directors and three members. The NATS server runs only in NATS mode."""
     is_nats = request.param == "nats"
     listed = ", ".join(DIRECTORS)
-    with servers(tmp_path, 1, started=False) as hub:
-        lines = on_hub(hub, listed) if is_nats else f"cluster = star\ndirectors = {listed}"
+    with servers(tmp_path, 1, started=False) as nats_servers:
+        lines = (
+            nats_options(nats_servers, listed)
+            if is_nats
+            else f"cluster = star\ndirectors = {listed}"
+        )
         with managed(tmp_path, RULES, f"{QUICK}\n{lines}", PROGRAMS, names=NAMES) as hosts:
             for name in NAMES:
                 known = NAMES if name in DIRECTORS else (*DIRECTORS, name)
-                credential = as_user(hub, name) if is_nats else ""
+                credential = as_user(nats_servers, name) if is_nats else ""
                 hosts.write(name, known, f"{hosts.options}\n{credential}")
             if is_nats:
-                hub.configure(hub.users(SITE, NAMES, DIRECTORS))
-                hub.start()
+                nats_servers.configure(nats_servers.users(CLUSTER_NAME, NAMES, DIRECTORS))
+                nats_servers.start()
             else:
                 _give_keys(tmp_path)
             hosts.start()
             wait_copies(hosts, "shop:db", ["m1"])
             wait_copies(hosts, "shop:web", ["d1"])
-            yield hosts, hub
+            yield hosts, nats_servers
 
 
 def test_directors_grow_to_five_and_are_all_replaced_without_touching_a_program(
     running: tuple[Cluster, NatsServers],
 ) -> None:
-    hosts, hub = running
+    hosts, nats_servers = running
     pids = pid_of(hosts, "shop:db", "m1"), pid_of(hosts, "shop:web", "d1")
 
-    if hub.processes:
+    if nats_servers.processes:
         assert "nats --director m1" in _run(hosts, "d2", "cluster", "promote", "m1").stderr
-        _reload_users(hosts, hub, "d2", "--director", "m1", "--director", "m2")
+        _reload_users(hosts, nats_servers, "d2", "--director", "m1", "--director", "m2")
 
     # A member misses both promotions, and a director that is dead is replaced.
-    hosts.sites["m3"].ctl("stop", "supvisors")
+    hosts.by_name["m3"].ctl("stop", "supvisors")
     _change(hosts, "d2", "promote", "m1")
     _change(hosts, "d2", "promote", "m2")
     _wait_directors(hosts, (*DIRECTORS, "m1", "m2"), hosts.others("m3"))
-    hosts.sites["m3"].ctl("start", "supvisors")
+    hosts.by_name["m3"].ctl("start", "supvisors")
     hosts.kill_host("d3")
     _wait_directors(hosts, (*DIRECTORS, "m1", "m2"), hosts.others("d3"))
     _change(hosts, "m1", "demote", "d3")
@@ -146,17 +150,17 @@ def test_directors_grow_to_five_and_are_all_replaced_without_touching_a_program(
     _change(hosts, "d1", "demote", "d1")
     _change(hosts, "m2", "demote", "d2")
     _wait_directors(hosts, ("m1", "m2"), hosts.others("d3"))
-    if hub.processes:
-        _reload_users(hosts, hub, "m1")
+    if nats_servers.processes:
+        _reload_users(hosts, nats_servers, "m1")
     _change(hosts, "m1", "demote", "m2")
     assert "last director" in _run(hosts, "m1", "cluster", "demote", "m1").stderr
 
     # The configuration files still name the three former directors.
     for name in ("m1", "m3", "d1"):
-        hosts.sites[name].ctl("restart", "supvisors")
+        hosts.by_name[name].ctl("restart", "supvisors")
     _wait_directors(hosts, ("m1",), hosts.others("d3"))
-    hosts.sites["m1"].rpc().supvisors.start_process("CONFIG", "shop:job")
+    hosts.by_name["m1"].rpc().supvisors.start_process("CONFIG", "shop:job")
     assert pid_of(hosts, "shop:job", "m3")
     assert (pid_of(hosts, "shop:db", "m1"), pid_of(hosts, "shop:web", "d1")) == pids
-    assert not re.search("spawned: '(db|web)'", hosts.sites["m2"].log())
+    assert not re.search("spawned: '(db|web)'", hosts.by_name["m2"].log())
     assert "internal error" not in hosts.logs()

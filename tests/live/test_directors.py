@@ -1,4 +1,4 @@
-"""Who is obeyed on living systems: a director, and no member that only says that it leads."""
+"""Hosts accept commands from a director, but not from a peer that merely claims to be master."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ import zmq
 
 from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
-from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
-from supvisors.core.inputs import BusFact, HeartbeatReceived, PeerSnapshot
+from supvisors.core.inputs import BusInput, HeartbeatReceived, PeerSnapshot
 from supvisors.core.messages import Heartbeat, Vote
 from supvisors.model import SupvisorsState
 from supvisors.system.log import Log
@@ -34,15 +34,15 @@ RULES: Final = """
 """
 
 
-def test_only_a_director_gives_orders(tmp_path: Path) -> None:
+def test_only_a_director_may_start_and_stop_programs_on_other_hosts(tmp_path: Path) -> None:
     options = f"{QUICK}\ndirectors = beta"
     with managed(tmp_path, RULES, options, programs({"shop": ("db",)})) as hosts:
         hosts.start()
-        hosts.wait_true()
+        hosts.wait_consistent()
         assert {name: hosts.status(name)["master"] for name in hosts.names} == dict.fromkeys(
             hosts.names, "beta"
         )
-        alpha, beta = (hosts.sites[name].rpc().supvisors for name in ("alpha", "beta"))
+        alpha, beta = (hosts.by_name[name].rpc().supvisors for name in ("alpha", "beta"))
         with pytest.raises(
             Fault,
             match=r"alpha is not a director.*run the command on one of beta",
@@ -55,7 +55,7 @@ def test_only_a_director_gives_orders(tmp_path: Path) -> None:
         wait_copies(hosts, "shop:db", ["gamma"])
 
 
-def test_a_member_that_says_it_leads_and_ends_everything_ends_nobody(tmp_path: Path) -> None:
+def test_peer_that_falsely_claims_to_be_master_cannot_shut_down_the_cluster(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, QUICK, programs({"shop": ("db",)})) as hosts:
         hosts.start("alpha", "beta")
         hosts.wait_operation("alpha", "beta")
@@ -65,39 +65,45 @@ def test_a_member_that_says_it_leads_and_ends_everything_ends_nobody(tmp_path: P
         for name in ("alpha", "beta"):
             assert hosts.status(name)["master"] == "alpha"
             assert hosts.supvisors_of(name)[-1] == "OPERATION"
-            assert alive(hosts.sites[name].pid)
+            assert alive(hosts.by_name[name].pid)
 
 
 async def claim_and_end(hosts: Cluster) -> None:
-    """Be gamma: heard well by the others, then their master by its own word, which ends all."""
+    """Join as gamma, then claim to be the master and announce a shutdown of the cluster."""
     own, *peers = (Endpoint(n, "127.0.0.1", hosts.port(n)) for n in ("gamma", "alpha", "beta"))
-    heard: dict[str, Heartbeat] = {}
+    received: dict[str, Heartbeat] = {}
 
-    def take(fact: BusFact) -> None:
+    def take(fact: BusInput) -> None:
         if isinstance(fact, HeartbeatReceived):
-            heard[fact.address] = fact.heartbeat
+            received[fact.address] = fact.heartbeat
 
     context = zmq.Context[zmq.Socket[bytes]]()
     number = 0
     tap = PeerSnapshot("tap", 0, (), tap_number=0)
-    mesh = ZmqTransport(LocalEnd(context, own), peers, LocalAgent("1", lambda *_: tap, take), Log())
+    mesh = ZmqTransport(
+        LocalLinkConfig(context, own), peers, LocalAgent("1", lambda *_: tap, take), Log()
+    )
 
-    async def say(**fields: object) -> None:
+    async def send_heartbeat(**fields: object) -> None:
         nonlocal number
         number += 1
-        heartbeat = Heartbeat(number, SupvisorsState.OPERATION, ready=True, heard=("alpha", "beta"))
+        heartbeat = Heartbeat(
+            number, SupvisorsState.OPERATION, ready=True, reachable=("alpha", "beta")
+        )
         mesh.tick(replace(heartbeat, **fields))  # type: ignore[arg-type]
         await asyncio.sleep(0.2)
 
     def is_met() -> bool:
-        return len(heard) == 2 and all("gamma" in heartbeat.running for heartbeat in heard.values())
+        return len(received) == 2 and all(
+            "gamma" in heartbeat.running for heartbeat in received.values()
+        )
 
     async with asyncio.timeout(60):
         while not is_met():
-            await say(vote=next((b.vote for b in heard.values()), None))
-    claim = {"leads": True, "vote": Vote(99, "gamma", "1"), "obeyed": 99}
+            await send_heartbeat(vote=next((b.vote for b in received.values()), None))
+    claim = {"leads": True, "vote": Vote(99, "gamma", "1"), "followed_epoch": 99}
     for state in (SupvisorsState.OPERATION, SupvisorsState.SHUTTING_DOWN):
         for _ in range(3):
-            await say(state=state, **claim)
+            await send_heartbeat(state=state, **claim)
     mesh.close()
     context.destroy(linger=100)

@@ -1,6 +1,6 @@
-"""Synchronised clients of a real agent: over its kill, from its journal, and from elsewhere.
+"""Synchronised clients of a real agent: agent kills, journal replay and remote access.
 
-The reference is the list of records that the tap gave, which the agent's trace holds.
+The reference is the agent's journal and the process states of supervisord.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ import zmq
 
 from supvisors.keys import KeyKind, KeyStore
 from tests.cli.harness import check_one_line, run
-from tests.live.harness import Site, free_port, wait_for
+from tests.live.harness import LiveHost, free_port, wait_for
 from tests.publisher.test_events import Client
 
 PROGRAMS = """
@@ -35,10 +35,10 @@ PROGRAMS = """
     """
 
 
-def section(site: Site, *more: str) -> str:
+def section(host: LiveHost, *more: str) -> str:
     lines = (
         "address_list = alpha",
-        f"event_port = {site.event_port}",
+        f"event_port = {host.event_port}",
         "state_dir = %(here)s/state",
         *more,
     )
@@ -53,22 +53,22 @@ def clients() -> Iterator[list[Client]]:
         client.close()
 
 
-def agrees(site: Site, client: Client) -> bool:
+def agrees(host: LiveHost, client: Client) -> bool:
     mirror = {name: state.name for name, state in client.states().items()}
-    truth = site.states()
+    truth = host.states()
     return mirror == {name: truth[name] for name in mirror} and len(mirror) >= len(truth) - 1
 
 
-def is_stopped(site: Site) -> bool:
+def is_stopped(host: LiveHost) -> bool:
     """Stop all; one that is just between two runs goes on, and is stopped the next time."""
-    site.ctl("stop", "flip:*")
-    states = {state for name, state in site.states().items() if name.startswith("flip:")}
+    host.ctl("stop", "flip:*")
+    states = {state for name, state in host.states().items() if name.startswith("flip:")}
     return states == {"STOPPED"}
 
 
-def have_last(site: Site, client: Client) -> bool:
-    """Tell whether a client has the last event that the journal holds."""
-    with closing(sqlite3.connect(site.directory / "state" / "journal" / "events.db")) as db:
+def have_last(host: LiveHost, client: Client) -> bool:
+    """Return whether a client has received the last event in the journal."""
+    with closing(sqlite3.connect(host.directory / "state" / "journal" / "events.db")) as db:
         ((last,),) = db.execute("SELECT max(number) FROM high").fetchall()
     return bool(client.events) and client.events[-1][2] == last
 
@@ -85,91 +85,95 @@ def reading(client: Client, condition: Callable[[], object]) -> Callable[[], obj
     return is_so
 
 
-def test_killed_and_killed_again_nothing_is_missed(site: Site, clients: list[Client]) -> None:
+def test_synchronised_clients_miss_no_event_when_the_agent_is_killed(
+    host: LiveHost, clients: list[Client]
+) -> None:
     """Three kills of the agent while programs come and go; then a client that was away."""
-    site.write(PROGRAMS, section(site))
-    site.start()
-    client = Client(site.event_port)
+    host.write(PROGRAMS, section(host))
+    host.start()
+    client = Client(host.event_port)
     clients.append(client)
     wait_for(reading(client, lambda: client.has_joined), "a snapshot")
-    site.ctl("start", "flip:*")
+    host.ctl("start", "flip:*")
     for _ in range(3):
         wait_for(
             reading(client, functools.partial(has_more_than, client, len(client.events) + 40)),
             "events",
         )
-        killed = wait_for(site.agent_pid, site.log)
+        killed = wait_for(host.agent_pid, host.log)
         os.kill(killed, signal.SIGKILL)
         # events that were on their way may come before supervisord has seen that end
-        wait_for(lambda: site.agent_pid() != killed, site.log)  # noqa: B023
+        wait_for(lambda: host.agent_pid() != killed, host.log)  # noqa: B023
     cursor = client.sync.cursor
     had = len(client.events)
-    site.wait_ready()
-    away = Client(site.event_port, cursor)
+    host.wait_ready()
+    away = Client(host.event_port, cursor)
     clients.append(away)
-    wait_for(lambda: is_stopped(site), "an end of all")
+    wait_for(lambda: is_stopped(host), "an end of all")
     for one in (client, away):
-        wait_for(reading(one, functools.partial(agrees, site, one)), "it agrees with supervisord")
+        wait_for(reading(one, functools.partial(agrees, host, one)), "it agrees with supervisord")
     wait_for(
-        reading(client, reading(away, lambda: have_last(site, client) and have_last(site, away))),
-        "who stayed and who was away have the last event",
+        reading(client, reading(away, lambda: have_last(host, client) and have_last(host, away))),
+        "both clients have the last event",
     )
     assert client.events[had:] == away.events
     assert client.gaps == away.gaps == []
-    assert client.missed == away.missed == [], "supervisord numbers what is told without holes"
+    assert client.missed == away.missed == [], "supervisord numbers its events without gaps"
     numbers = [number for _, _, number in client.events]
     assert numbers == sorted(set(numbers)), "each once, in order"
 
 
-def test_a_client_elsewhere_comes_in_by_its_key(site: Site) -> None:
-    site.write(PROGRAMS, section(site, "event_host = 127.0.0.9"))
-    store = KeyStore(str(site.directory / "state"))
+def test_remote_client_receives_events_only_while_its_key_is_authorised(host: LiveHost) -> None:
+    host.write(PROGRAMS, section(host, "event_host = 127.0.0.9"))
+    store = KeyStore(str(host.directory / "state"))
     server = store.init()
     public, secret = zmq.curve_keypair()
     store.add("viewer", public.decode(), KeyKind.CLIENT)
-    site.start()
+    host.start()
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
     socket = context.socket(zmq.SUB)
     socket.curve_publickey = public
     socket.curve_secretkey = secret
     socket.curve_serverkey = server.encode()
     socket.subscribe(b"")
-    socket.connect(f"tcp://127.0.0.9:{site.event_port}")
+    socket.connect(f"tcp://127.0.0.9:{host.event_port}")
     try:
         wait_for(lambda: socket.poll(100), "an address status")
         store.remove("viewer", KeyKind.CLIENT)
         wait_for(
-            lambda: "client keys reloaded clients=0 removed=1" in site.agent_log(),
-            "the key is out of force",
+            lambda: "client keys reloaded clients=0 removed=1" in host.agent_log(),
+            "the key is revoked",
         )
         while socket.poll(100):  # what was on its way
             socket.recv_multipart()
-        site.ctl("start", "flip:*")
+        host.ctl("start", "flip:*")
         assert not socket.poll(500)
         store.add("viewer", public.decode(), KeyKind.CLIENT)
-        wait_for(lambda: socket.poll(100), "it is let in again, and nobody touched it")
+        wait_for(lambda: socket.poll(100), "the client reconnects automatically")
     finally:
         socket.close()
         context.term()
 
 
-def test_the_tools_listen_elsewhere_with_keys(site: Site, tmp_path: Path) -> None:
-    """The words of the command line, with what the words for keys print."""
-    site.write(PROGRAMS, section(site, "event_host = 127.0.0.9"))
-    conf = ("-c", str(site.conf))
+def test_events_and_record_commands_connect_remotely_with_keys(
+    host: LiveHost, tmp_path: Path
+) -> None:
+    """Use only the command line, with the output of the `keys` subcommands."""
+    host.write(PROGRAMS, section(host, "event_host = 127.0.0.9"))
+    conf = ("-c", str(host.conf))
     file = tmp_path / "viewer.key"
     recording = tmp_path / "day.jsonl"
     assert run("keys", "init", *conf).returncode == 0
     server_key = run("keys", "show", *conf).stdout.strip()
     public = run("keys", "client", "make", str(file)).stdout.strip()
     assert run("keys", "client", "add", "viewer", public, *conf).returncode == 0
-    site.start()
-    there = ("--host", "127.0.0.9", "--port", str(site.event_port))
+    host.start()
+    there = ("--host", "127.0.0.9", "--port", str(host.event_port))
     keys = ("--server-key", server_key, "--key", str(file))
     one = ("--json", "--count", "1")
     done = run("events", "address", *there, *keys, *one)
     assert json.loads(done.stdout)["header"] == "address", done.stderr
-    site.ctl("start", "flip:0")
+    host.ctl("start", "flip:0")
     done = run("events", "--since", "1h", "--application", "flip", *there, *keys, *one)
     assert json.loads(done.stdout)["body"]["group"] == "flip", done.stderr
     done = run("record", str(recording), *there, *keys, "--count", "1")
@@ -189,16 +193,16 @@ def test_the_tools_listen_elsewhere_with_keys(site: Site, tmp_path: Path) -> Non
     )
 
 
-def test_who_is_not_let_in_learns_why(site: Site, tmp_path: Path) -> None:
-    """A sentence for each thing that can be wrong, and a bad end."""
-    site.write(PROGRAMS, section(site, "event_host = 127.0.0.9"))
-    server_key = KeyStore(str(site.directory / "state")).init()
+def test_events_command_explains_why_it_cannot_connect(host: LiveHost, tmp_path: Path) -> None:
+    """Each cause has its own message and a non-zero exit status."""
+    host.write(PROGRAMS, section(host, "event_host = 127.0.0.9"))
+    server_key = KeyStore(str(host.directory / "state")).init()
     file = tmp_path / "viewer.key"
     public = run("keys", "client", "make", str(file)).stdout.strip()
-    site.start()
+    host.start()
 
     def why(*words: str) -> str:
-        places = ("--host", "127.0.0.9", "--port", str(site.event_port), "--key", str(file))
+        places = ("--host", "127.0.0.9", "--port", str(host.event_port), "--key", str(file))
         done = run("events", *places, "--server-key", server_key, *words, "--seconds", "0.5")
         check_one_line(done, 1)
         return done.stderr
@@ -208,21 +212,21 @@ def test_who_is_not_let_in_learns_why(site: Site, tmp_path: Path) -> None:
     assert "does not match --server-key" in why("--server-key", zmq.curve_keypair()[0].decode())
     assert f"supvisors keys client add NAME '{public}'" in why()
     assert f"supvisors keys client add NAME '{public}'" in why("--since", "1h")
-    done = run("keys", "client", "add", "viewer", public, "-c", str(site.conf))
+    done = run("keys", "client", "add", "viewer", public, "-c", str(host.conf))
     assert done.returncode == 0, done.stderr
-    there = ("--host", "127.0.0.9", "--port", str(site.event_port))
+    there = ("--host", "127.0.0.9", "--port", str(host.event_port))
     keys = ("--server-key", server_key, "--key", str(file))
     done = run("events", "address", *there, *keys, "--count", "1", "--json")
     assert json.loads(done.stdout)["header"] == "address", done.stderr
 
 
-def test_without_keys_event_host_is_refused_with_the_cure(site: Site) -> None:
-    site.write(PROGRAMS, section(site, "event_host = 127.0.0.9"))
-    site.start(ready=False)
-    wait_for(lambda: "supvisors keys init" in site.log(), "the cure")
+def test_event_host_without_keys_is_rejected_with_a_hint(host: LiveHost) -> None:
+    host.write(PROGRAMS, section(host, "event_host = 127.0.0.9"))
+    host.start(ready=False)
+    wait_for(lambda: "supvisors keys init" in host.log(), "the hint")
 
 
-def test_the_journal_is_where_the_state_is(site: Site, tmp_path: Path) -> None:
-    site.write(PROGRAMS, section(site))
-    site.start()
-    assert (site.directory / "state" / "journal" / "events.db").exists()
+def test_journal_is_stored_in_state_dir(host: LiveHost, tmp_path: Path) -> None:
+    host.write(PROGRAMS, section(host))
+    host.start()
+    assert (host.directory / "state" / "journal" / "events.db").exists()

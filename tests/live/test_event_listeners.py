@@ -5,10 +5,10 @@ from __future__ import annotations
 import sys
 
 from tests.live import eventlog
-from tests.live.harness import BASE, Site, wait_for
+from tests.live.harness import BASE, LiveHost, wait_for
 from tests.live.test_temporary_failures import wait_check_fails
 from tests.ports import free_port
-from tests.web.harness import DOOR
+from tests.web.harness import HTTP_PROGRAM
 
 PROGRAMS = f"""
 [eventlistener:all]
@@ -24,49 +24,51 @@ autostart = false
 """
 
 
-def groups_seen(site: Site) -> set[str]:
+def groups_seen(host: LiveHost) -> set[str]:
     """Let a user's program become FATAL, and return the groups of all events up to that one."""
-    events = site.directory / "events"
-    site.ctl("start", "broken")
-    wait_for(lambda: events.exists() and "broken FATAL" in events.read_text(), site.log)
+    events = host.directory / "events"
+    host.ctl("start", "broken")
+    wait_for(lambda: events.exists() and "broken FATAL" in events.read_text(), host.log)
     return {line.split()[0] for line in events.read_text().splitlines()}
 
 
-def test_errors_and_crashes_of_our_programs_reach_status_but_no_listener(site: Site) -> None:
-    options = f"event_port = {site.event_port}\nhttp_port = {free_port()}\nhttp_typo = 1\n"
-    crash = site.module_path("msgspec.py")
+def test_agent_and_http_server_failures_reach_status_but_no_event_listener(host: LiveHost) -> None:
+    options = f"event_port = {host.event_port}\nhttp_port = {free_port()}\nhttp_typo = 1\n"
+    crash = host.module_path("msgspec.py")
     crash.write_text("raise SystemExit(1)")
-    site.write(PROGRAMS, f"{options}loglevel = chatty")
-    site.start(ready=False)
-    wait_check_fails(site, "times in a row", "supervisorctl tail supvisors")
+    host.write(PROGRAMS, f"{options}loglevel = chatty")
+    host.start(ready=False)
+    wait_check_fails(host, "times in a row", "supervisorctl tail supvisors")
 
     crash.unlink()
-    site.wait_state("supvisors", "FATAL")
-    wait_check_fails(site, "loglevel = 'chatty'")
+    host.wait_state("supvisors", "FATAL")
+    wait_check_fails(host, "loglevel = 'chatty'")
 
-    site.write(PROGRAMS, options)
-    site.ctl("reread")
-    site.ctl("start", "supvisors")
-    wait_check_fails(site, f"{DOOR} is FATAL", "http_typo")
-    site.ctl("stop", "supvisors")
-    assert groups_seen(site) == {"all", "broken"}
+    host.write(PROGRAMS, options)
+    host.ctl("reread")
+    host.ctl("start", "supvisors")
+    wait_check_fails(host, f"{HTTP_PROGRAM} is FATAL", "http_typo")
+    host.ctl("stop", "supvisors")
+    assert groups_seen(host) == {"all", "broken"}
 
 
-def test_a_listener_that_is_older_than_the_plugin_sees_no_failure_of_the_agent(site: Site) -> None:
+def test_a_listener_that_is_older_than_the_plugin_sees_no_failure_of_the_agent(
+    host: LiveHost,
+) -> None:
     """`update` adds the agent, but it cannot run until supervisord is restarted."""
-    site.write(PROGRAMS, base=BASE.replace("[rpcinterface:supvisors]", "[nothing]"))
-    site.start(ready=False)
-    site.write(f"{PROGRAMS}\n[program:supvisors]\ncommand = false\nstartretries = 0")
-    site.ctl("update")
-    site.wait_state("supvisors", "FATAL")
-    assert groups_seen(site) == {"all", "broken"}
+    host.write(PROGRAMS, base=BASE.replace("[rpcinterface:supvisors]", "[nothing]"))
+    host.start(ready=False)
+    host.write(f"{PROGRAMS}\n[program:supvisors]\ncommand = false\nstartretries = 0")
+    host.ctl("update")
+    host.wait_state("supvisors", "FATAL")
+    assert groups_seen(host) == {"all", "broken"}
 
 
-def test_a_typo_that_leaves_a_section_of_ours_unused_reaches_no_listener(site: Site) -> None:
+def test_failure_of_an_unused_http_server_section_reaches_no_event_listener(host: LiveHost) -> None:
     """Without `http_port`, a section that the user wrote for the HTTP server cannot run."""
-    section = f"[program:{DOOR}]\ncommand = {sys.executable} -m supvisors.web\n"
+    section = f"[program:{HTTP_PROGRAM}]\ncommand = {sys.executable} -m supvisors.web\n"
     section += "startsecs = 1000\nstartretries = 0\n"
-    site.write(f"{PROGRAMS}\n{section}", f"event_port = {site.event_port}\nhttp_prot = 8080")
-    site.start(ready=False)
-    site.wait_state(DOOR, "FATAL")
-    assert groups_seen(site) == {"all", "broken"}
+    host.write(f"{PROGRAMS}\n{section}", f"event_port = {host.event_port}\nhttp_prot = 8080")
+    host.start(ready=False)
+    host.wait_state(HTTP_PROGRAM, "FATAL")
+    assert groups_seen(host) == {"all", "broken"}

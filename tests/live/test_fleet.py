@@ -17,12 +17,12 @@ import pytest
 
 import supvisors
 from supvisors.cli.commands import fleet
-from supvisors.cli.errors import CommandError
+from supvisors.client.errors import CommandError
 from tests.cli.harness import run
 from tests.live.cluster import EVERY_S, LONG, Cluster, now
-from tests.live.harness import Site, wait_for
-from tests.live.hub import on_hub, servers
+from tests.live.harness import LiveHost, wait_for
 from tests.live.managed import changes, managed, pid_of, programs, wait_copies
+from tests.live.nats_setup import nats_options, servers
 
 pytestmark = pytest.mark.slow
 
@@ -40,54 +40,54 @@ RULES: Final = """
 </root>
 """
 SHOP: Final = {"shop": ("cache", "copy", "db", "web")}
-#: It does not end at SIGTERM, but when it finds a file, which it takes.
+#: This program ignores SIGTERM. It exits when the file `go` appears, and removes the file.
 SLOW: Final = (
     """sh -c 'trap "" TERM; echo deaf; until rm %(here)s/go 2>/dev/null; do sleep 0.1; done'"""
 )
 MAIL: Final = "\n[program:mail]\ncommand = sleep 1000\nstartsecs = 0\n"
 
 
-@pytest.fixture(params=["star", "mesh", "hub"] if LONG else ["star"])
+@pytest.fixture(params=["star", "mesh", "nats"] if LONG else ["star"])
 def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cluster]:
     """Alpha is the director. Gamma has a package of its own, whose version a test may change."""
     with ExitStack() as stack:
         options = f"cluster = {request.param}\ndirectors = alpha"
-        if request.param == "hub":
-            options = on_hub(stack.enter_context(servers(tmp_path)), "alpha")
+        if request.param == "nats":
+            options = nats_options(stack.enter_context(servers(tmp_path)), "alpha")
         hosts = stack.enter_context(managed(tmp_path, RULES, options, programs(SHOP)))
         hosts.options = hosts.options.partition("\nstate_dir")[0]  # its default is no change
         write(hosts, hosts.programs)
-        hosts.sites["gamma"].install(supvisors.__version__)
+        hosts.by_name["gamma"].install(supvisors.__version__)
         hosts.start()
         wait_copies(hosts, "shop:web", ["beta"])
         yield hosts
 
 
-def test_the_hosts_are_looked_after_from_one(hosts: Cluster) -> None:
+def test_one_host_rereads_checks_and_updates_the_whole_cluster(hosts: Cluster) -> None:
     for step in (
-        a_reading_does_nothing,
-        a_mistake_on_one_host_holds_up_all,
-        only_what_was_shown_is_done,
+        reread_changes_nothing,
+        an_error_on_one_host_blocks_the_update,
+        a_change_after_the_preview_is_rejected,
         the_hosts_are_updated_in_turn,
-        a_member_gives_no_orders,
-        the_agent_is_spared,
-        a_program_that_fails_ends_it,
+        a_member_cannot_update_other_hosts,
+        the_agent_is_not_updated,
+        a_failing_program_stops_the_update,
         a_crash_loop_stops_the_update_and_its_retry,
         an_update_outlives_the_agent,
         a_reload_meets_an_update,
         a_host_does_not_answer,
-        a_new_package_wants_a_restart,
+        a_new_package_requires_a_restart,
     ):
         step(hosts)
 
 
-def say(hosts: Cluster, word: Callable[..., int], at: str = "alpha", **options: Any) -> str:
-    """Return what a word of `site` prints, then its error or its exit status."""
+def run_command(hosts: Cluster, word: Callable[..., int], at: str = "alpha", **options: Any) -> str:
+    """Run a `cluster` subcommand; return its output, followed by its error or exit status."""
     if word is fleet.update:
         options.setdefault("healthy_time_s", 0)
     with redirect_stdout(io.StringIO()) as out:
         try:
-            print("status", word(conf=str(hosts.sites[at].conf), **options))
+            print("status", word(conf=str(hosts.by_name[at].conf), **options))
         except CommandError as error:
             print(error)
     return out.getvalue()
@@ -104,7 +104,7 @@ def shop(lines: str, command: str = "sleep 1000") -> str:
 
 
 def begin(hosts: Cluster, name: str) -> str:
-    rpc = hosts.sites["alpha"].rpc().supvisors
+    rpc = hosts.by_name["alpha"].rpc().supvisors
     digest: str = rpc.reread_configuration(name)["digest"]
     rpc.update_groups(name, digest)
     return digest
@@ -113,57 +113,59 @@ def begin(hosts: Cluster, name: str) -> str:
 def wait_asked(hosts: Cluster, name: str) -> None:
     def answers() -> object:
         with suppress(Fault):
-            return hosts.sites["alpha"].rpc().supvisors.get_update(name)
+            return hosts.by_name["alpha"].rpc().supvisors.get_update(name)
         return None
 
     wait_for(answers, hosts.logs, every_s=EVERY_S)
 
 
-def a_reading_does_nothing(hosts: Cluster) -> None:
-    before = [site.states() for site in hosts.sites.values()]
+def reread_changes_nothing(hosts: Cluster) -> None:
+    before = [host.states() for host in hosts.by_name.values()]
     write(hosts, shop("stopwaitsecs = 9"))
     write(hosts, programs({}) + MAIL, "gamma")
-    done = run("site", "reread", "-c", hosts.sites["alpha"].conf)
+    done = run("site", "reread", "-c", hosts.by_name["alpha"].conf)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout == (
         "alpha, beta:\n  changed: shop\n  added: mail\ngamma:\n  removed: shop\n  added: mail\n"
     )
-    assert [site.states().keys() for site in hosts.sites.values()] == [s.keys() for s in before]
+    assert [host.states().keys() for host in hosts.by_name.values()] == [s.keys() for s in before]
 
 
-def a_mistake_on_one_host_holds_up_all(hosts: Cluster) -> None:
+def an_error_on_one_host_blocks_the_update(hosts: Cluster) -> None:
     write(hosts, shop("stopwaitsecs = soon"), "beta")
-    said = say(hosts, fleet.update, yes=True)
-    assert "beta:\n  failed: " in said
-    assert "'soon'" in said
-    assert "nothing was updated due to errors on beta" in said
-    assert "mail:mail" not in hosts.sites["alpha"].states()
-    checked, status = say(hosts, fleet.check, only=["alpha", "beta"], as_json=True).splitlines()
+    output = run_command(hosts, fleet.update, yes=True)
+    assert "beta:\n  failed: " in output
+    assert "'soon'" in output
+    assert "nothing was updated due to errors on beta" in output
+    assert "mail:mail" not in hosts.by_name["alpha"].states()
+    checked, status = run_command(
+        hosts, fleet.check, only=["alpha", "beta"], as_json=True
+    ).splitlines()
     found = json.loads(checked)["hosts"]
     assert (found["alpha"]["ok"], found["beta"]["ok"], status) == (True, False, "status 1")
-    assert f"{hosts.sites['beta'].conf}:" in found["beta"]["findings"][0]["text"]
+    assert f"{hosts.by_name['beta'].conf}:" in found["beta"]["findings"][0]["text"]
 
 
-def only_what_was_shown_is_done(hosts: Cluster) -> None:
-    rpc = hosts.sites["alpha"].rpc().supvisors
+def a_change_after_the_preview_is_rejected(hosts: Cluster) -> None:
+    rpc = hosts.by_name["alpha"].rpc().supvisors
     write(hosts, shop("stopwaitsecs = 8"), "beta")
     shown = rpc.reread_configuration("beta")
     write(hosts, shop("stopwaitsecs = 9"), "beta")
     with pytest.raises(Fault, match="changed after the preview"):
         rpc.update_groups("beta", shown["digest"])
-    assert "mail:mail" not in hosts.sites["beta"].states()
+    assert "mail:mail" not in hosts.by_name["beta"].states()
 
 
 def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
-    """What the update stops starts again, and what an operator has stopped does not."""
-    hosts.sites["alpha"].rpc().supvisors.stop_process("shop:db", True)
+    """Check that programs stopped by the update start again, unlike manually stopped ones."""
+    hosts.by_name["alpha"].rpc().supvisors.stop_process("shop:db", True)
     wait_copies(hosts, "shop:db", [])
     since = now()
     plain = pid_of(hosts, "ntp", "beta")
-    said = say(hosts, fleet.update, yes=True)
-    assert said.endswith("alpha: updated\nbeta: updated\ngamma: updated\nstatus 0\n"), said
+    output = run_command(hosts, fleet.update, yes=True)
+    assert output.endswith("alpha: updated\nbeta: updated\ngamma: updated\nstatus 0\n"), output
     wait_copies(hosts, "mail:mail", hosts.names)
-    heard = changes(hosts, "alpha", since)
+    received = changes(hosts, "alpha", since)
     steps = [
         ("shop:cache", "alpha", "STOPPING"),
         ("shop:cache", "alpha", "RUNNING"),
@@ -171,72 +173,78 @@ def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
         ("shop:web", "beta", "RUNNING"),
         ("mail:mail", "gamma", "STARTING"),
     ]
-    assert [change for change in heard if change in steps] == steps
-    assert [change for change in heard if change[0] == "shop:db"] == []
-    assert ("shop:copy", "beta", "RUNNING") in heard
+    assert [change for change in received if change in steps] == steps
+    assert [change for change in received if change[0] == "shop:db"] == []
+    assert ("shop:copy", "beta", "RUNNING") in received
     assert pid_of(hosts, "ntp", "beta") == plain
-    assert "shop:web" not in hosts.sites["gamma"].states()
-    assert say(hosts, fleet.update) == "alpha, beta, gamma:\n  no group to update\nstatus 0\n"
+    assert "shop:web" not in hosts.by_name["gamma"].states()
+    assert (
+        run_command(hosts, fleet.update) == "alpha, beta, gamma:\n  no group to update\nstatus 0\n"
+    )
 
 
-def a_member_gives_no_orders(hosts: Cluster) -> None:
-    said = say(hosts, fleet.update, "beta", yes=True)
-    assert said.startswith("beta:\n  no group to update\n")
-    assert "nothing was updated due to errors on alpha, gamma" in said
-    assert "beta is not allowed to send commands" in said
+def a_member_cannot_update_other_hosts(hosts: Cluster) -> None:
+    output = run_command(hosts, fleet.update, "beta", yes=True)
+    assert output.startswith("beta:\n  no group to update\n")
+    assert "nothing was updated due to errors on alpha, gamma" in output
+    assert "beta is not allowed to send commands" in output
 
 
-def the_agent_is_spared(hosts: Cluster) -> None:
-    alpha = hosts.sites["alpha"]
+def the_agent_is_not_updated(hosts: Cluster) -> None:
+    alpha = hosts.by_name["alpha"]
     pid = alpha.agent_pid()
     usual = shop("stopwaitsecs = 9")
     write(hosts, usual, "alpha", options=f"{hosts.options}\nloglevel = debug")
-    assert "previous value of loglevel. Hint: run 'supervisorctl restart supvisors'" in say(
+    assert "previous value of loglevel. Hint: run 'supervisorctl restart supvisors'" in run_command(
         hosts, fleet.reread
     )
     write(hosts, f"{usual}[program:supvisors]\ncommand = false\n", "alpha")
-    assert "run 'supervisorctl update supvisors' on that host" in say(hosts, fleet.update, yes=True)
+    assert "run 'supervisorctl update supvisors' on that host" in run_command(
+        hosts, fleet.update, yes=True
+    )
     assert begin(hosts, "alpha") == alpha.rpc().supvisors.get_update("alpha")["digest"]
     assert alpha.agent_pid() == pid
     write(hosts, usual, "alpha")
 
 
-def a_program_that_fails_ends_it(hosts: Cluster) -> None:
+def a_failing_program_stops_the_update(hosts: Cluster) -> None:
     write(hosts, shop("stopwaitsecs = 9") + "[program:bad]\ncommand = false\nstartretries = 0")
-    said = say(hosts, fleet.update, yes=True)
-    assert "alpha: failed: bad:bad is FATAL" in said
-    assert "was not started on beta, gamma" in said
-    assert "bad:bad" not in hosts.sites["beta"].states()
-    retry = say(hosts, fleet.update, yes=True)
+    output = run_command(hosts, fleet.update, yes=True)
+    assert "alpha: failed: bad:bad is FATAL" in output
+    assert "was not started on beta, gamma" in output
+    assert "bad:bad" not in hosts.by_name["beta"].states()
+    retry = run_command(hosts, fleet.update, yes=True)
     assert "alpha: failed: bad:bad failed to start" in retry
-    assert "bad:bad" not in hosts.sites["beta"].states()
+    assert "bad:bad" not in hosts.by_name["beta"].states()
 
 
 def a_crash_loop_stops_the_update_and_its_retry(hosts: Cluster) -> None:
     crashing = "command = sh -c 'sleep 0.3; exit 1'\nstartsecs = 0"
     write(hosts, shop("stopwaitsecs = 9") + f"[program:bad]\n{crashing}")
     for _attempt in range(2):
-        output = say(hosts, fleet.update, only=["alpha", "beta"], yes=True, healthy_time_s=100)
+        output = run_command(
+            hosts, fleet.update, only=["alpha", "beta"], yes=True, healthy_time_s=100
+        )
         assert "alpha: failed: bad:bad " in output
         assert "was not started on beta" in output
-        assert "bad:bad" not in hosts.sites["beta"].states()
+        assert "bad:bad" not in hosts.by_name["beta"].states()
     for name in ("alpha", "beta"):  # a director and a member
         wait_for(partial(has_crash_loop_warning, hosts, name), hosts.logs, every_s=EVERY_S)
-    check = run("status", "--check", "-c", hosts.sites["beta"].conf)
+    check = run("status", "--check", "-c", hosts.by_name["beta"].conf)
     assert check.returncode == 1
     assert "bad:bad is in a crash loop on alpha: exit code 1" in check.stdout
-    hosts.sites["alpha"].stop_restarting_group("bad")
+    hosts.by_name["alpha"].stop_restarting_group("bad")
     wait_for(lambda: not has_crash_loop_warning(hosts, "alpha"), hosts.logs, every_s=EVERY_S)
-    assert "and is not running" in say(hosts, fleet.update, yes=True)
+    assert "and is not running" in run_command(hosts, fleet.update, yes=True)
 
 
 def has_crash_loop_warning(hosts: Cluster, name: str) -> bool:
     return any("bad:bad is in a crash loop" in each for each in hosts.status(name)["warnings"])
 
 
-def slow_stop(hosts: Cluster, lines: str) -> Site:
+def slow_stop(hosts: Cluster, lines: str) -> LiveHost:
     """Change the group of beta, whose update will wait for the end of `shop:web`."""
-    beta = hosts.sites["beta"]
+    beta = hosts.by_name["beta"]
     beta.wait_output("shop:web", "deaf")
     write(hosts, shop(lines, SLOW), "beta")
     return beta
@@ -245,22 +253,22 @@ def slow_stop(hosts: Cluster, lines: str) -> Site:
 def an_update_outlives_the_agent(hosts: Cluster) -> None:
     write(hosts, shop("stopwaitsecs = 30", SLOW), "beta")
     begin(hosts, "beta")
-    wait_for(lambda: hosts.sites["alpha"].rpc().supvisors.get_update("beta")["done"])
+    wait_for(lambda: hosts.by_name["alpha"].rpc().supvisors.get_update("beta")["done"])
     beta = slow_stop(hosts, "stopwaitsecs = 31")
     with ThreadPoolExecutor(1) as pool:
-        said = pool.submit(say, hosts, fleet.update, only=["beta"], yes=True)
+        output = pool.submit(run_command, hosts, fleet.update, only=["beta"], yes=True)
         old = beta.wait_state("shop:web", "STOPPING")["pid"]
         with pytest.raises(Fault, match=r"update is in progress \(at the group shop\)"):
-            hosts.sites["alpha"].rpc().supvisors.reread_configuration("beta")
+            hosts.by_name["alpha"].rpc().supvisors.reread_configuration("beta")
         hosts.signal_agent("beta", signal.SIGKILL)
         (beta.directory / "go").touch()
-        assert said.result().endswith("beta: updated\nstatus 0\n"), hosts.logs()
+        assert output.result().endswith("beta: updated\nstatus 0\n"), hosts.logs()
     wait_copies(hosts, "shop:web", ["beta"], "beta")
     assert pid_of(hosts, "shop:web", "beta") != old
 
 
 def a_reload_meets_an_update(hosts: Cluster) -> None:
-    """What the update had begun to stop is no operator's stop afterwards."""
+    """Check that a stop begun by the update is not treated as manual after a reload."""
     beta = slow_stop(hosts, "stopwaitsecs = 32")
     begin(hosts, "beta")
     beta.wait_state("shop:web", "STOPPING")
@@ -270,36 +278,36 @@ def a_reload_meets_an_update(hosts: Cluster) -> None:
     (beta.directory / "go").touch()
     wait_for(lambda: ("shop:web", "beta", "RUNNING") in changes(hosts, "alpha", since), hosts.logs)
     wait_asked(hosts, "beta")
-    assert hosts.sites["alpha"].rpc().supvisors.get_update("beta")["digest"] == ""
+    assert hosts.by_name["alpha"].rpc().supvisors.get_update("beta")["digest"] == ""
 
 
 def a_host_does_not_answer(hosts: Cluster) -> None:
     write(hosts, shop("stopwaitsecs = 9"))
     hosts.signal_supervisord("gamma", signal.SIGSTOP)
     try:
-        said = say(hosts, fleet.update, yes=True)
-        assert "gamma:\n  failed: it " in said
+        output = run_command(hosts, fleet.update, yes=True)
+        assert "gamma:\n  failed: it " in output
         assert (
             "nothing was updated due to errors on gamma. "
-            "Hint: fix them, or skip a host with --without" in said
+            "Hint: fix them, or skip a host with --without" in output
         )
-        assert "bad:bad" in hosts.sites["alpha"].states()
-        said = say(hosts, fleet.update, without=["gamma"], yes=True)
-        assert said.endswith("alpha: updated\nstatus 0\n")
-        assert "bad:bad" not in hosts.sites["alpha"].states()
+        assert "bad:bad" in hosts.by_name["alpha"].states()
+        output = run_command(hosts, fleet.update, without=["gamma"], yes=True)
+        assert output.endswith("alpha: updated\nstatus 0\n")
+        assert "bad:bad" not in hosts.by_name["alpha"].states()
     finally:
         hosts.signal_supervisord("gamma", signal.SIGCONT)
     wait_asked(hosts, "gamma")
 
 
-def a_new_package_wants_a_restart(hosts: Cluster) -> None:
+def a_new_package_requires_a_restart(hosts: Cluster) -> None:
     version = supvisors.__version__
-    hosts.sites["gamma"].install("99.0")
+    hosts.by_name["gamma"].install("99.0")
     titles, usual, other, status = (
-        line.split() for line in say(hosts, fleet.versions).splitlines()
+        line.split() for line in run_command(hosts, fleet.versions).splitlines()
     )
     assert titles == ["PACKAGE", "AGENT", "PLUGIN", "SUPERVISORD", "PYTHON", "RESTART", "HOSTS"]
     assert usual[:3] + usual[5:] == [version, version, version, "-", "alpha,", "beta"]
-    assert usual[3] == hosts.sites["alpha"].rpc().supervisor.getSupervisorVersion()
+    assert usual[3] == hosts.by_name["alpha"].rpc().supervisor.getSupervisorVersion()
     assert other == ["99.0", *usual[1:5], "supervisord", "gamma"]
     assert status == ["status", "0"]

@@ -14,7 +14,7 @@ from supvisors.client.commands import Commands
 from tests.cli.harness import run
 from tests.disks import Disk, mounted_disk
 from tests.live.cluster import cluster
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 from tests.web.harness import PROGRAMS, Host, hosted
 
 pytestmark = pytest.mark.needs("mount")
@@ -40,18 +40,18 @@ def disk(tmp_path: Path) -> Iterator[Disk]:
 @pytest.fixture
 def host(disk: Disk) -> Iterator[Host]:
     with hosted(disk.path.parent) as made:
-        (made.site.directory / "rules.xml").write_text(RULES)
+        (made.supervisord.directory / "rules.xml").write_text(RULES)
         made.write(PROGRAMS + CTL_PLUGIN, OPTIONS)
         yield made
 
 
-def _warnings(site: Site) -> str:
-    return "\n".join(site.rpc().supvisors.get_warnings())
+def _warnings(live_host: LiveHost) -> str:
+    return "\n".join(live_host.rpc().supvisors.get_warnings())
 
 
-def _warns(site: Site, text: str) -> bool:
+def _warns(live_host: LiveHost, text: str) -> bool:
     try:
-        return text in _warnings(site)
+        return text in _warnings(live_host)
     except Fault:  # the agent is still starting
         return False
 
@@ -64,65 +64,65 @@ async def _disable(name: str, target: str | Path, token: str | None = None) -> N
 def test_commands_on_a_full_disk_warn_and_are_saved_when_there_is_space(
     host: Host, disk: Disk
 ) -> None:
-    site = host.site
+    live_host = host.supervisord
     host.start()
-    site.wait_state("camera", "RUNNING")
+    live_host.wait_state("camera", "RUNNING")
     disk.fill()
 
-    stop = run("stop", "camera:camera", "-c", site.conf)
+    stop = run("stop", "camera:camera", "-c", live_host.conf)
     assert (stop.returncode, stop.stdout.splitlines()[-1]) == (0, "camera:camera is stopped")
     assert NOT_SAVED in stop.stderr
     assert "No space left on device" in stop.stderr
-    ctl = site.run_ctl("sdisable", "radio:radio")
+    ctl = live_host.run_ctl("sdisable", "radio:radio")
     assert ctl.returncode == 0
     assert f"WARNING ({NOT_SAVED}" in ctl.stdout
     outcome = host.alice.post("processes/radio:radio/enable").json
     assert (outcome["done"], outcome["saved"]) == (True, False)
     assert NOT_SAVED in outcome["detail"]
     with pytest.warns(RuntimeWarning, match=NOT_SAVED):
-        asyncio.run(_disable("radio:radio", site.conf))
+        asyncio.run(_disable("radio:radio", live_host.conf))
     with pytest.warns(RuntimeWarning, match=NOT_SAVED):
         asyncio.run(_disable("crash:crash", f"http://127.0.0.1:{host.port}", host.alice.token))
-    check = run("status", "--check", "-c", site.conf)
+    check = run("status", "--check", "-c", live_host.conf)
     assert check.returncode == 1
     assert "desired.json: cannot be written" in check.stdout
 
     disk.repair()
-    wait_for(lambda: not _warnings(site), lambda: _warnings(site), every_s=0.1)
-    assert run("enable", "radio:radio", "-c", site.conf).stderr == ""
-    site.stop()
-    site.start()
-    assert site.info("camera")["statename"] == "STOPPED"
+    wait_for(lambda: not _warnings(live_host), lambda: _warnings(live_host), every_s=0.1)
+    assert run("enable", "radio:radio", "-c", live_host.conf).stderr == ""
+    live_host.stop()
+    live_host.start()
+    assert live_host.info("camera")["statename"] == "STOPPED"
 
 
 @pytest.mark.parametrize("fault", ["fill", "make_read_only"])
 def test_an_agent_that_starts_on_a_bad_disk_opens_its_journal_and_log_later(
     host: Host, disk: Disk, fault: str
 ) -> None:
-    site = host.site
+    live_host = host.supervisord
     getattr(disk, fault)()
-    site.start(ready=False)
+    live_host.start(ready=False)
     # The only voter cannot store assignments, so the cluster does not reach OPERATION.
-    wait_for(lambda: _warns(site, "the assignment table cannot be committed"), every_s=0.1)
-    camera_pid = site.wait_state("camera", "RUNNING")["pid"]
-    site.rpc().supervisor.startProcess("radio")
-    check = run("status", "--check", "-c", site.conf)
+    wait_for(lambda: _warns(live_host, "the assignment table cannot be committed"), every_s=0.1)
+    camera_pid = live_host.wait_state("camera", "RUNNING")["pid"]
+    live_host.rpc().supervisor.startProcess("radio")
+    check = run("status", "--check", "-c", live_host.conf)
     assert check.returncode == 1
     assert "journal cannot be opened" in check.stdout
     assert "agent.log cannot be written" in check.stdout
 
     disk.repair()
-    wait_for(lambda: not _warnings(site), lambda: _warnings(site), every_s=0.1)
-    site.wait_ready()
+    wait_for(lambda: not _warnings(live_host), lambda: _warnings(live_host), every_s=0.1)
+    live_host.wait_ready()
     host.anonymous.wait_ready()
-    assert site.info("camera")["pid"] == camera_pid
+    assert live_host.info("camera")["pid"] == camera_pid
     wait_for(
         lambda: b'"radio"' in host.alice.get("history?since=1h&header=event").body,
         "an event from the time of the fault is replayed",
         every_s=0.1,
     )
     assert "lost_lines=" in (disk.path / "agent.log").read_text()
-    assert "Logging error" not in site.agent_log()
+    assert "Logging error" not in live_host.agent_log()
 
 
 @pytest.mark.long("live-long")
@@ -143,11 +143,11 @@ def test_a_stop_through_any_host_warns_if_that_host_cannot_save_it(tmp_path: Pat
         assert hosts.status("beta")["master"] != "beta"
         wait_for(lambda: hosts.truth()["station:radio"][1] >= {"RUNNING"}, hosts.logs)
         disk.fill()
-        stop = run("stop", "station:radio", "--no-wait", "-c", hosts.sites["beta"].conf)
+        stop = run("stop", "station:radio", "--no-wait", "-c", hosts.by_name["beta"].conf)
         assert "applied, but not saved on beta" in stop.stderr
-        wait_for(lambda: "at beta" in _warnings(hosts.sites["alpha"]), hosts.logs)
+        wait_for(lambda: "at beta" in _warnings(hosts.by_name["alpha"]), hosts.logs)
         disk.repair()
-        wait_for(lambda: not _warnings(hosts.sites["alpha"]), hosts.logs)
+        wait_for(lambda: not _warnings(hosts.by_name["alpha"]), hosts.logs)
         (saved,) = json.loads((disk.path / "state/instructions.json").read_text())["instructions"]
         assert [each["namespec"] for each in saved["programs"] if each["stopped_at"]] == [
             "station:radio"

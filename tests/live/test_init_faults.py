@@ -19,7 +19,7 @@ from supvisors.cli.conf import supervisor_conf
 from tests.cli.harness import RPC, TIMEOUT_S, check_one_line, run, write
 from tests.cli.test_init import PLAIN, debian_like, init, snapshot
 from tests.forked import run_forked
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 from tests.ports import internal_port
 
 LONG = pytest.mark.long("live-long")
@@ -49,7 +49,9 @@ def _main_with_signal() -> None:
         pytest.param(signal.SIGINT, marks=LONG),
     ],
 )
-def test_an_interrupted_run_leaves_supervisord_as_it_was(tmp_path: Path, number: int) -> None:
+def test_interrupted_init_leaves_the_supervisord_configuration_unchanged(
+    tmp_path: Path, number: int
+) -> None:
     for step in itertools.count():
         directory = tmp_path / str(step)
         conf = debian_like(directory)
@@ -64,7 +66,7 @@ def test_an_interrupted_run_leaves_supervisord_as_it_was(tmp_path: Path, number:
             assert snapshot(directory) == before
             continue
         reading = supervisor_conf.read(str(conf))
-        assert reading.complaints == ()
+        assert reading.errors == ()
         assert not reading.parser.has_section("rpcinterface:supvisors")
         assert list(reading.autostarted) == [("program:my--app", "my--app")]
         assert init(conf, "--example").returncode == 0
@@ -128,19 +130,19 @@ def test_check_fails_for_a_variable_that_only_the_shell_has(tmp_path: Path) -> N
 def test_supervisord_runs_a_configuration_that_had_no_server_or_did_not_exist(
     tmp_path: Path, exists: bool
 ) -> None:
-    site = Site(tmp_path)
-    site.prefix = () if exists else ("sh", "-c", 'exec "$@" --nodaemon', "sh")
+    host = LiveHost(tmp_path)
+    host.prefix = () if exists else ("sh", "-c", 'exec "$@" --nodaemon', "sh")
     place = ("--at", f"127.0.0.1:{internal_port()}")
     try:
         if exists:
             write(tmp_path, "[supervisord]\nnodaemon = true\n")
-            site.launch()
-            wait_for((tmp_path / "supervisord.pid").exists, site.log)
-        done = init(site.conf, *place, *["--reload"] * exists)
+            host.launch()
+            wait_for((tmp_path / "supervisord.pid").exists, host.log)
+        done = init(host.conf, *place, *["--reload"] * exists)
         assert done.returncode == 0, done.stderr
         if not exists:
-            site.start()
-        assert site.rpc().supvisors.get_supvisors_state()["statename"] == "OPERATION"
-        assert "supvisors" in site.ctl("status")
+            host.start()
+        assert host.rpc().supvisors.get_supvisors_state()["statename"] == "OPERATION"
+        assert "supvisors" in host.ctl("status")
     finally:
-        site.clean()
+        host.clean()

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import pytest
 import zmq
 
-from supvisors.bus.endpoint import ASK_PORT_OFFSET, INVITATION_PORT_OFFSET
+from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, REQUEST_PORT_OFFSET
 from supvisors.bus.invitation import read_invitation
 from supvisors.keys import KeyKind, KeyStore
 from supvisors.keys.pairs import new_pair
@@ -79,7 +79,7 @@ class Target:
 
     def __init__(self, hosts: Cluster, context: zmq.Context[Any], has_keys: bool) -> None:
         self.hosts = hosts
-        self.alpha = hosts.sites["alpha"]
+        self.alpha = hosts.by_name["alpha"]
         self._keys: dict[str, list[str]] = {}
         self._remote = self._set_up_keys(context) if has_keys else None
         hosts.start(*HOSTS)
@@ -89,7 +89,7 @@ class Target:
 
     def _set_up_keys(self, context: zmq.Context[Any]) -> zmq.Socket[Any]:
         stores = {
-            name: KeyStore(str(s.directory / "state")) for name, s in self.hosts.sites.items()
+            name: KeyStore(str(s.directory / "state")) for name, s in self.hosts.by_name.items()
         }
         public = {name: store.init() for name, store in stores.items()}
         for name, store in stores.items():
@@ -126,7 +126,7 @@ class Target:
                 *self._keys.get("events", []),
             ],
             "broadcasts": ["SUB", "127.0.0.1", port, *bus],
-            "requests": ["DEALER", "127.0.0.1", port + ASK_PORT_OFFSET, *bus],
+            "requests": ["DEALER", "127.0.0.1", port + REQUEST_PORT_OFFSET, *bus],
             "peer": ["PUB", "127.0.0.1", self.hosts.port("gamma")],
         }
         return arguments[target]
@@ -159,9 +159,11 @@ class Target:
         return peak_mib(pid) - before_mib
 
     def _check_events(self) -> None:
-        self.hosts.poke("beta", witnesses=HOSTS)
+        self.hosts.poke("beta", observers=HOSTS)
         self.event_count += len(STATES)
-        local = [body["state"] for body in self.hosts.heard["alpha"].bodies("event", name="radio")]
+        local = [
+            body["state"] for body in self.hosts.received["alpha"].bodies("event", name="radio")
+        ]
         assert local == STATES * (self.event_count // len(STATES))
         remote: list[int] = []
         while self._remote is not None and len(remote) < len(STATES):
@@ -200,7 +202,9 @@ def test_a_flood_on_each_port_is_disconnected_and_reported(tmp_path: Path) -> No
 
 @pytest.mark.long("live-long")
 @pytest.mark.parametrize("flood", ALL, ids=str)
-def test_a_flood_of_a_minute_costs_little_memory_and_no_event(tmp_path: Path, flood: Flood) -> None:
+def test_one_minute_flood_uses_little_memory_and_loses_no_event(
+    tmp_path: Path, flood: Flood
+) -> None:
     with target(tmp_path, flood.has_keys) as flooded:
         growth_mib = flooded.flood(flood, LONG_S)
         flooded.check_fails(flood)

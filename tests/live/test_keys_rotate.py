@@ -1,4 +1,4 @@
-"""Hosts change their keys while their agents run, and none of them is ever lost."""
+"""Hosts rotate their keys while their agents run, and no host is lost."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.commands.key_files import export, take
+from supvisors.cli.commands.key_files import export, import_keys
 from supvisors.cli.commands.rotate import rotate
 from supvisors.keys import KeyStore
 from tests.live.cluster import QUICK, Cluster, cluster, now
@@ -27,7 +27,7 @@ class Operator:
         self._capsys = capsys
 
     def hand_on(self, *names: str) -> None:
-        """Let these hosts know what all hosts export."""
+        """Import the exported keys of all hosts on these hosts."""
         self._capsys.readouterr()
         for name in self._hosts.names:
             export(self._conf(name))
@@ -35,21 +35,21 @@ class Operator:
         lines = zip(self._hosts.names, self._capsys.readouterr().out.splitlines(), strict=True)
         file.write_text("".join(f"from={name} {line}\n" for name, line in lines))
         for name in names:
-            take(str(file), self._conf(name), replace=True)
+            import_keys(str(file), self._conf(name), replace=True)
 
     def rotate(self, name: str, *, make: bool = False) -> tuple[int, str]:
-        """Return the exit status and what is said."""
+        """Run `keys rotate`, and return its exit status and output."""
         self._capsys.readouterr()
         return rotate(make, None, self._conf(name)), self._capsys.readouterr().out
 
     def _conf(self, name: str) -> str:
-        return str(self._hosts.sites[name].conf)
+        return str(self._hosts.by_name[name].conf)
 
 
 @pytest.mark.parametrize(
     "auto_fence", [pytest.param("false", marks=pytest.mark.long("live-long")), "true"]
 )
-def test_keys_change_and_no_host_is_lost(
+def test_key_rotation_loses_no_host(
     tmp_path: Path, auto_fence: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     options = f"{QUICK}\nauto_fence = {auto_fence}\nstate_dir = %(here)s/state"
@@ -65,13 +65,13 @@ def test_keys_change_and_no_host_is_lost(
         # one host, of which another does not know yet
         assert operator.rotate("alpha") == (1, "")
         operator.hand_on("beta")
-        said = "beta   accepts the new key\ngamma  does not accept the new key yet\n"
-        assert operator.rotate("alpha") == (1, said)
+        output = "beta   accepts the new key\ngamma  does not accept the new key yet\n"
+        assert operator.rotate("alpha") == (1, output)
         assert store(hosts, "alpha").public() == old["alpha"]
         operator.hand_on("gamma")
         assert operator.rotate("alpha") == (
             0,
-            said.replace("does not accept the new key yet", "accepts the new key"),
+            output.replace("does not accept the new key yet", "accepts the new key"),
         )
 
         # then all at once
@@ -79,16 +79,18 @@ def test_keys_change_and_no_host_is_lost(
             assert operator.rotate(name, make=True) == (0, "")
         operator.hand_on(*hosts.names)
         for name in hosts.names:
-            status, said = operator.rotate(name)
-            assert status == 0, said
+            status, output = operator.rotate(name)
+            assert status == 0, output
 
         new = {name: store(hosts, name).public() for name in hosts.names}
         assert not set(old.values()) & set(new.values())
         # the old keys are forgotten as soon as they are not needed
         known = {name: {other: new[other] for other in hosts.others(name)} for name in hosts.names}
         wait_for(lambda: {n: store(hosts, n).peers() for n in hosts.names} == known, hosts.logs)
-        wait_for(lambda: not any(store(hosts, name).coming() for name in hosts.names), hosts.logs)
+        wait_for(
+            lambda: not any(store(hosts, name).pending_keys() for name in hosts.names), hosts.logs
+        )
         for name in hosts.names:
             hosts.poke(name)
         assert hosts.lost_since(began) == [], hosts.logs()
-        hosts.wait_true()
+        hosts.wait_consistent()

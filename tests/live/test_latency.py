@@ -1,6 +1,6 @@
-"""What is due at a time is done at that time, not at the next turn of a poll of one second.
+"""supervisord acts on its deadlines on time, not at its next one-second poll.
 
-The bounds are far above what is needed and far below what Supervisor alone takes.
+The limits are far above the time that is needed, and far below that of Supervisor alone.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from supvisors.model import ProcessState
-from tests.live.harness import Site, wait_for, wait_program
+from tests.live.harness import LiveHost, wait_for, wait_program
 from tests.live.probe import Probe
 
 STARTING = ProcessState.STARTING
@@ -23,24 +23,26 @@ STOPPED = ProcessState.STOPPED
 
 #: For eight tries together, of which each would be late by half a second on average.
 LATE_MAX_S = 2.0
-#: Supervisor takes the date that it counts from just before it changes the state, and a busy
-#: machine may hold it up between the two.
+#: Supervisor reads the clock just before it changes the state, and a busy machine may delay it
+#: between the two steps.
 DATE_ERROR_S = 0.1
 
 
 def from_to_s(probe: Probe, name: str, first: ProcessState, then: ProcessState) -> float:
     """Return the time between two states of a process, in s."""
     began_ns, ended_ns = (
-        probe.told.wait("ProcessChanged", name=name, state=state)["wall_ns"]
+        probe.inputs.wait("ProcessChanged", name=name, state=state)["wall_ns"]
         for state in (first, then)
     )
     return float(ended_ns - began_ns) / 1e9
 
 
-def test_a_start_is_told_before_supervisord_forks_the_next(site: Site, probe: Probe) -> None:
-    pipe = site.directory / "pipe"
-    os.mkfifo(pipe)  # as a log, it holds supervisord in the second start until somebody reads
-    site.write(
+def test_start_is_reported_before_supervisord_forks_the_next_process(
+    host: LiveHost, probe: Probe
+) -> None:
+    pipe = host.directory / "pipe"
+    os.mkfifo(pipe)  # as a log file, it blocks the second start until it has a reader
+    host.write(
         f"""
         [group:pair]
         programs = first, second
@@ -55,20 +57,20 @@ def test_a_start_is_told_before_supervisord_forks_the_next(site: Site, probe: Pr
         stdout_logfile_maxbytes = 0
         """
     )
-    site.start()
+    host.start()
     with ThreadPoolExecutor() as pool:
-        started = pool.submit(site.rpc().supervisor.startProcessGroup, "pair", False)
+        started = pool.submit(host.rpc().supervisor.startProcessGroup, "pair", False)
         try:
-            probe.told.wait("ProcessChanged", name="first", state=STARTING)
+            probe.inputs.wait("ProcessChanged", name="first", state=STARTING)
             assert not started.done()
         finally:
             with pipe.open("r+b", buffering=0):
                 started.result()
 
 
-def test_running_is_told_right_after_startsecs(site: Site, probe: Probe) -> None:
+def test_running_is_reported_right_after_startsecs(host: LiveHost, probe: Probe) -> None:
     names = [f"sleeper_{number}" for number in range(8)]
-    site.write(
+    host.write(
         """
         [program:sleeper]
         process_name = %(program_name)s_%(process_num)d
@@ -78,18 +80,18 @@ def test_running_is_told_right_after_startsecs(site: Site, probe: Probe) -> None
         autostart = false
         """
     )
-    site.start()
+    host.start()
     for count, name in enumerate(names, 1):
         # each begins at another time within the second
-        site.rpc().supervisor.startProcess(f"sleeper:{name}", False)
-        probe.told.wait("ProcessChanged", count, group="sleeper", state=STARTING)
+        host.rpc().supervisor.startProcess(f"sleeper:{name}", False)
+        probe.inputs.wait("ProcessChanged", count, group="sleeper", state=STARTING)
     late_s = [from_to_s(probe, name, STARTING, RUNNING) - 1 for name in names]
     assert min(late_s) >= -DATE_ERROR_S
     assert sum(late_s) < LATE_MAX_S
 
 
-def test_a_failed_start_is_tried_again_right_after_its_delay(site: Site, probe: Probe) -> None:
-    site.write(
+def test_a_failed_start_is_tried_again_right_after_its_delay(host: LiveHost, probe: Probe) -> None:
+    host.write(
         """
         [program:loser]
         process_name = %(program_name)s_%(process_num)d
@@ -100,15 +102,15 @@ def test_a_failed_start_is_tried_again_right_after_its_delay(site: Site, probe: 
         autostart = false
         """
     )
-    site.start()
-    site.rpc().supervisor.stopProcess("supvisors")  # whose beats make the loop turn as well
-    site.rpc().supervisor.startProcessGroup("loser", False)
-    wait_for(lambda: site.log().count("gave up: loser_") == 9, "all fail twice")
-    site.rpc().supervisor.startProcess("supvisors")
+    host.start()
+    host.rpc().supervisor.stopProcess("supvisors")  # its heartbeats would wake the loop
+    host.rpc().supervisor.startProcessGroup("loser", False)
+    wait_for(lambda: host.log().count("gave up: loser_") == 9, "all fail twice")
+    host.rpc().supervisor.startProcess("supvisors")
     late_s = 0.0
     for number in range(9):
-        probe.told.wait("ProcessChanged", name=f"loser_{number}", state=ProcessState.FATAL)
-        of_it = probe.told.lines("ProcessChanged", name=f"loser_{number}")
+        probe.inputs.wait("ProcessChanged", name=f"loser_{number}", state=ProcessState.FATAL)
+        of_it = probe.inputs.lines("ProcessChanged", name=f"loser_{number}")
         _starting, backoff, again, *_ = of_it
         assert (backoff["state"], again["state"]) == (BACKOFF, STARTING)
         late_s += (again["wall_ns"] - backoff["wall_ns"]) / 1e9 - 1
@@ -116,9 +118,9 @@ def test_a_failed_start_is_tried_again_right_after_its_delay(site: Site, probe: 
 
 
 def test_a_process_that_does_not_stop_is_killed_right_after_stopwaitsecs(
-    site: Site, probe: Probe
+    host: LiveHost, probe: Probe
 ) -> None:
-    site.write(
+    host.write(
         """
         [program:stubborn]
         process_name = %(program_name)s_%(process_num)d
@@ -129,19 +131,19 @@ def test_a_process_that_does_not_stop_is_killed_right_after_stopwaitsecs(
         killasgroup = true
         """
     )
-    site.start()
+    host.start()
     names = [f"stubborn_{number}" for number in range(8)]
     for name in names:
-        site.wait_output("stubborn:" + name, "ready")
-        site.rpc().supervisor.stopProcess("stubborn:" + name, False)
+        host.wait_output("stubborn:" + name, "ready")
+        host.rpc().supervisor.stopProcess("stubborn:" + name, False)
     late_s = [from_to_s(probe, name, STOPPING, STOPPED) - 1 for name in names]
     assert min(late_s) >= -DATE_ERROR_S
     assert sum(late_s) < LATE_MAX_S
 
 
-def test_an_automatic_restart_follows_at_once(site: Site) -> None:
-    # nothing else may make the loop turn: no agent, no call, no pipe that ends with the program
-    site.write(
+def test_autorestart_follows_an_exit_without_delay(host: LiveHost) -> None:
+    # Nothing else may wake the loop: no agent, no call, and no pipe that closes with the program.
+    host.write(
         """
         [program:sleeper]
         command = sh -c "exec sleep 1000 >/dev/null 2>&1"
@@ -149,15 +151,15 @@ def test_an_automatic_restart_follows_at_once(site: Site) -> None:
         autorestart = true
         """
     )
-    site.start()
-    site.rpc().supervisor.stopProcess("supvisors")
-    site.wait_executed()
+    host.start()
+    host.rpc().supervisor.stopProcess("supvisors")
+    host.wait_executed()
 
     def last_pid(count: int) -> int:
         """Return the pid of the run after so many restarts, by supervisord's log."""
         pattern = r"spawned: 'sleeper' with pid (\d+)"
-        wait_for(lambda: len(re.findall(pattern, site.log())) > count, "it is started again")
-        return int(re.findall(pattern, site.log())[-1])
+        wait_for(lambda: len(re.findall(pattern, host.log())) > count, "it is started again")
+        return int(re.findall(pattern, host.log())[-1])
 
     began_s = time.monotonic()
     for count in range(8):

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.harness import COMMAND
-from tests.live.harness import Site, descriptors, wait_for
+from tests.live.harness import LiveHost, descriptors, wait_for
 from tests.web.harness import running
 
 PROGRAMS = """
@@ -33,22 +33,22 @@ PROGRAMS = """
 
 
 @pytest.fixture(scope="module")
-def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    site = Site(tmp_path_factory.mktemp("logs"))
-    (site.directory / "logs").mkdir()
-    (site.directory / "logs").chmod(0o777)
+def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
+    host = LiveHost(tmp_path_factory.mktemp("logs"))
+    (host.directory / "logs").mkdir()
+    (host.directory / "logs").chmod(0o777)
     options = "state_dir = %(here)s/state\nlogfile = %(here)s/agent.log"
-    site.write(PROGRAMS, f"address_list = alpha\nevent_port = {site.event_port}\n{options}")
+    host.write(PROGRAMS, f"address_list = alpha\nevent_port = {host.event_port}\n{options}")
     try:
-        site.start()
-        yield site
-        assert "internal error inside the plugin" not in site.log()
+        host.start()
+        yield host
+        assert "internal error inside the plugin" not in host.log()
     finally:
-        site.clean()
+        host.clean()
 
 
 def test_tail_reads_the_files_that_supervisord_writes_after_their_directory_is_replaced(
-    host: Site,
+    host: LiveHost,
 ) -> None:
     expected = {"victim": "hello\n", "listener": "READY\n"}
     for name, text in expected.items():
@@ -68,7 +68,7 @@ def test_tail_reads_the_files_that_supervisord_writes_after_their_directory_is_r
 
 
 def test_tail_follows_logrotate_and_reports_a_truncation_at_once(
-    host: Site, tmp_path: Path
+    host: LiveHost, tmp_path: Path
 ) -> None:
     log = host.directory / "echo.log"
     out = tmp_path / "out"
@@ -95,7 +95,7 @@ def test_tail_follows_logrotate_and_reports_a_truncation_at_once(
 
 
 @pytest.mark.parametrize("receiver", ["supervisord", "agent"])
-def test_sigusr2_makes_the_agent_reopen_its_log(host: Site, receiver: str) -> None:
+def test_sigusr2_makes_the_agent_reopen_its_log(host: LiveHost, receiver: str) -> None:
     log = host.directory / "agent.log"
     agent = host.agent_pid()
     old = log.rename(f"{log}.{receiver}")

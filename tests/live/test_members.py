@@ -1,6 +1,6 @@
-"""A member shows the whole site through a director, in a star and on a hub.
+"""A member shows the whole cluster through a director, in a star and in NATS mode.
 
-Clients, the journals of all hosts and the logs of the supervisords judge; no core is asked.
+The checks use clients, the journals of all hosts and the supervisords' logs.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ from tests.clients.followers import Follower, Followers
 from tests.clients.test_three_live import commands_of_all
 from tests.live.cluster import EVERY_S, LONG, Cluster, now, pause
 from tests.live.harness import wait_for
-from tests.live.hub import on_hub, servers, wait_lease
-from tests.live.managed import managed, programs, told, wait_copies
+from tests.live.managed import managed, programs, received_bodies, wait_copies
+from tests.live.nats_setup import nats_options, servers, wait_lease
 from tests.ports import free_port
 from tests.soak.processes import Id, Reader
 from tests.web.harness import Caller
@@ -59,16 +59,20 @@ stderr_logfile = NONE
 
 
 @pytest.fixture(
-    scope="module", params=["star", pytest.param("hub", marks=pytest.mark.long("live-long"))]
+    scope="module", params=["star", pytest.param("nats", marks=pytest.mark.long("live-long"))]
 )
-def site(
+def running(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[tuple[Cluster, Caller]]:
-    """Three directors, the console `desk` with its door, and the member `far`."""
+    """Three directors, the console `desk` with an HTTP server, and the member `far`."""
     directory = tmp_path_factory.mktemp("members")
     names = ", ".join(DIRECTORS)
-    with servers(directory, 1, started=request.param == "hub") as hub:
-        lines = on_hub(hub, names) if hub.processes else f"cluster = star\ndirectors = {names}"
+    with servers(directory, 1, started=request.param == "nats") as nats_servers:
+        lines = (
+            nats_options(nats_servers, names)
+            if nats_servers.processes
+            else f"cluster = star\ndirectors = {names}"
+        )
         written = programs({"shop": ("db",)}) + FLIPS
         options = f"{lines}\nconsoles = desk"
         everybody = (*DIRECTORS, "desk", "far")
@@ -79,7 +83,7 @@ def site(
             TokenStore(str(directory / "desk/state")).add(record)
             hosts.start()
             wait_copies(hosts, "shop:db", ["far"])
-            if hub.processes:
+            if nats_servers.processes:
                 wait_lease(hosts, "far")
             yield hosts, Caller(port, token)
 
@@ -118,38 +122,42 @@ def foreign_followers(port: int, directory: Path) -> Followers:
     return Followers(Follower(name, words, port, directory) for name, words in commands.items())
 
 
-def test_status_and_clients_of_a_member_have_the_whole_site(site: tuple[Cluster, Caller]) -> None:
-    hosts, door = site
-    shown = hosts.wait_true()  # every host's client and status, against all supervisords
+def test_status_and_clients_of_a_member_show_the_whole_cluster(
+    running: tuple[Cluster, Caller],
+) -> None:
+    hosts, http = running
+    shown = hosts.wait_consistent()  # every host's client and status, against all supervisords
     assert set(shown["addresses"]) == set(hosts.names)
-    words = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(hosts.sites["far"].conf)]
+    words = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(hosts.by_name["far"].conf)]
     line = subprocess.check_output(words, text=True, timeout=60).splitlines()[1]
-    hub = r"; server nats://127\.0\.0\.1:\d+; "
-    hub += r"master lease held by d\d, token \d+, renewed \d+\.\d s ago"
+    nats_servers = r"; server nats://127\.0\.0\.1:\d+; "
+    nats_servers += r"master lease held by d\d, token \d+, renewed \d+\.\d s ago"
     role = r"this host is a member in (star|NATS) mode"
-    assert re.fullmatch(rf"{role}; status from d\d({hub})?; directors d1, d2, d3", line)
+    assert re.fullmatch(rf"{role}; status from d\d({nats_servers})?; directors d1, d2, d3", line)
     assert ("NATS mode" in line) == ("lease held" in line)
-    door.wait_ready()
-    with door.stream() as messages:
+    http.wait_ready()
+    with http.stream() as messages:
         first = json.dumps(next(each for each in messages if "far" in str(each)))
     assert all(name in first for name in hosts.names)
-    board = door.get("board").json
+    board = http.get("board").json
     assert (board["address"], board["master"]) == ("desk", shown["master"])
 
 
-def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Caller]) -> None:
-    hosts, door = site
-    far = hosts.sites["far"]
+def test_console_may_send_commands_but_a_plain_member_may_only_query(
+    running: tuple[Cluster, Caller],
+) -> None:
+    hosts, http = running
+    far = hosts.by_name["far"]
     with pytest.raises(
         Fault, match=r"far is not allowed to send commands to other hosts.*'consoles' option"
     ):
         far.rpc().supvisors.stop_application("shop", True)
     assert far.rpc().supvisors.tail_process("shop:db", "", "stdout", 100) == ""  # its own
-    assert door.post("applications/shop/stop").status == 200
+    assert http.post("applications/shop/stop").status == 200
     wait_copies(hosts, "shop:db", [])
     assert "(ann by http at desk)" in json.dumps(far.rpc().supvisors.why("shop:db"))
-    hosts.sites["desk"].rpc().supvisors.disable("shop:db")
-    # the member has to know it by itself: its supervisord refuses without any director
+    hosts.by_name["desk"].rpc().supvisors.disable("shop:db")
+    # The member needs its own copy, so that its supervisord rejects a start without any director.
     saved = hosts.directory / "far/state/instructions.json"
 
     def is_disabled() -> bool:
@@ -157,10 +165,10 @@ def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Call
         return any(each["is_disabled"] for each in instructions["programs"])
 
     wait_for(is_disabled, hosts.logs)
-    hosts.status("far")  # an answer of the agent comes behind what it has told its supervisord
+    hosts.status("far")  # this response follows the agent's instructions to its plugin
     with pytest.raises(Fault, match="shop:db is disabled"):
         far.rpc().supervisor.startProcess("shop:db")
-    desk = hosts.sites["desk"].rpc().supvisors
+    desk = hosts.by_name["desk"].rpc().supvisors
     desk.enable("shop:db")
     wait_for(lambda: not is_disabled(), hosts.logs)
     with pytest.raises(Fault, match="shop:db is stopped in the whole cluster"):
@@ -169,11 +177,11 @@ def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Call
     wait_copies(hosts, "shop:db", ["far"])
 
 
-def test_a_stop_by_supervisorctl_at_a_member_holds_for_the_site(
-    site: tuple[Cluster, Caller],
+def test_supervisorctl_stop_on_a_member_applies_to_the_whole_cluster(
+    running: tuple[Cluster, Caller],
 ) -> None:
-    hosts, _ = site
-    far = hosts.sites["far"]
+    hosts, _ = running
+    far = hosts.by_name["far"]
 
     def update() -> None:
         text = far.conf.read_text()
@@ -183,10 +191,10 @@ def test_a_stop_by_supervisorctl_at_a_member_holds_for_the_site(
         assert "shop: updated process group" in far.ctl("update")
 
     def held() -> list[list[str]]:
-        said = (hosts.status(name)["intents"] for name in DIRECTORS)
-        return [[each["name"] for each in one if each["wanted"] == "stopped"] for one in said]
+        output = (hosts.status(name)["intents"] for name in DIRECTORS)
+        return [[each["name"] for each in one if each["wanted"] == "stopped"] for one in output]
 
-    update()  # its stop is nobody's wish
+    update()  # a stop by an update is not a manual stop
     wait_copies(hosts, "shop:db", ["far"])
     far.ctl("stop", "shop:db")
     wait_for(lambda: held() == [["shop:db"]] * 3, hosts.logs)
@@ -200,50 +208,54 @@ def test_a_stop_by_supervisorctl_at_a_member_holds_for_the_site(
 
 @pytest.mark.needs("java", "cpp")
 def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
-    site: tuple[Cluster, Caller], tmp_path: Path
+    running: tuple[Cluster, Caller], tmp_path: Path
 ) -> None:
-    hosts, _ = site
-    reader = Reader("stream", hosts.sites["desk"].event_port, tmp_path / "told")
-    foreign = foreign_followers(hosts.sites["desk"].event_port, tmp_path)
+    hosts, _ = running
+    reader = Reader("stream", hosts.by_name["desk"].event_port, tmp_path / "told")
+    foreign = foreign_followers(hosts.by_name["desk"].event_port, tmp_path)
     reader.start()
     try:
         foreign.start()
-        flips = hosts.sites["far"].rpc().supervisor
-        told = reader.told
+        flips = hosts.by_name["far"].rpc().supervisor
+        reported = reader.told
         flips.startProcessGroup("flip", False)
         for _ in range(2):
-            count = len(told.ids) + 50
+            count = len(reported.ids) + 50
             director = through(hosts, "desk")
-            reader.wait(lambda: len(told.ids) >= count, "the flood is heard")  # noqa: B023
+            reader.wait(lambda: len(reported.ids) >= count, "events arrive")  # noqa: B023
             hosts.signal_agent(director, signal.SIGKILL)
-            count = len(told.ids) + 400  # more than can have been on their way
-            reader.wait(lambda: len(told.ids) >= count, "it goes on")  # noqa: B023
-        hosts.sites["far"].stop_restarting_group("flip")
-        hosts.wait_true()
-        reader.wait(lambda: max(of_far(told.ids)) == max(of_far(own_events(hosts))), "all came")
-        numbers = of_far(told.ids)
-        foreign.wait(lambda: all(of_far(t.ids)[-1:] == numbers[-1:] for t in foreign.told()), "all")
+            count = len(reported.ids) + 400  # more than can have been on their way
+            reader.wait(lambda: len(reported.ids) >= count, "it goes on")  # noqa: B023
+        hosts.by_name["far"].stop_restarting_group("flip")
+        hosts.wait_consistent()
+        reader.wait(lambda: max(of_far(reported.ids)) == max(of_far(own_events(hosts))), "all came")
+        numbers = of_far(reported.ids)
+        foreign.wait(
+            lambda: all(of_far(t.ids)[-1:] == numbers[-1:] for t in foreign.received()), "all"
+        )
     finally:
         reader.kill()
         foreign.kill()
     assert numbers == list(range(numbers[0], numbers[-1] + 1))
-    for each in foreign.told():
+    for each in foreign.received():
         assert (of_far(each.ids), each.missed) == (numbers, [])
-    assert (told.gaps, told.other_gaps) == ([], 0)
-    spawned = len(re.findall(r"spawned: '\d+' with pid", hosts.sites["far"].log()))
-    plain = hosts.heard["desk"].bodies("event", group="flip", state=10)
+    assert (reported.gaps, reported.other_gaps) == ([], 0)
+    spawned = len(re.findall(r"spawned: '\d+' with pid", hosts.by_name["far"].log()))
+    plain = hosts.received["desk"].bodies("event", group="flip", state=10)
     assert len(plain) == spawned  # a client of dialect 1 has each start too, once
 
 
-def test_since_at_a_member_equals_the_journals_of_all_hosts(site: tuple[Cluster, Caller]) -> None:
-    hosts, _ = site
-    hosts.wait_true()
+def test_history_replay_on_a_member_matches_the_journals_of_all_hosts(
+    running: tuple[Cluster, Caller],
+) -> None:
+    hosts, _ = running
+    hosts.wait_consistent()
     lacking: set[Id] = set()
 
     def is_equal() -> bool:
-        told = replayed(hosts.sites["far"].event_port)
-        assert all(isinstance(each, Event) for each in told), told
-        ids = [tuple(each.id) for each in told]
+        reported = replayed(hosts.by_name["far"].event_port)
+        assert all(isinstance(each, Event) for each in reported), reported
+        ids = [tuple(each.id) for each in reported]
         assert len(ids) == len(set(ids))
         lacking.clear()
         begun = {address: number for address, _, number in reversed(ids)}
@@ -255,15 +267,15 @@ def test_since_at_a_member_equals_the_journals_of_all_hosts(site: tuple[Cluster,
     wait_for(is_equal, lambda: str(sorted(lacking)), every_s=0.5)
 
 
-def test_a_member_that_cannot_keep_its_checkpoints_says_so(site: tuple[Cluster, Caller]) -> None:
-    hosts, _ = site
-    far = hosts.sites["far"]
+def test_member_warns_if_it_cannot_save_its_checkpoints(running: tuple[Cluster, Caller]) -> None:
+    hosts, _ = running
+    far = hosts.by_name["far"]
     (file,) = wait_for(lambda: list(far.directory.rglob("checkpoints.json")), hosts.logs)
     file.unlink()
     file.mkdir()
 
     def warns() -> bool:
-        far.ctl("restart", "ntp")  # only news makes a checkpoint
+        far.ctl("restart", "ntp")  # only a new event causes a checkpoint
         return any(str(file.name) in line for line in hosts.status("d1")["warnings"])
 
     try:
@@ -272,57 +284,59 @@ def test_a_member_that_cannot_keep_its_checkpoints_says_so(site: tuple[Cluster, 
         file.rmdir()
 
 
-def check_last_known(hosts: Cluster, door: Caller, since: float) -> None:
+def check_last_known(hosts: Cluster, http: Caller, since: float) -> None:
     """Check that every interface of desk shows shop:db as running on a silent host."""
-    desk = hosts.sites["desk"]
+    desk = hosts.by_name["desk"]
     hosts.wait_address("far", "SILENT", "desk", since=since)
-    wait_for(lambda: door.get("addresses").status == 200, hosts.logs, every_s=EVERY_S)
-    states = {each["address_name"]: each["statename"] for each in door.get("addresses").json}
+    wait_for(lambda: http.get("addresses").status == 200, hosts.logs, every_s=EVERY_S)
+    states = {each["address_name"]: each["statename"] for each in http.get("addresses").json}
     assert states == {**dict.fromkeys(hosts.names, "SILENT"), "desk": "RUNNING"}
-    for db in (door.get("processes/shop:db").json[0], desk.rpc().supvisors.why("shop:db")):
+    for db in (http.get("processes/shop:db").json[0], desk.rpc().supvisors.why("shop:db")):
         assert (db["statename"], db["addresses"]) == ("RUNNING", ["far"])
-    assert door.get("applications/shop").json["statename"] == "RUNNING"
+    assert http.get("applications/shop").json["statename"] == "RUNNING"
     series = (
         b'supvisors_address_state{address="far",state="SILENT"} 1.0',
         b'supvisors_processes{application="shop",state="RUNNING"} 1.0',
     )
-    wait_for(lambda: all(each in door.get("/metrics").body for each in series), hosts.logs)
+    wait_for(lambda: all(each in http.get("/metrics").body for each in series), hosts.logs)
 
 
 def test_without_a_director_a_member_shows_the_last_known_state_and_why(
-    site: tuple[Cluster, Caller],
+    running: tuple[Cluster, Caller],
 ) -> None:
-    hosts, door = site
-    far = hosts.sites["far"]
-    pid = hosts.sites["far"].info("shop:db")["pid"]
-    hosts.wait_true()
+    hosts, http = running
+    far = hosts.by_name["far"]
+    pid = hosts.by_name["far"].info("shop:db")["pid"]
+    hosts.wait_consistent()
     began = now()
     for name in DIRECTORS:
-        hosts.sites[name].rpc().supervisor.stopProcess("supvisors")
+        hosts.by_name[name].rpc().supervisor.stopProcess("supvisors")
     wait_for(lambda: through(hosts, "far") == "", hosts.logs, every_s=EVERY_S)
     assert hosts.status("far")["warnings"][0].startswith(
         "this host cannot reach any director (d1, d2, d3), so the status is current only for far"
     )
     with pytest.raises(Fault, match="desk cannot reach any director"):
-        hosts.sites["desk"].rpc().supvisors.stop_application("shop", True)
+        hosts.by_name["desk"].rpc().supvisors.stop_application("shop", True)
 
-    check_last_known(hosts, door, began)
+    check_last_known(hosts, http, began)
     saved = hosts.directory / "desk/state/last_known.json"
     wait_for(lambda: saved.exists() and "far" in saved.read_text(), hosts.logs)
     restarted = now()
     hosts.signal_agent("desk", signal.SIGKILL)
-    check_last_known(hosts, door, restarted)
-    heard = len(hosts.heard["far"].bodies("event", name="ntp"))
+    check_last_known(hosts, http, restarted)
+    received = len(hosts.received["far"].bodies("event", name="ntp"))
     far.rpc().supervisor.stopProcess("ntp")
-    hosts.heard["far"].wait("event", heard + 2, name="ntp")
+    hosts.received["far"].wait("event", received + 2, name="ntp")
     for name in DIRECTORS:
-        hosts.sites[name].rpc().supervisor.startProcess("supvisors", False)
+        hosts.by_name[name].rpc().supervisor.startProcess("supvisors", False)
     hosts.wait_operation()
-    hosts.wait_true()
-    hosts.heard["desk"].wait("event", name="ntp", address="far", state=0)  # late, and not lost
+    hosts.wait_consistent()
+    hosts.received["desk"].wait("event", name="ntp", address="far", state=0)  # late, and not lost
     assert far.info("shop:db")["pid"] == pid
-    bodies = [b for h in ("process", "application") for _, b in told(hosts, "desk", h, began)]
+    bodies = [
+        b for h in ("process", "application") for _, b in received_bodies(hosts, "desk", h, began)
+    ]
     assert {b["statename"] for b in bodies if b["application_name"] == "shop"} == {"RUNNING"}
     wait_for(lambda: "far" not in saved.read_text(), hosts.logs)
-    hosts.sites["desk"].rpc().supvisors.stop_application("shop", True)  # the new master is obeyed
+    hosts.by_name["desk"].rpc().supvisors.stop_application("shop", True)  # through the new master
     wait_copies(hosts, "shop:db", [])

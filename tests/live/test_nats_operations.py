@@ -22,7 +22,6 @@ from supvisors.bus.nats.subjects import Subjects, api
 from supvisors.cli.demo.servers import NatsServers
 from tests.live.cluster import Cluster
 from tests.live.harness import TIMEOUT_S, wait_for
-from tests.live.hub import as_user, on_hub, servers
 from tests.live.managed import copies, managed, pid_of, programs, wait_copies
 from tests.live.nats_admin import (
     POLL_S,
@@ -35,14 +34,15 @@ from tests.live.nats_admin import (
     use_tls,
     wait_replicated,
 )
+from tests.live.nats_setup import as_user, nats_options, servers
 from tests.ports import free_port
 from tests.runner.requirements import find_program
 from tests.web.harness import Caller
 
 pytestmark = [pytest.mark.slow, pytest.mark.long("live-long"), pytest.mark.needs("openssl")]
 
-SITE: Final = "plant7"
-SUBJECTS: Final = Subjects(SITE)
+CLUSTER_NAME: Final = "plant7"
+SUBJECTS: Final = Subjects(CLUSTER_NAME)
 DIRECTOR: Final = "alpha"
 MEMBER: Final = "beta"
 NAMES: Final = (DIRECTOR, MEMBER)
@@ -55,7 +55,7 @@ RULES: Final = f"""<root><application name="shop"><start_sequence>1</start_seque
 @dataclass(frozen=True)
 class NatsCluster:
     hosts: Cluster
-    hub: NatsServers
+    nats_servers: NatsServers
     http: dict[str, Caller]
 
     def wait_metric(self, host: str, name: str, value: float | None, **labels: str) -> None:
@@ -75,26 +75,26 @@ class NatsCluster:
     def stored_events(self) -> int:
         """Return how many events of the member the stream has, or -1 if it does not respond."""
         body = {"subjects_filter": SUBJECTS.event(MEMBER, "*")}
-        info = request(self.hub, Role.OPERATOR, api("INFO", SUBJECTS.event_stream), body)
+        info = request(self.nats_servers, Role.OPERATOR, api("INFO", SUBJECTS.event_stream), body)
         return sum(info.get("state", {}).get("subjects", {"": -1}).values())
 
     def check_that_events_are_stored(self) -> None:
         self.wait_metric(MEMBER, "nats_stream_lag_events", 0)
         before = wait_for(lambda: max(0, self.stored_events()), every_s=POLL_S)
-        self.hosts.poke(MEMBER, witnesses=[MEMBER])
+        self.hosts.poke(MEMBER, observers=[MEMBER])
         wait_for(lambda: self.stored_events() == before + 4, every_s=POLL_S)
 
     def run(self, script: str) -> str:
         """Run commands of the page with the real `nats`, and return their output."""
         environment = {
             "PATH": f"{Path(str(find_program('nats'))).parent}:{os.environ['PATH']}",
-            "HOME": str(self.hub.directory),
-            "NATS_URL": ",".join(self.hub.urls),
+            "HOME": str(self.nats_servers.directory),
+            "NATS_URL": ",".join(self.nats_servers.urls),
             "NATS_CA": "ca/ca.pem",
         }
         done = subprocess.run(
             ["bash", "-ec", script],
-            cwd=self.hub.directory,
+            cwd=self.nats_servers.directory,
             env=environment,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
@@ -113,19 +113,19 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
     directory = tmp_path_factory.mktemp("nats")
     written = programs({"shop": ["db", "web"], "station": ["radio"]})
     with (
-        servers(directory, started=False) as hub,
+        servers(directory, started=False) as nats_servers,
         managed(directory, RULES, "", written, names=NAMES) as hosts,
     ):
-        authority = use_tls(hub)
-        hub.configure(hub.users(SITE, NAMES, [DIRECTOR]))
-        hub.start()
+        authority = use_tls(nats_servers)
+        nats_servers.configure(nats_servers.users(CLUSTER_NAME, NAMES, [DIRECTOR]))
+        nats_servers.start()
         http = {name: Caller(free_port()) for name in NAMES}
         for name in NAMES:
             options = [
                 hosts.options,
-                on_hub(hub, DIRECTOR),
-                as_user(hub, name),
-                f"cluster_name = {SITE}",
+                nats_options(nats_servers, DIRECTOR),
+                as_user(nats_servers, name),
+                f"cluster_name = {CLUSTER_NAME}",
                 f"cluster_ca = {authority.ca}",
                 f"http_port = {http[name].port}",
             ]
@@ -134,13 +134,13 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
         wait_copies(hosts, "shop:db", [MEMBER])
         for caller in http.values():
             caller.wait_ready()
-        yield NatsCluster(hosts, hub, http)
+        yield NatsCluster(hosts, nats_servers, http)
 
 
 @pytest.fixture
 def cluster(started: NatsCluster) -> Iterator[NatsCluster]:
     """Give the healthy cluster. Its program must be the same one after the test."""
-    wait_replicated(started.hub, SITE)
+    wait_replicated(started.nats_servers, CLUSTER_NAME)
     pid = pid_of(started.hosts, "shop:db", MEMBER)
     yield started
     started.hosts.wait_operation()
@@ -154,19 +154,19 @@ def test_metrics_follow_an_outage_of_the_servers(cluster: NatsCluster) -> None:
     cluster.wait_metric(MEMBER, "nats_stream_lag_events", 0)
     token = director.metric("nats_lease_token")
     assert token
-    assert any(director.metric("nats_server_info", server=url) for url in cluster.hub.urls)
+    assert any(director.metric("nats_server_info", server=url) for url in cluster.nats_servers.urls)
     assert cluster.http[MEMBER].metric("nats_lease_token") is None
     disconnects = cluster.http[MEMBER].metric("nats_disconnects_total")
     assert disconnects is not None
 
-    cluster.hub.kill()
+    cluster.nats_servers.kill()
     cluster.wait_metric(MEMBER, "nats_connected", 0)
-    cluster.hosts.poke(MEMBER, witnesses=[MEMBER])
+    cluster.hosts.poke(MEMBER, observers=[MEMBER])
     cluster.wait_metric(MEMBER, "nats_stream_lag_events", 4)
     assert (cluster.http[MEMBER].metric("nats_disconnects_total") or 0) > disconnects
     wait_for(lambda: (director.metric("nats_lease_age_seconds") or 0) > 10, every_s=1)
 
-    cluster.hub.start()
+    cluster.nats_servers.start()
     cluster.wait_metric(MEMBER, "nats_connected", 1)
     cluster.wait_metric(MEMBER, "nats_stream_lag_events", 0)
     wait_for(lambda: (director.metric("nats_lease_token") or 0) > token, every_s=1)
@@ -175,7 +175,7 @@ def test_metrics_follow_an_outage_of_the_servers(cluster: NatsCluster) -> None:
 
 
 @pytest.mark.needs("nats-cli")
-def test_the_commands_of_the_page_are_permitted(cluster: NatsCluster) -> None:
+def test_documented_nats_commands_are_permitted(cluster: NatsCluster) -> None:
     lines = [line for block in blocks() for line in block.splitlines() if line.startswith("nats ")]
     assert len(lines) > 5
     for line in lines:
@@ -183,7 +183,7 @@ def test_the_commands_of_the_page_are_permitted(cluster: NatsCluster) -> None:
             with ThreadPoolExecutor() as pool:
                 output = pool.submit(cluster.run, line)
                 while not wait([output], timeout=1).done:
-                    cluster.hosts.poke(MEMBER, witnesses=[MEMBER])
+                    cluster.hosts.poke(MEMBER, observers=[MEMBER])
             assert "radio" in output.result()
         else:
             cluster.run(line)
@@ -192,9 +192,12 @@ def test_the_commands_of_the_page_are_permitted(cluster: NatsCluster) -> None:
 @pytest.mark.needs("nats-cli")
 def test_the_commands_of_the_warnings_restore_missing_replicas(cluster: NatsCluster) -> None:
     def set_replicas(stream: str, count: int) -> None:
-        config = request(cluster.hub, Role.OPERATOR, api("INFO", stream))["config"]
+        config = request(cluster.nats_servers, Role.OPERATOR, api("INFO", stream))["config"]
         request(
-            cluster.hub, Role.OPERATOR, api("UPDATE", stream), {**config, "num_replicas": count}
+            cluster.nats_servers,
+            Role.OPERATOR,
+            api("UPDATE", stream),
+            {**config, "num_replicas": count},
         )
 
     streams = SUBJECTS.lease_stream, SUBJECTS.table_stream, SUBJECTS.event_stream
@@ -213,30 +216,30 @@ def test_the_commands_of_the_warnings_restore_missing_replicas(cluster: NatsClus
 
 @pytest.mark.needs("nats-cli")
 def test_the_documented_commands_replace_a_server(cluster: NatsCluster) -> None:
-    hub = cluster.hub
-    old_name = start_replacement(hub, 2)
-    assert hub.names[2] in cluster.run(documented("server list").splitlines()[-1])
+    nats_servers = cluster.nats_servers
+    old_name = start_replacement(nats_servers, 2)
+    assert nats_servers.names[2] in cluster.run(documented("server list").splitlines()[-1])
     cluster.run(documented("peer-remove").replace("n1", old_name))
-    wait_replicated(hub, SITE)
+    wait_replicated(nats_servers, CLUSTER_NAME)
     report = cluster.run("nats --nkey operator.nk stream report")
-    assert report.count(hub.names[2]) == 3
+    assert report.count(nats_servers.names[2]) == 3
 
 
 def test_after_a_replacement_the_cluster_survives_the_loss_of_another_server(
     cluster: NatsCluster,
 ) -> None:
-    hub = cluster.hub
-    cluster.hosts.poke(MEMBER, witnesses=[MEMBER])
-    hub.kill(0)
-    cluster.wait_warning(f"the NATS server {hub.names[0]} has no current copy")
+    nats_servers = cluster.nats_servers
+    cluster.hosts.poke(MEMBER, observers=[MEMBER])
+    nats_servers.kill(0)
+    cluster.wait_warning(f"the NATS server {nats_servers.names[0]} has no current copy")
     cluster.wait_replicas(2)
-    replace_server(hub, 0, SITE, keeps_address=True)
+    replace_server(nats_servers, 0, CLUSTER_NAME, keeps_address=True)
     cluster.wait_warning("no current copy", is_shown=False)
     cluster.wait_replicas(3)
 
-    hub.kill(1)
+    nats_servers.kill(1)
     cluster.check_that_events_are_stored()
-    supvisors = cluster.hosts.sites[DIRECTOR].rpc().supvisors
+    supvisors = cluster.hosts.by_name[DIRECTOR].rpc().supvisors
 
     def master_starts_a_program() -> bool:
         with suppress(Fault):  # while the servers elect new leaders
@@ -244,17 +247,17 @@ def test_after_a_replacement_the_cluster_survives_the_loss_of_another_server(
         return bool(copies(cluster.hosts, "shop:web"))
 
     wait_for(master_starts_a_program, cluster.warnings, every_s=1)
-    hub.start(1)
-    assert "was restored" not in cluster.hosts.sites[DIRECTOR].agent_log()
+    nats_servers.start(1)
+    assert "was restored" not in cluster.hosts.by_name[DIRECTOR].agent_log()
 
 
 def test_warns_about_a_removed_server_until_a_new_one_starts(cluster: NatsCluster) -> None:
-    hub = cluster.hub
-    hub.kill(1)
-    remove_peer(hub, hub.names[1])
+    nats_servers = cluster.nats_servers
+    nats_servers.kill(1)
+    remove_peer(nats_servers, nats_servers.names[1])
     cluster.wait_warning("stored on only 2 of 3 servers")
-    start_replacement(hub, 1, keeps_address=True)
-    wait_replicated(hub, SITE)
+    start_replacement(nats_servers, 1, keeps_address=True)
+    wait_replicated(nats_servers, CLUSTER_NAME)
     cluster.wait_warning("stored on only", is_shown=False)
     cluster.check_that_events_are_stored()
 
@@ -262,12 +265,12 @@ def test_warns_about_a_removed_server_until_a_new_one_starts(cluster: NatsCluste
 def test_the_directors_restore_the_table_after_all_servers_lose_their_disks(
     cluster: NatsCluster,
 ) -> None:
-    hub = cluster.hub
-    hub.kill()
-    for name in hub.names:
-        shutil.rmtree(hub.directory / name)
-    hub.start()
-    wait_replicated(hub, SITE)
+    nats_servers = cluster.nats_servers
+    nats_servers.kill()
+    for name in nats_servers.names:
+        shutil.rmtree(nats_servers.directory / name)
+    nats_servers.start()
+    wait_replicated(nats_servers, CLUSTER_NAME)
     cluster.wait_replicas(3)
     cluster.wait_warning("was restored")
 
@@ -281,4 +284,4 @@ def test_the_streams_return_after_the_operator_deletes_them(cluster: NatsCluster
     ):
         cluster.run(f"nats --nkey operator.nk {command} --force")
     cluster.wait_warning("deleted or recreated")
-    wait_replicated(cluster.hub, SITE)
+    wait_replicated(cluster.nats_servers, CLUSTER_NAME)

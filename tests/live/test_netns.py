@@ -1,4 +1,4 @@
-"""Hosts with a network between them: they come late, have bad lines, and go round a cut."""
+"""Hosts on a simulated network join late, suffer packet loss, and route around a broken link."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from tests.live.netns import INTERNAL_PORT, NetCluster, net_cluster
 pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
 THREE = NAMES[:3]
-#: How long a line is bad: three times the limit, and 30 s with `make live-long`.
+#: How long the link is degraded: three inactivity timeouts, or 30 s with `make live-long`.
 BAD_LINE_S = 30.0 if LONG else 3 * LIMIT_S
 LATENCY_S = 0.2
 LOSS = 0.05
-#: What was dropped is told to operators for a minute.
+#: A warning about dropped messages lasts for a minute.
 WARNED_S = 100.0
 
 
@@ -49,22 +49,24 @@ def test_five_hosts_agree_and_a_late_one_joins(tmp_path: Path, keys: Path) -> No
     options = f"{QUICK}\nsynchro_timeout = 2".replace("synchro_timeout = 5\n", "")
     with net_cluster(tmp_path, keys, NAMES, without=[late], options=options) as hosts:
         four = hosts.others(late)
-        hosts.sites[late].launch()  # its own interface is not there yet
+        hosts.by_name[late].launch()  # its own interface is not there yet
         hosts.start(*four)
-        shown = hosts.wait_alike(*four)
+        shown = hosts.wait_agreement(*four)
         assert shown["master"] in four, "they wait for 2 s only, so the first with a quorum leads"
         assert shown["addresses"][late] == "SILENT"
         wait_for(
-            lambda: "cannot listen for other hosts yet, retrying" in hosts.sites[late].agent_log(),
+            lambda: (
+                "cannot listen for other hosts yet, retrying" in hosts.by_name[late].agent_log()
+            ),
             hosts.logs,
         )
-        hosts.wait_address(late, "RUNNING", late)  # alone, so that it leads nobody
+        hosts.wait_address(late, "RUNNING", late)  # it is alone, so it has no master
         assert hosts.status(late)["supvisors"]["statename"] == "INITIALIZATION"
         _wait_warned(hosts, late, "other hosts cannot connect to this agent")
         plugged = now()
         hosts.net.attach(late)
         hosts.wait_address(late, "RUNNING", since=plugged)
-        shown = hosts.wait_true()
+        shown = hosts.wait_consistent()
         print("joined after", round(now() - plugged, 2))
         assert shown["addresses"] == dict.fromkeys(NAMES, "RUNNING")
         assert shown["master"] in NAMES
@@ -76,23 +78,23 @@ def test_five_hosts_agree_and_a_late_one_joins(tmp_path: Path, keys: Path) -> No
 
 
 @pytest.mark.parametrize("both_ways", [False, True] if LONG else [True])
-def test_two_that_do_not_hear_each_other_go_through_a_third(
+def test_two_hosts_without_a_direct_link_exchange_events_through_a_third(
     tmp_path: Path, keys: Path, both_ways: bool
 ) -> None:
     with net_cluster(tmp_path, keys, THREE, options=QUICK) as hosts:
         hosts.start()
-        hosts.wait_true()
+        hosts.wait_consistent()
         begin = now()
         if both_ways:
             hosts.net.cut = {("alpha", "beta"), ("beta", "alpha")}
-        else:  # beta does not hear alpha, but alpha hears beta
+        else:  # only alpha's broadcasts to beta are dropped
             hosts.net.mute = {("alpha", "beta", INTERNAL_PORT)}
         _wait_warned(hosts, "beta", "alpha has been unreachable from this host for")
         _wait_warned(
             hosts, "alpha", "beta " + ("has been unreachable" if both_ways else "does not receive")
         )
         delays = hosts.poke("alpha")
-        print("heard after", {name: round(delay, 2) for name, delay in delays.items()})
+        print("received after", {name: round(delay, 2) for name, delay in delays.items()})
         hosts.poke("beta")
         pause(2 * QUICK_LIMIT_S)
         hosts.poke("alpha")
@@ -108,19 +110,19 @@ def test_two_that_do_not_hear_each_other_go_through_a_third(
         )
         print("healed after", round(now() - healed, 2))
         hosts.wait_operation()
-        hosts.wait_true()
+        hosts.wait_consistent()
         assert not hosts.lost_since(begin), hosts.logs()
 
 
 @pytest.mark.long("live-long")
-def test_latency_and_loss_are_nobodys_death(tmp_path: Path, keys: Path) -> None:
+def test_network_latency_and_packet_loss_lose_no_host(tmp_path: Path, keys: Path) -> None:
     with net_cluster(tmp_path, keys, NAMES) as hosts:
         hosts.net.delay_s = LATENCY_S
         hosts.net.loss = LOSS
         hosts.start()
         for name in NAMES:
             hosts.wait_address(name, "RUNNING")
-        hosts.wait_true(timeout_s=60)
+        hosts.wait_consistent(timeout_s=60)
         begin = now()
         slowest = 0.0
         while now() - begin < BAD_LINE_S:
@@ -129,4 +131,4 @@ def test_latency_and_loss_are_nobodys_death(tmp_path: Path, keys: Path) -> None:
         print("the slowest event came after", round(slowest, 2))
         assert not hosts.lost_since(begin), hosts.logs()
         assert slowest < 2 * LIMIT_S
-        hosts.wait_true()
+        hosts.wait_consistent()

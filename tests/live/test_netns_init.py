@@ -17,7 +17,7 @@ from xmlrpc.client import Fault
 import pytest
 
 from tests.cli.harness import COMMAND, RPC, TIMEOUT_S
-from tests.live.harness import BASE, Site, wait_for
+from tests.live.harness import BASE, LiveHost, wait_for
 from tests.live.netns import Net
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
@@ -36,22 +36,22 @@ class Hosts:
         self.net = Net(NAMES)
         stack.callback(self.net.close)
         self.net.open()
-        self.sites = {name: Site(directory / name) for name in NAMES}
-        for name, site in self.sites.items():
-            (site.directory / "conf.d").mkdir(parents=True)
-            (site.directory / "conf.d/mine.conf").write_text(OWN_PROGRAM)
-            site.conf.write_text(PLAIN + INCLUDE)
+        self.by_name = {name: LiveHost(directory / name) for name in NAMES}
+        for name, host in self.by_name.items():
+            (host.directory / "conf.d").mkdir(parents=True)
+            (host.directory / "conf.d/mine.conf").write_text(OWN_PROGRAM)
+            host.conf.write_text(PLAIN + INCLUDE)
             rename = ("unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', name)
-            site.prefix = ("ip", "netns", "exec", self.net.space(name), *rename)
-            stack.callback(site.clean)
-            site.start(ready=False)
+            host.prefix = ("ip", "netns", "exec", self.net.space(name), *rename)
+            stack.callback(host.clean)
+            host.start(ready=False)
 
     def run(self, name: str, *words: str, stdin: str = "") -> str:
         """Run `supvisors` on a host, and return its output. It must succeed."""
-        site = self.sites[name]
+        host = self.by_name[name]
         done = subprocess.run(
-            [*site.prefix, *COMMAND, *words],
-            cwd=site.directory,
+            [*host.prefix, *COMMAND, *words],
+            cwd=host.directory,
             input=stdin,
             capture_output=True,
             text=True,
@@ -59,20 +59,20 @@ class Hosts:
             check=False,
         )
         print(f"{name}$ supvisors {' '.join(words)}\n{done.stdout}{done.stderr}")
-        assert done.returncode == 0, site.log()
+        assert done.returncode == 0, host.log()
         return done.stdout
 
     def form_cluster(self) -> None:
         self.run("alpha", "init", "--example", "--reload", "--yes")
         for name in NAMES[1:]:
-            line = self.sites["alpha"].rpc().supvisors.invite(60)
+            line = self.by_name["alpha"].rpc().supvisors.invite(60)
             self.run(name, "cluster", "join", "-", "--example", "--reload", stdin=line)
 
     def running(self, *names: str) -> dict[str, list[str]]:
         """Return the hosts of each running program, as these hosts' supervisords report them."""
         found: dict[str, list[str]] = {}
         for name in names:
-            for info in self.sites[name].rpc().supervisor.getAllProcessInfo():
+            for info in self.by_name[name].rpc().supervisor.getAllProcessInfo():
                 if info["statename"] == "RUNNING" and info["group"] != "supvisors":
                     found.setdefault(f"{info['group']}:{info['name']}", []).append(name)
         return found
@@ -85,7 +85,7 @@ class Hosts:
         )
 
     def status(self, name: str) -> Any:
-        return self.sites[name].rpc().supvisors.get_status()
+        return self.by_name[name].rpc().supvisors.get_status()
 
     def states(self, name: str) -> list[str]:
         """Return the states of all hosts as one host sees them; none while its agent starts."""
@@ -96,13 +96,13 @@ class Hosts:
 
     def kill(self, name: str) -> None:
         self.net.partition([name], [other for other in NAMES if other != name])
-        self.sites[name].kill()
-        self.sites[name].end_processes()
+        self.by_name[name].kill()
+        self.by_name[name].end_processes()
 
     def page(self, name: str) -> str:
         """Return the example's web page on a host."""
         script = "import urllib.request as u; print(u.urlopen('http://127.0.0.1:8470').read())"
-        words = [*self.sites[name].prefix, COMMAND[0], "-c", script]
+        words = [*self.by_name[name].prefix, COMMAND[0], "-c", script]
         return subprocess.check_output(words, env={"PATH": os.environ["PATH"]}, text=True)
 
 
@@ -121,26 +121,26 @@ def test_the_example_moves_when_the_first_host_is_killed(hosts: Hosts) -> None:
     hosts.wait_running({**example_on("alpha"), "mine:mine": list(NAMES)}, *NAMES)
     status = hosts.status("gamma")
     assert (status["supvisors"]["statename"], status["warnings"]) == ("OPERATION", [])
-    pid = hosts.sites["alpha"].info("example:example_web")["pid"]
+    pid = hosts.by_name["alpha"].info("example:example_web")["pid"]
     assert Path(f"/proc/{pid}").stat().st_uid != 0
-    own_pid = hosts.sites["beta"].info("mine")["pid"]
+    own_pid = hosts.by_name["beta"].info("mine")["pid"]
 
     hosts.kill("alpha")
     hosts.wait_running({**example_on("beta"), "mine:mine": ["beta", "gamma"]}, "beta", "gamma")
     assert "Hello from beta. This is visit 1." in hosts.page("beta")
-    assert hosts.sites["beta"].info("mine")["pid"] == own_pid
+    assert hosts.by_name["beta"].info("mine")["pid"] == own_pid
 
 
 @pytest.mark.long("live-long")
-def test_an_own_program_fails_over_after_the_steps_in_the_rules_file(hosts: Hosts) -> None:
+def test_user_program_fails_over_after_following_the_rules_file_instructions(hosts: Hosts) -> None:
     hosts.form_cluster()
     hosts.run("alpha", "status")
     assert "already set up" in hosts.run("alpha", "init", "--example", "--reload")
-    for site in hosts.sites.values():
-        (site.directory / "conf.d/mine.conf").write_text(f"{OWN_PROGRAM}autostart = false\n")
+    for host in hosts.by_name.values():
+        (host.directory / "conf.d/mine.conf").write_text(f"{OWN_PROGRAM}autostart = false\n")
     hosts.run("alpha", "cluster", "update", "--healthy-time", "0", "--yes")
-    for site in hosts.sites.values():
-        rules = site.directory / "supvisors-rules.xml"
+    for host in hosts.by_name.values():
+        rules = host.directory / "supvisors-rules.xml"
         rules.write_text(re.sub(r"(?m)^  <!--\n((?:.*\n)*?)  -->\n", r"\1", rules.read_text()))
     hosts.run("alpha", "rules", "reload")
     hosts.run("alpha", "start", "mine")
@@ -152,7 +152,7 @@ def test_an_own_program_fails_over_after_the_steps_in_the_rules_file(hosts: Host
     hosts.run("beta", "status")
 
     # alpha's configuration lists only alpha, but it must not form a cluster of its own
-    hosts.sites["alpha"].start(ready=False)
+    hosts.by_name["alpha"].start(ready=False)
     wait_for(lambda: hosts.states("alpha") == ["RUNNING", "SILENT", "SILENT"], every_s=0.2)
     assert (hosts.status("alpha")["master"], hosts.running("alpha")) == ("", {})
     hosts.net.heal()
@@ -162,7 +162,7 @@ def test_an_own_program_fails_over_after_the_steps_in_the_rules_file(hosts: Host
     hosts.kill("beta")
     hosts.wait_running({**example_on("alpha"), "mine:mine": ["alpha"]}, "alpha", "gamma")
 
-    gamma = hosts.sites["gamma"]
+    gamma = hosts.by_name["gamma"]
     hosts.run("gamma", "cluster", "leave")
     assert gamma.conf.read_text() == PLAIN + INCLUDE
     assert os.listdir(gamma.directory / "conf.d") == ["mine.conf"]

@@ -1,4 +1,4 @@
-"""A key that is wrong, missing or removed: what becomes of the link, and what is said of it."""
+"""A wrong, missing or removed key disconnects the host, and logs and warnings explain why."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def keys(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def _keys(hosts: NetCluster, name: str, *words: str) -> None:
-    done = run("keys", *words, "-c", hosts.sites[name].conf)
+    done = run("keys", *words, "-c", hosts.by_name[name].conf)
     assert done.returncode == 0, done.stderr
 
 
@@ -34,7 +34,7 @@ def _wait_logged(hosts: NetCluster, name: str, *words: str) -> None:
     wait_for(
         lambda: any(
             all(word in line for word in words)
-            for line in hosts.sites[name].agent_log().splitlines()
+            for line in hosts.by_name[name].agent_log().splitlines()
         ),
         lambda: f"{name}: {words}\n{hosts.logs()}",
     )
@@ -48,12 +48,12 @@ def _wait_warned(hosts: NetCluster, name: str, words: str) -> None:
 
 
 def _public(hosts: NetCluster, name: str) -> str:
-    done = run("keys", "show", "-c", hosts.sites[name].conf)
+    done = run("keys", "show", "-c", hosts.by_name[name].conf)
     assert done.returncode == 0, done.stderr
     return done.stdout.strip()
 
 
-def test_a_key_that_is_removed_acts_at_once_and_so_does_its_return(
+def test_removing_a_key_disconnects_the_host_and_adding_it_reconnects(
     tmp_path: Path, keys: Path
 ) -> None:
     with net_cluster(tmp_path, keys, THREE, options=QUICK) as hosts:
@@ -74,33 +74,33 @@ def test_a_key_that_is_removed_acts_at_once_and_so_does_its_return(
             )
         _wait_logged(hosts, "gamma", "another host rejected this host's key", "keys add gamma")
         hosts.wait_address("alpha", "SILENT", "gamma", since=removed)
-        assert hosts.wait_alike("alpha", "beta")["master"] == "alpha"
+        assert hosts.wait_agreement("alpha", "beta")["master"] == "alpha"
         added = now()
         for name in ("alpha", "beta"):
             _keys(hosts, name, "add", "gamma", key)
         hosts.wait_address("gamma", "RUNNING", since=added)
         hosts.wait_operation()
-        hosts.wait_true()
+        hosts.wait_consistent()
         hosts.poke("gamma")
 
 
 @pytest.mark.parametrize("wrong", [True, False])
 @pytest.mark.long("live-long")
-def test_a_wrong_and_a_missing_key_are_told_with_their_cure(
+def test_wrong_or_missing_key_is_reported_with_a_hint(
     tmp_path: Path, keys: Path, wrong: bool
 ) -> None:
-    """Alpha and beta hold for gamma, from the start, another key than its own, or none."""
+    """From the start, alpha and beta have a wrong key for gamma, or none."""
     options = f"{QUICK}".replace("synchro_timeout = 5", "synchro_timeout = 2")
     with net_cluster(tmp_path, keys, THREE, options=options) as hosts:
         key = _public(hosts, "gamma")
         for name in ("alpha", "beta"):
             if wrong:
                 other = zmq.curve_keypair()[0].decode()
-                (hosts.sites[name].directory / "state/keys/peers/gamma.pub").write_text(other)
+                (hosts.by_name[name].directory / "state/keys/peers/gamma.pub").write_text(other)
             else:
                 _keys(hosts, name, "remove", "gamma")
         begin = now()
-        hosts.sites["gamma"].launch()  # alone it leads nobody
+        hosts.by_name["gamma"].launch()  # alone, it never reaches OPERATION
         hosts.start("alpha", "beta")
         hosts.wait_address("gamma", "SILENT", since=begin)
         for name in ("alpha", "beta"):
@@ -116,4 +116,4 @@ def test_a_wrong_and_a_missing_key_are_told_with_their_cure(
             _keys(hosts, name, "add", "gamma", key, *["--replace"] * wrong)
         hosts.wait_address("gamma", "RUNNING", since=begin)
         hosts.wait_operation()
-        hosts.wait_true()
+        hosts.wait_consistent()

@@ -1,4 +1,4 @@
-"""Five hosts of which two are cut off, and what heals when they are joined again."""
+"""Two of five hosts are partitioned from the others, and the cluster recovers afterwards."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ def keys(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def _part(hosts: NetCluster, state: str, *, both_lead: bool = True) -> None:
-    """Cut the network in two; wait until each side goes on without the other.
+    """Partition the network, and wait until each side continues without the other.
 
     Args:
-        both_lead: the few have a master too, as a quorum of 1 lets them.
+        both_lead: the minority has a master too, which a quorum of 1 allows.
     """
     begin = now()
     hosts.net.partition(FEW, MANY)
@@ -40,11 +40,11 @@ def _part(hosts: NetCluster, state: str, *, both_lead: bool = True) -> None:
         leads = both_lead or side is MANY
         if leads:
             hosts.wait_operation(*side)
-        shown = hosts.wait_alike(*side)
+        shown = hosts.wait_agreement(*side)
         assert shown["master"] == (side[0] if leads else "")
         expected = {n: "RUNNING" if n in side else state for n in NAMES}
         assert shown["addresses"] == expected
-        hosts.poke(side[1], witnesses=side)
+        hosts.poke(side[1], observers=side)
 
 
 def _lacks_quorum(hosts: NetCluster, name: str) -> bool:
@@ -59,7 +59,7 @@ def _wait_healed(hosts: NetCluster) -> None:
 
 
 def _wait_one(hosts: NetCluster) -> None:
-    """Wait until all are one again."""
+    """Wait until all hosts form one cluster again."""
 
     def is_one() -> bool:
         shown = [hosts.shows(name) for name in NAMES]
@@ -68,30 +68,32 @@ def _wait_one(hosts: NetCluster) -> None:
 
     wait_for(is_one, hosts.logs)
     hosts.wait_operation()
-    hosts.wait_true()
+    hosts.wait_consistent()
     for name in (FEW[0], MANY[0]):
         hosts.poke(name)
 
 
 @pytest.mark.parametrize("quorum", [3, 1] if LONG else [3])
-def test_a_partition_heals_by_itself(tmp_path: Path, keys: Path, quorum: int) -> None:
+def test_mesh_converges_automatically_after_a_partition(
+    tmp_path: Path, keys: Path, quorum: int
+) -> None:
     options = QUICK if quorum == 3 else f"{QUICK}\nquorum = {quorum}"  # 3 is the default
     with net_cluster(tmp_path, keys, NAMES, options=options) as hosts:
         hosts.start()
-        hosts.wait_true()
+        hosts.wait_consistent()
         _part(hosts, "SILENT", both_lead=quorum == 1)
         assert [_lacks_quorum(hosts, name) for name in (FEW[1], MANY[1])] == [quorum == 3, False]
         # connections are given up meanwhile, and tried again ever more rarely
         pause(60 if LONG else 10 if quorum == 1 else 0)
-        # what happens on each side is known to all when it is over
-        hosts.sites[FEW[1]].rpc().supervisor.startProcess("station:radio")
-        hosts.sites[MANY[1]].rpc().supervisor.stopProcess("station:camera")
+        # After the partition, all hosts must know the changes on both sides.
+        hosts.by_name[FEW[1]].rpc().supervisor.startProcess("station:radio")
+        hosts.by_name[MANY[1]].rpc().supervisor.stopProcess("station:camera")
         _wait_healed(hosts)
 
 
 def _unfence(hosts: NetCluster, side: Sequence[str], others: Sequence[str]) -> None:
     for other in others:
-        assert hosts.sites[side[0]].rpc().supvisors.unfence(other) is True
+        assert hosts.by_name[side[0]].rpc().supvisors.unfence(other) is True
 
 
 @pytest.mark.parametrize(
@@ -102,7 +104,7 @@ def test_a_fenced_partition_heals_when_it_is_unfenced(
 ) -> None:
     with net_cluster(tmp_path, keys, NAMES, options=FENCED) as hosts:
         hosts.start()
-        hosts.wait_true()
+        hosts.wait_consistent()
         _part(hosts, "ISOLATED")
         begin = now()
         hosts.net.heal()

@@ -1,8 +1,7 @@
-"""A host is unplugged for some seconds, and its peers come back to it at different moments.
+"""A host is unplugged for some seconds, and its peers reconnect at different times.
 
-What did not run there is not touched, whatever the host believed while it was alone; what ran there
-is moved once. It is read from what supervisords wrote of each start, so that no copy is too short
-to be found.
+Its programs move once, and no other program is touched. Starts are counted in the supervisords'
+logs, so that even a short-lived copy is detected.
 """
 
 from __future__ import annotations
@@ -39,10 +38,10 @@ RULES: Final = (
 )
 #: How long the cable is out, at least; its peers miss the host by then.
 AWAY_S: Final = 9.0 if LONG else 0.0
-#: What a packet between this host and a peer takes afterwards, at the most.
+#: The maximum packet delay between this host and a peer after it is plugged in again.
 SPREAD_S: Final = 0.5
 
-#: Whether the host of the database is unplugged, and what passes no more of its packets.
+#: Whether the database's host is unplugged, and in which direction packets are dropped.
 Round = tuple[bool, str]
 ROUNDS: Final[Sequence[Sequence[Round]]] = (
     [
@@ -55,23 +54,32 @@ ROUNDS: Final[Sequence[Sequence[Round]]] = (
 )
 
 
+def start_hosts(hosts: NetCluster) -> None:
+    """Start all hosts. In the long run alpha starts last, so that it is not the master."""
+    if LONG:
+        hosts.start(*hosts.others("alpha"))
+        hosts.start("alpha")
+    else:
+        hosts.start()
+
+
 def starts(hosts: NetCluster) -> dict[str, int]:
     """Return how often each supervisord has started the database."""
-    return {n: site.log().count("spawned: 'database'") for n, site in hosts.sites.items()}
+    return {n: host.log().count("spawned: 'database'") for n, host in hosts.by_name.items()}
 
 
 def plans(hosts: NetCluster) -> list[str]:
-    """Return what any master has begun."""
+    """Return the log lines of all plans that any master has begun."""
     return [line for line in hosts.logs().splitlines() if "plan begins" in line]
 
 
 def masters(hosts: NetCluster, name: str) -> list[str]:
-    """Return whom an agent has followed, 'None' for nobody, in order."""
-    return re.findall(r"master changed master=(\S+)", hosts.sites[name].agent_log())
+    """Return the masters that an agent has followed, in order, with 'None' for no master."""
+    return re.findall(r"master changed master=(\S+)", hosts.by_name[name].agent_log())
 
 
 def unplug(hosts: NetCluster, name: str, way: str) -> None:
-    """Cut a host off until all others miss it."""
+    """Disconnect a host, and wait until all other hosts show it as SILENT."""
     sent = {(name, other) for other in hosts.others(name)}
     received = {(other, name) for other in hosts.others(name)}
     begin = now()
@@ -92,7 +100,7 @@ def plug_in(hosts: NetCluster, name: str, chance: random.Random) -> None:
 
 @pytest.mark.parametrize("rounds", ROUNDS)
 @pytest.mark.long("live-long")
-def test_only_what_runs_on_an_unplugged_host_is_moved(
+def test_only_the_programs_of_an_unplugged_host_fail_over(
     tmp_path: Path, rounds: Sequence[Round]
 ) -> None:
     file = tmp_path / "rules.xml"
@@ -102,11 +110,9 @@ def test_only_what_runs_on_an_unplugged_host_is_moved(
     written = programs({"shop": ("database",)})
     keys = make_keys(tmp_path / "keys")
     with net_cluster(tmp_path, keys, NAMES, options=options, programs=written) as hosts:
-        if LONG:  # alpha would lead, had it not come last
-            hosts.start(*hosts.others("alpha"))
-        hosts.start(*NAMES[: 1 if LONG else None])
+        start_hosts(hosts)
         wait_copies(hosts, DATABASE, HOMES[:1])
-        master = hosts.wait_true()["master"]
+        master = hosts.wait_consistent()["master"]
         idle = [name for name in IDLE if name != master]
         started = starts(hosts)
         begun = plans(hosts)
@@ -121,8 +127,8 @@ def test_only_what_runs_on_an_unplugged_host_is_moved(
                 wait_copies(hosts, DATABASE, [home], *hosts.others(name))
             plug_in(hosts, name, chance)
             wait_copies(hosts, DATABASE, [home])
-            assert hosts.wait_true()["master"] == master
-            # what comes too late for these is found in the next round
+            assert hosts.wait_consistent()["master"] == master
+            # The next round detects any change that happens after these checks.
             assert starts(hosts) == started, hosts.logs()
             begun = plans(hosts) if is_home else begun
             assert plans(hosts) == begun, hosts.logs()

@@ -15,7 +15,7 @@ from tests.cli.top.harness import terminal
 from tests.live.cluster import Cluster, now
 from tests.live.harness import wait_for
 from tests.live.managed import PLAIN, copies, managed, pid_of, programs, wait_copies
-from tests.web.harness import DOOR, Host
+from tests.web.harness import HTTP_PROGRAM, Host
 
 pytestmark = pytest.mark.slow
 
@@ -48,7 +48,7 @@ Send = Callable[[str, str, str], None]
 @pytest.fixture(scope="module")
 def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, Host]]:
     with managed(tmp_path_factory.mktemp("one"), RULES, OPTIONS, PROGRAMS) as hosts:
-        beta = Host(hosts.sites["beta"])
+        beta = Host(hosts.by_name["beta"])
         hosts.write("beta", hosts.names, f"{hosts.options}\nhttp_port = {beta.port}")
         hosts.start()
         beta.anonymous.wait_ready()
@@ -84,25 +84,25 @@ def check_every_action(hosts: Cluster, send: Send) -> None:
 
     send("move", DB, "gamma")
     assert copies(hosts, DB) == ["gamma"]
-    hosts.sites["alpha"].rpc().supervisor.startProcess(DB)
+    hosts.by_name["alpha"].rpc().supervisor.startProcess(DB)
     wait_copies(hosts, DB, ["alpha", "gamma"])
     kept = pid_of(hosts, DB, "alpha")
     send("keep", DB, "alpha")
     assert pids(hosts, DB) == [kept, 0, 0]
 
 
-def test_xml_rpc(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_xml_rpc(hosts: Cluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
-        assert getattr(beta.site.rpc().supvisors, METHODS[action])(name, host) is True
+        assert getattr(beta.supervisord.rpc().supvisors, METHODS[action])(name, host) is True
 
     check_every_action(hosts, send)
 
 
-def test_command_line(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_the_command_line(hosts: Cluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
         words = {"move": ["move", name, host], "keep": ["conciliate", "--keep", host, name]}
         arguments = words.get(action, [action, name, "--address", host])
-        arguments += ["-c", str(beta.site.conf)]
+        arguments += ["-c", str(beta.supervisord.conf)]
         if action in ("restart", *words):
             preview = run("what-if", *arguments)
             assert f"stop {name}" in " ".join(preview.stdout.split()), preview.stderr
@@ -123,26 +123,26 @@ def test_command_line(hosts: Cluster, beta: Host) -> None:
         ("stop supvisors --address gamma", 1, "the agent cannot be stopped"),
     ],
 )
-def test_command_line_when_nothing_changes(
+def test_redundant_or_invalid_per_host_command_changes_nothing(
     hosts: Cluster, beta: Host, words: str, status: int, text: str
 ) -> None:
     before = pids(hosts, DB)
-    done = run(*words.split(), "-c", beta.site.conf)
+    done = run(*words.split(), "-c", beta.supervisord.conf)
     assert done.returncode == status
     assert text in done.stdout + done.stderr
     assert pids(hosts, DB) == before
 
 
-def test_supervisorctl(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_supervisorctl(hosts: Cluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
         command = f"s{action}" if action in ("move", "keep") else f"s{action}_on_host"
-        done = beta.site.run_ctl(command, name, host)
+        done = beta.supervisord.run_ctl(command, name, host)
         assert done.returncode == 0, done.stdout
 
     check_every_action(hosts, send)
 
 
-def test_rest(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_rest(hosts: Cluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
         if action in ("move", "keep"):
             answer = beta.alice.post(f"processes/{name}/{action}", {"address": host})
@@ -153,7 +153,7 @@ def test_rest(hosts: Cluster, beta: Host) -> None:
     check_every_action(hosts, send)
 
 
-def test_python_client(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_the_python_client(hosts: Cluster, beta: Host) -> None:
     async def call(action: str, name: str, host: str) -> None:
         async with Commands(beta.alice.url, token=beta.alice.token) as client:
             if action == "move":
@@ -165,7 +165,7 @@ def test_python_client(hosts: Cluster, beta: Host) -> None:
 
 
 @pytest.mark.needs("tmux")
-def test_top(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_top(hosts: Cluster, beta: Host) -> None:
     #: The key, the choices to skip, and the hosts that the row must show first.
     keys = {
         "restart": ("rk", r"alpha \+2"),
@@ -187,7 +187,7 @@ def test_top(hosts: Cluster, beta: Host) -> None:
             top.press("Escape")
             top.wait("q quit", without="✓")
 
-        top.run_top("-c", beta.site.conf)
+        top.run_top("-c", beta.supervisord.conf)
         check_every_action(hosts, send)
 
 
@@ -196,18 +196,20 @@ def test_extra_arguments_apply_to_the_named_host_alone(
     hosts: Cluster, beta: Host, name: str
 ) -> None:
     def arguments(host: str) -> list[str]:
-        hosts.sites[host].wait_executed()
+        hosts.by_name[host].wait_executed()
         return Path(f"/proc/{pid_of(hosts, name, host)}/cmdline").read_text().split("\0")[1:-1]
 
-    rpc = beta.site.rpc().supvisors
+    rpc = beta.supervisord.rpc().supvisors
     assert rpc.restart_on_host(name, "gamma", "7")
     assert rpc.restart_on_host(name, "alpha")
     assert (arguments("alpha"), arguments("gamma")) == (["1000"], ["1000", "7"])
 
 
-def test_a_duplicate_and_an_http_server_restart_alone(hosts: Cluster, beta: Host) -> None:
-    rpc = beta.site.rpc().supvisors
-    hosts.sites["gamma"].rpc().supervisor.startProcess(DB)
+def test_restart_on_host_restarts_only_that_duplicate_or_http_server(
+    hosts: Cluster, beta: Host
+) -> None:
+    rpc = beta.supervisord.rpc().supvisors
+    hosts.by_name["gamma"].rpc().supervisor.startProcess(DB)
     wait_copies(hosts, DB, ["alpha", "gamma"])
     first, _, second = pids(hosts, DB)
     assert rpc.restart_on_host(DB, "gamma")
@@ -216,7 +218,7 @@ def test_a_duplicate_and_an_http_server_restart_alone(hosts: Cluster, beta: Host
     assert pids(hosts, DB) == [first, 0, 0]
 
     pid = beta.pid()
-    assert hosts.sites["gamma"].rpc().supvisors.restart_on_host(DOOR, "beta")
+    assert hosts.by_name["gamma"].rpc().supvisors.restart_on_host(HTTP_PROGRAM, "beta")
     wait_for(lambda: beta.pid() not in (0, pid), hosts.logs)
 
 
@@ -224,12 +226,12 @@ def test_stop_on_a_lost_host_is_not_reported_as_done(hosts: Cluster, beta: Host)
     begin = now()
     hosts.kill_host("gamma")
     hosts.wait_address("gamma", "SILENT", "alpha", "beta", since=begin)
-    arguments = ("stop", WEB, "--address", "gamma", "-c", beta.site.conf)
+    arguments = ("stop", WEB, "--address", "gamma", "-c", beta.supervisord.conf)
     # The command fails until the master has declared the host lost.
     wait_for(lambda: run(*arguments).returncode == 0, "the stop to be accepted")
     assert "will stay stopped on gamma" in run(*arguments).stdout
 
     hosts.start("gamma")
-    hosts.wait_true()
+    hosts.wait_consistent()
     assert pid_of(hosts, WEB, "gamma") == 0
-    assert beta.site.rpc().supvisors.start_on_host(WEB, "gamma") is True
+    assert beta.supervisord.rpc().supvisors.start_on_host(WEB, "gamma") is True

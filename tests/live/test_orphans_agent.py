@@ -1,4 +1,4 @@
-"""The agent outlives a supervisord that was killed alone, as long as a program of it lives."""
+"""The agent outlives a killed supervisord for as long as one of its programs is running."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import signal
 
 import pytest
 
-from tests.live.harness import Heard, Site, alive, wait_for
+from tests.live.harness import LiveHost, ReceivedEvents, alive, wait_for
 
 TWO = """
     [program:camera]
@@ -20,50 +20,52 @@ TWO = """
 
 
 @pytest.fixture
-def pids(site: Site, heard: Heard) -> dict[str, int]:
+def pids(host: LiveHost, received: ReceivedEvents) -> dict[str, int]:
     """The pids of agent and programs of a supervisord that is dead."""
-    site.write(TWO)
-    site.start()
-    heard.wait("event", name="radio", state=20)
-    site.wait_executed()
-    pids = {name.partition(":")[2]: site.info(name)["pid"] for name in site.states()}
-    site.kill()
-    heard.wait("address", statename="SILENT")
+    host.write(TWO)
+    host.start()
+    received.wait("event", name="radio", state=20)
+    host.wait_executed()
+    pids = {name.partition(":")[2]: host.info(name)["pid"] for name in host.states()}
+    host.kill()
+    received.wait("address", statename="SILENT")
     return pids
 
 
-def test_ends_of_orphans_are_told_and_the_last_one_ends_the_agent(
-    site: Site, heard: Heard, pids: dict[str, int]
+def test_agent_reports_orphan_exits_and_exits_after_the_last_one(
+    host: LiveHost, received: ReceivedEvents, pids: dict[str, int]
 ) -> None:
     assert all(map(alive, pids.values()))
-    assert heard.state()["camera:camera"] == "RUNNING"
+    assert received.state()["camera:camera"] == "RUNNING"
     os.kill(pids["camera"], signal.SIGTERM)
-    end = heard.wait("event", name="camera", state=100)
+    end = received.wait("event", name="camera", state=100)
     assert end["expected"] is False
     assert alive(pids["supvisors"])
-    assert heard.state()["radio:radio"] == "RUNNING"
+    assert received.state()["radio:radio"] == "RUNNING"
     os.kill(pids["radio"], signal.SIGTERM)
-    heard.wait("event", name="radio", state=100)
+    received.wait("event", name="radio", state=100)
     wait_for(lambda: not alive(pids["supvisors"]), "the agent ends")
-    assert list(site.tmpdir.iterdir()) == []
+    assert list(host.tmpdir.iterdir()) == []
 
 
-def test_the_next_supervisord_finds_the_ports_free_at_once(
-    site: Site, heard: Heard, pids: dict[str, int]
+def test_next_supervisord_replaces_the_old_agent_and_adopts_its_programs(
+    host: LiveHost, received: ReceivedEvents, pids: dict[str, int]
 ) -> None:
-    site.start()
+    host.start()
     assert not alive(pids["supvisors"])
-    assert site.agent_pid() != pids["supvisors"]
-    assert site.info("radio")["pid"] == pids["radio"]
-    assert "another process is listening" not in site.log()
-    status = site.rpc().supvisors.get_process_info("camera")
+    assert host.agent_pid() != pids["supvisors"]
+    assert host.info("radio")["pid"] == pids["radio"]
+    assert "another process is listening" not in host.log()
+    status = host.rpc().supvisors.get_process_info("camera")
     assert status[0]["statename"] == "RUNNING"
-    assert heard.bodies("event", name="camera", state=100) == []
+    assert received.bodies("event", name="camera", state=100) == []
 
 
-def test_a_frozen_agent_is_replaced_too(site: Site, heard: Heard, pids: dict[str, int]) -> None:
-    (left,) = site.tmpdir.iterdir()
+def test_next_supervisord_replaces_a_frozen_old_agent(
+    host: LiveHost, received: ReceivedEvents, pids: dict[str, int]
+) -> None:
+    (left,) = host.tmpdir.iterdir()
     os.kill(pids["supvisors"], signal.SIGSTOP)
-    site.start()
+    host.start()
     assert not alive(pids["supvisors"])
     assert not left.exists(), "the next supervisord removes the old sockets"

@@ -1,6 +1,6 @@
-"""A supervisord that is killed alone among three hosts: its programs are never doubled.
+"""No program is duplicated when one of three supervisords is killed and its programs survive.
 
-Judged by the machine: each program holds a lock while it runs, and whoever finds it held says so.
+Each program holds a file lock while it runs, and a copy that finds the lock taken records this.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class Watched:
     def host_of(self, pid: int) -> str:
         """Return the host whose program a process is."""
         wait_program(pid, "sleep")  # in the midst of its exec it has no environment
-        (name,) = (name for name, site in self.hosts.sites.items() if pid in site.processes())
+        (name,) = (name for name, host in self.hosts.by_name.items() if pid in host.processes())
         return name
 
     def wait_moved(self, name: str, count: int = 2) -> str:
@@ -88,27 +88,27 @@ def watched(tmp_path: Path) -> Iterator[Watched]:
         for name in names:
             wait_for(lambda name=name: made.living(name), hosts.logs)  # type: ignore[misc]
             assert made.host_of(made.living(name)[0]) == "beta"
-        hosts.wait_true()
+        hosts.wait_consistent()
         yield made
         for name in hosts.names:
-            if not alive(hosts.sites[name].pid):
-                hosts.kill_host(name)  # what no supervisord ends
+            if not alive(hosts.by_name[name].pid):
+                hosts.kill_host(name)  # no supervisord is left to stop its processes
         assert not list(place.glob("*.doubled")), hosts.logs()
 
 
-def test_what_is_to_be_moved_is_ended_first_and_the_rest_runs_on(watched: Watched) -> None:
+def test_orphan_is_stopped_before_failover_and_other_orphans_keep_running(watched: Watched) -> None:
     hosts = watched.hosts
     (database,), (cache,) = watched.started("database"), watched.started("cache")
     killed_s = time.monotonic()
-    hosts.sites["beta"].kill()
+    hosts.by_name["beta"].kill()
     hosts.wait_address("beta", "SILENT", "alpha", "gamma", since=killed_s)
     assert watched.wait_moved("database") == "gamma"
     print(f"RUNNING elsewhere {time.monotonic() - killed_s:.1f} s after the kill")
     assert not alive(database)
     assert watched.started("cache") == [cache]
     assert alive(cache)
-    for witness in ("alpha", "gamma"):
-        status = hosts.status(witness)
+    for observer in ("alpha", "gamma"):
+        status = hosts.status(observer)
         (shown,) = (p for p in status["processes"] if p["process_name"] == "cache")
         assert (shown["statename"], shown["addresses"]) == ("RUNNING", ["beta"])
         assert any(
@@ -118,32 +118,32 @@ def test_what_is_to_be_moved_is_ended_first_and_the_rest_runs_on(watched: Watche
 
 
 @pytest.mark.long("live-long")
-def test_an_operator_stops_it_and_its_next_supervisord_leaves_it_so(watched: Watched) -> None:
+def test_manually_stopped_orphan_stays_stopped_under_the_next_supervisord(watched: Watched) -> None:
     hosts = watched.hosts
     (cache,) = watched.started("cache")
-    beta = hosts.sites["beta"]
+    beta = hosts.by_name["beta"]
     beta.kill()
     hosts.wait_address("beta", "SILENT", "gamma")
-    hosts.sites["gamma"].rpc().supvisors.stop_process("shop:cache")
+    hosts.by_name["gamma"].rpc().supvisors.stop_process("shop:cache")
     assert not alive(cache)
     watched.wait_moved("database")
     beta.start()
-    hosts.wait_true()
+    hosts.wait_consistent()
     assert watched.started("cache") == [cache]
     assert len(watched.started("database")) == 2
 
 
-def test_one_that_comes_back_within_a_second_keeps_all(watched: Watched) -> None:
+def test_supervisord_that_restarts_quickly_keeps_all_its_programs(watched: Watched) -> None:
     hosts = watched.hosts
     before = watched.started("database"), watched.started("cache")
-    beta = hosts.sites["beta"]
+    beta = hosts.by_name["beta"]
     killed_s = time.monotonic()
     beta.kill()
     beta.launch()
     wait_for(lambda: "takes the process over" in beta.log(), beta.log)
     is_in_time = time.monotonic() < killed_s + ABANDONED_AFTER_S
     hosts.wait_operation("beta")
-    shown = hosts.wait_alike()
+    shown = hosts.wait_agreement()
     assert set(shown["addresses"].values()) == {"RUNNING"}
     wait_for(
         lambda: all(len(watched.living(name)) == 1 for name in ("database", "cache")), hosts.logs
@@ -154,32 +154,32 @@ def test_one_that_comes_back_within_a_second_keeps_all(watched: Watched) -> None
         assert beta.info("shop:database")["pid"] == before[0][0]
 
 
-def test_the_masters_own_supervisord(watched: Watched) -> None:
+def test_master_changes_when_its_supervisord_is_killed(watched: Watched) -> None:
     hosts = watched.hosts
     assert hosts.status("gamma")["master"] == "alpha"
-    hosts.sites["alpha"].kill()
+    hosts.by_name["alpha"].kill()
     wait_for(lambda: hosts.status("gamma")["master"] == "beta", hosts.logs, every_s=EVERY_S)
-    hosts.sites["beta"].kill()
+    hosts.by_name["beta"].kill()
     hosts.wait_address("beta", "SILENT", "gamma")
 
 
 @pytest.mark.long("live-long")
-def test_an_agent_that_is_killed_after_its_supervisord(watched: Watched) -> None:
-    """What nobody looks after is lost: its host is judged, and takes it over when it is back."""
+def test_program_fails_over_when_the_agent_dies_after_its_supervisord(watched: Watched) -> None:
+    """Without an agent to monitor its orphans, the host is declared lost."""
     hosts = watched.hosts
-    beta = hosts.sites["beta"]
+    beta = hosts.by_name["beta"]
     agent = beta.agent_pid()
     beta.kill()
     os.kill(agent, signal.SIGKILL)
     for pid in (*watched.living("database"), *watched.living("cache")):
-        os.kill(pid, signal.SIGKILL)  # else it would be doubled: nobody can know of it
+        os.kill(pid, signal.SIGKILL)  # an unmonitored orphan would be duplicated
     assert watched.wait_moved("database") == "gamma"
 
 
-def test_what_nobody_could_know_is_a_conflict_once_it_is_known(watched: Watched) -> None:
-    """Supervisord and agent killed together: the host is lost, and what ran there runs twice."""
+def test_unmonitored_orphan_becomes_a_conflict_when_its_host_returns(watched: Watched) -> None:
+    """If supervisord and agent die together, the host is lost and its program runs twice."""
     hosts = watched.hosts
-    beta = hosts.sites["beta"]
+    beta = hosts.by_name["beta"]
     agent = beta.agent_pid()
     os.kill(beta.pid, signal.SIGSTOP)  # else it may start another agent
     os.kill(agent, signal.SIGKILL)
@@ -194,5 +194,5 @@ def test_what_nobody_could_know_is_a_conflict_once_it_is_known(watched: Watched)
         hosts.logs,
         every_s=EVERY_S,
     )
-    hosts.sites["alpha"].rpc().supvisors.conciliate("SENICIDE")
+    hosts.by_name["alpha"].rpc().supvisors.conciliate("SENICIDE")
     assert watched.wait_moved("database") == "gamma", "the youngest stays"

@@ -1,8 +1,8 @@
-"""The facts of supervisord that the plugin is built on, each shown to be dealt with.
+"""The plugin handles each behaviour of supervisord that it depends on.
 
-Their numbers are those of the table "What we know of Supervisor" in ARCHITECTURE.md. Facts 8
-to 10 and 16 are in test_agent_program.py, 13 and 14 in test_process_facts.py; 12 (ticks are
-late) is the agent's business.
+The facts are numbered as in `docs/internals/supervisor.md`. Facts 8 to 10 and 16 are in
+test_agent_program.py, and 13 and 14 in test_process_facts.py. Fact 12 (ticks are late) concerns
+only the agent.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from supervisor.xmlrpc import Faults
 from supvisors.model import ProcessState
 from tests.live.harness import (
     BASE,
+    LiveHost,
     OneCallTransport,
-    Site,
     alive,
     wait_for,
     wait_program,
@@ -48,13 +48,16 @@ Broken = Callable[[str], None]
 
 
 @pytest.fixture
-def broken(site: Site) -> Broken:
-    """Lets methods of the plugin raise, `module:Class.method …`, while a file is there."""
+def broken(host: LiveHost) -> Broken:
+    """Return a function that makes plugin methods raise while the file `broken` exists.
+
+    Its argument lists the methods as `module:Class.method`, separated by spaces.
+    """
 
     def break_them(methods: str) -> None:
-        site.module_path("breaker.py").write_text(BREAKER)
-        site.environment["BREAK"] = methods
-        site.directory.joinpath("broken").touch()
+        host.module_path("breaker.py").write_text(BREAKER)
+        host.environment["BREAK"] = methods
+        host.directory.joinpath("broken").touch()
 
     return break_them
 
@@ -88,52 +91,54 @@ WITH_BREAKER = """
 """
 
 
-def assert_exits_are_told_at_once(probe: Probe, started: int) -> None:
-    """Kill the sleeper, which was started so often and is restarted, six times."""
-    told_after_s = 0.0
+def assert_exits_are_reported_promptly(probe: Probe, started: int) -> None:
+    """Kill the sleeper six times and check the delay. It has already started `started` times."""
+    reported_after_s = 0.0
     for count in range(6):
         sleeper = {"group": "sleeper", "state": RUNNING}
-        pid = probe.told.wait("ProcessChanged", started + count, **sleeper)["pid"]
+        pid = probe.inputs.wait("ProcessChanged", started + count, **sleeper)["pid"]
         wait_program(pid, "sleep")
         killed_s = time.monotonic()
         os.kill(pid, signal.SIGKILL)
-        probe.told.wait("ProcessChanged", count + 1, group="sleeper", state=EXITED)
-        told_after_s += time.monotonic() - killed_s
-    assert told_after_s < 3, "without a wake-up each of six is told after about a second"
+        probe.inputs.wait("ProcessChanged", count + 1, group="sleeper", state=EXITED)
+        reported_after_s += time.monotonic() - killed_s
+    assert reported_after_s < 3, "without a wake-up each of six takes about a second"
 
 
-def test_fact_01_an_exit_wakes_supervisord(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER)
-    site.start()
-    assert_exits_are_told_at_once(probe, started=1)
+def test_fact_01_an_exit_wakes_supervisord(host: LiveHost, probe: Probe) -> None:
+    host.write(SLEEPER)
+    host.start()
+    assert_exits_are_reported_promptly(probe, started=1)
 
 
-def test_fact_02_a_proxied_call_returns_with_its_answer(site: Site, probe: Probe) -> None:
-    site.write()
-    site.start()
+def test_fact_02_forwarded_call_returns_without_a_polling_delay(
+    host: LiveHost, probe: Probe
+) -> None:
+    host.write()
+    host.start()
     began_s = time.monotonic()
     for number in range(20):
-        answer = site.rpc().supvisors.get_process_info(f"process_{number}")
+        answer = host.rpc().supvisors.get_process_info(f"process_{number}")
         assert answer == ["get_process_info", f"process_{number}"]
     assert time.monotonic() - began_s < 5, "each of twenty would take a second"
 
 
-def test_fact_03_many_groups_stop_in_no_time(site: Site, probe: Probe) -> None:
-    site.write(
+def test_fact_03_many_groups_stop_without_a_delay_per_group(host: LiveHost, probe: Probe) -> None:
+    host.write(
         "".join(f"[program:idle_{n}]\ncommand = sleep 1000\nautostart = false\n" for n in range(15))
     )
-    site.start()
+    host.start()
     began_s = time.monotonic()
-    assert site.stop() == 0
+    assert host.stop() == 0
     assert time.monotonic() - began_s < 5, "each of fifteen would take a second"
 
 
 ENTRIES = {
     "records": "tap.tap:Tap._on_state tap.tap:Tap._on_group_added tap.tap:Tap._on_group_removed",
-    "stopping": "tap.tap:Tap._on_stopping assembly:Assembly._group_to_pop",
+    "stopping": "tap.tap:Tap._on_stopping assembly:Assembly._has_stopped_group",
     "agent": "agent_program:AgentProgram._on_state agent_program:AgentProgram._on_tick",
     "spawn": "agent_program:AgentProgram.admit_spawn tap.tap:Tap._flush_starting",
-    "causes": "causes:Causes.starts causes:Causes.stops",
+    "causes": "causes:Causes.record_start causes:Causes.record_stop",
     "runs": "tap.run_control:RunControl.admit_spawn tap.run_control:RunControl.observe "
     "tap.run_control:RunControl.poll tap.run_control:RunControl.defers_exit "
     "tap.run_control:RunControl.end",
@@ -142,34 +147,36 @@ ENTRIES = {
     "connections": "tap.server:TapConnection._read tap.server:TapConnection._write",
     "listener": "tap.server:TapListener._accept",
     "list": "tap.tap:Tap.processes assembly:Assembly._hello",
-    "lines": "assembly:Assembly._line_of_agent rpc.forwarding:PendingCalls.answered",
+    "lines": "assembly:Assembly._handle_agent_message rpc.forwarding:PendingCalls.handle_response",
     "options": "config_hook:collect config_hook:add_agent_program",
 }
 
 
 @pytest.mark.parametrize("entry", ENTRIES)
-def test_fact_04_no_error_in_the_plugin_ends_supervisord(
-    site: Site, probe: Probe, broken: Broken, entry: str
+def test_fact_04_plugin_exception_does_not_terminate_supervisord(
+    host: LiveHost, probe: Probe, broken: Broken, entry: str
 ) -> None:
     broken(ENTRIES[entry])
-    site.write(WITH_BREAKER + SLEEPER)
-    site.start(ready=False)
-    site.wait_state("sleeper", "RUNNING")
-    site.write(WITH_BREAKER + SLEEPER.replace("sleeper", "dozer"))
-    site.ctl("update")
-    assert site.wait_state("dozer", "RUNNING")
-    assert "sleeper:sleeper" not in site.states()
-    site.ctl("stop", "all")
-    assert site.info("dozer")["statename"] == "STOPPED"
+    host.write(WITH_BREAKER + SLEEPER)
+    host.start(ready=False)
+    host.wait_state("sleeper", "RUNNING")
+    host.write(WITH_BREAKER + SLEEPER.replace("sleeper", "dozer"))
+    host.ctl("update")
+    assert host.wait_state("dozer", "RUNNING")
+    assert "sleeper:sleeper" not in host.states()
+    host.ctl("stop", "all")
+    assert host.info("dozer")["statename"] == "STOPPED"
     if entry != "stopping":  # some are used only once the agent has connected
-        wait_for(lambda: "broken on purpose" in site.log(), "the entry is used")
-    assert site.stop() == 0
-    assert "broken on purpose" in site.log(), "the entry was used"
+        wait_for(lambda: "broken on purpose" in host.log(), "the entry is used")
+    assert host.stop() == 0
+    assert "broken on purpose" in host.log(), "the entry was used"
 
 
-def test_fact_05_commands_pass_a_stream_that_is_not_read(site: Site, probe: Probe) -> None:
+def test_fact_05_commands_work_while_the_event_stream_is_blocked(
+    host: LiveHost, probe: Probe
+) -> None:
     long_name = "n" * 4000  # so that few records fill what the kernel holds for a reader
-    site.write(
+    host.write(
         f"""
         [program:{long_name}]
         command = sleep 1000
@@ -180,103 +187,107 @@ def test_fact_05_commands_pass_a_stream_that_is_not_read(site: Site, probe: Prob
         stderr_logfile = NONE
         """
     )
-    site.start()
-    before = len(probe.told.numbered())
-    probe.say({"order": "stop reading"})
+    host.start()
+    before = len(probe.inputs.numbered())
+    probe.send({"order": "stop reading"})
     cycles = 40
     for _ in range(cycles):
         assert probe.do("start", namespec=long_name) == ("", "")
-        os.kill(site.info(long_name)["pid"], signal.SIGKILL)
-        site.wait_state(long_name, "EXITED")
-    assert len(probe.told.numbered()) < before + cycles * 3, "the stream was blocked"
-    probe.say({"order": "read again"})
-    probe.told.wait("ProcessChanged", cycles, name=long_name, state=EXITED)
-    assert probe.told.states(long_name) == [STARTING, RUNNING, EXITED] * cycles
+        os.kill(host.info(long_name)["pid"], signal.SIGKILL)
+        host.wait_state(long_name, "EXITED")
+    assert len(probe.inputs.numbered()) < before + cycles * 3, "the stream was blocked"
+    probe.send({"order": "read again"})
+    probe.inputs.wait("ProcessChanged", cycles, name=long_name, state=EXITED)
+    assert probe.inputs.states(long_name) == [STARTING, RUNNING, EXITED] * cycles
 
 
-def test_fact_06_two_http_servers_have_one_plugin(site: Site, probe: Probe) -> None:
+def test_fact_06_two_http_servers_have_one_plugin(host: LiveHost, probe: Probe) -> None:
     port = free_port()
     inet = f"[inet_http_server]\nport = 127.0.0.1:{port}\n"
-    site.write(inet + textwrap.dedent(SLEEPER))
-    site.start()
-    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
-    assert probe.told.states("sleeper") == [STARTING, RUNNING], "not once for each server"
+    host.write(inet + textwrap.dedent(SLEEPER))
+    host.start()
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    assert probe.inputs.states("sleeper") == [STARTING, RUNNING], "not once for each server"
     over_tcp = ServerProxy(
         "http://127.0.0.1", transport=OneCallTransport(None, None, f"http://127.0.0.1:{port}")
     )
     assert over_tcp.supvisors.get_process_info("a") == ["get_process_info", "a"]
-    assert site.rpc().supvisors.get_process_info("b") == ["get_process_info", "b"]
+    assert host.rpc().supvisors.get_process_info("b") == ["get_process_info", "b"]
 
 
-def test_fact_06_the_tap_serves_the_process_that_daemonised(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER, base=BASE.replace("nodaemon = true", "nodaemon = false"))
-    site.launch()
-    assert site.wait_ended() == 0, "the process that was started is not the daemon"
-    daemon = probe.told.wait("HelloFrame")["supervisord_pid"]
-    assert site.directory.joinpath("supervisord.pid").read_text() == f"{daemon}\n"
-    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
-    site.wait_executed(daemon)
-    site.rpc().supervisor.shutdown()
+def test_fact_06_the_tap_serves_the_process_that_daemonised(host: LiveHost, probe: Probe) -> None:
+    host.write(SLEEPER, base=BASE.replace("nodaemon = true", "nodaemon = false"))
+    host.launch()
+    assert host.wait_ended() == 0, "the process that was started is not the daemon"
+    daemon = probe.inputs.wait("HelloFrame")["supervisord_pid"]
+    assert host.directory.joinpath("supervisord.pid").read_text() == f"{daemon}\n"
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    host.wait_executed(daemon)
+    host.rpc().supervisor.shutdown()
     wait_for(lambda: not alive(daemon), "the daemon ends")
 
 
-def test_fact_06_without_an_http_server_there_is_no_plugin(site: Site, probe: Probe) -> None:
+def test_fact_06_without_an_http_server_there_is_no_plugin(host: LiveHost, probe: Probe) -> None:
     unix_server = "[unix_http_server]\nfile = %(here)s/supervisor.sock\n"
-    site.write(SLEEPER, base=BASE.replace(unix_server, ""))
-    site.launch()
-    wait_for(lambda: "success: sleeper" in site.log(), "the program runs")
-    assert site.stop() == 0
-    assert "spawned: 'supvisors'" not in site.log()
-    assert "add a [unix_http_server] section" in site.log()
+    host.write(SLEEPER, base=BASE.replace(unix_server, ""))
+    host.launch()
+    wait_for(lambda: "success: sleeper" in host.log(), "the program runs")
+    assert host.stop() == 0
+    assert "spawned: 'supvisors'" not in host.log()
+    assert "add a [unix_http_server] section" in host.log()
 
 
-def test_fact_07_reloads_leave_no_descriptor_behind_and_all_works(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER)
-    site.start()
+def test_fact_07_reloads_leak_no_descriptor_and_keep_wakeups_working(
+    host: LiveHost, probe: Probe
+) -> None:
+    host.write(SLEEPER)
+    host.start()
 
     def reload(number: int) -> None:
-        site.rpc().supervisor.restart()
-        probe.told.wait("GroupsReset", number)
-        probe.told.wait("HelloFrame", number + 1)
-        site.wait_ready()
-        site.wait_state("sleeper", "RUNNING")
+        host.rpc().supervisor.restart()
+        probe.inputs.wait("GroupsReset", number)
+        probe.inputs.wait("HelloFrame", number + 1)
+        host.wait_ready()
+        host.wait_state("sleeper", "RUNNING")
 
     reload(1)
-    count = len(site.fds())  # one of them may be a connection of ours that just ended
+    count = len(host.fds())  # may include a test connection that is just closing
     for number in range(2, 5):
         reload(number)
-    wait_for(lambda: len(site.fds()) <= count, lambda: f"no more than {count}: {site.fds()}")
-    assert_exits_are_told_at_once(probe, started=5)
+    wait_for(lambda: len(host.fds()) <= count, lambda: f"no more than {count}: {host.fds()}")
+    assert_exits_are_reported_promptly(probe, started=5)
 
 
-def test_fact_11_every_fault_is_one_that_supervisorctl_knows(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER)
-    site.start()
+def test_fact_11_every_fault_is_one_that_supervisorctl_knows(host: LiveHost, probe: Probe) -> None:
+    host.write(SLEEPER)
+    host.start()
     with pytest.raises(Fault) as of_the_agent:
-        site.rpc().supvisors.get_application_info("any")
-    site.rpc().supervisor.stopProcess("supvisors")
+        host.rpc().supvisors.get_application_info("any")
+    host.rpc().supervisor.stopProcess("supvisors")
     with pytest.raises(Fault) as of_the_plugin:
-        site.rpc().supvisors.get_process_info("any")
+        host.rpc().supvisors.get_process_info("any")
     assert of_the_agent.value.faultCode == of_the_plugin.value.faultCode == Faults.FAILED
     assert of_the_agent.value.faultString == "FAILED: of no known code"
     assert "supervisorctl start supvisors" in of_the_plugin.value.faultString
     with pytest.raises(Fault) as unknown:
-        site.rpc().supvisors.dance()
+        host.rpc().supvisors.dance()
     assert unknown.value.faultCode == Faults.UNKNOWN_METHOD
 
 
-def test_fact_15_identity_and_numbers_survive_a_reload(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER)
-    site.start()
+def test_fact_15_identity_and_numbers_survive_a_reload(host: LiveHost, probe: Probe) -> None:
+    host.write(SLEEPER)
+    host.start()
     for number in (1, 2):
-        site.rpc().supervisor.restart()
-        probe.told.wait("GroupsReset", number)
-        probe.told.wait("ProcessChanged", number + 1, name="sleeper", state=RUNNING)
-        site.wait_ready()
-    assert len({hello["boot"] for hello in probe.told.lines("HelloFrame")}) == 1
-    numbers = [record["seq"] for record in probe.told.numbered()]
+        host.rpc().supervisor.restart()
+        probe.inputs.wait("GroupsReset", number)
+        probe.inputs.wait("ProcessChanged", number + 1, name="sleeper", state=RUNNING)
+        host.wait_ready()
+    assert len({hello["boot"] for hello in probe.inputs.lines("HelloFrame")}) == 1
+    numbers = [record["seq"] for record in probe.inputs.numbered()]
     assert numbers == list(range(1, len(numbers) + 1))
-    assert [leaving["mode"] for leaving in probe.told.lines("SupervisordLeaving")] == ["reload"] * 2
+    assert [leaving["mode"] for leaving in probe.inputs.lines("SupervisordLeaving")] == [
+        "reload"
+    ] * 2
 
 
 @pytest.mark.parametrize(
@@ -285,26 +296,26 @@ def test_fact_15_identity_and_numbers_survive_a_reload(site: Site, probe: Probe)
 )
 @pytest.mark.parametrize("when", ["start", "reload"])
 def test_fact_17_an_error_in_the_factory_stops_neither_start_nor_reload(
-    site: Site, probe: Probe, broken: Broken, method: str, when: str
+    host: LiveHost, probe: Probe, broken: Broken, method: str, when: str
 ) -> None:
     broken(method)
-    flag = site.directory / "broken"
+    flag = host.directory / "broken"
     if when == "reload":
         flag.unlink()
-    site.write(WITH_BREAKER + SLEEPER)
-    site.start(ready=when == "reload")
-    site.wait_state("sleeper", "RUNNING")
+    host.write(WITH_BREAKER + SLEEPER)
+    host.start(ready=when == "reload")
+    host.wait_state("sleeper", "RUNNING")
     if when == "reload":
         flag.touch()
-        pid = site.info("sleeper")["pid"]
-        site.rpc().supervisor.restart()
+        pid = host.info("sleeper")["pid"]
+        host.rpc().supervisor.restart()
         wait_for(lambda: not alive(pid), "the reload stops all")
-        wait_for(lambda: "broken on purpose" in site.log(), "the error is logged")
-        wait_for(site.answers, "supervisord answers")
-        site.wait_state("sleeper", "RUNNING")
-    assert "broken on purpose" in site.log()
+        wait_for(lambda: "broken on purpose" in host.log(), "the error is logged")
+        wait_for(host.answers, "supervisord answers")
+        host.wait_state("sleeper", "RUNNING")
+    assert "broken on purpose" in host.log()
     with pytest.raises(Fault, match="FAILED: "):
-        site.rpc().supvisors.get_process_info("any")
+        host.rpc().supvisors.get_process_info("any")
     flag.unlink()
-    site.rpc().supervisor.restart()
-    site.wait_ready()
+    host.rpc().supervisor.restart()
+    host.wait_ready()

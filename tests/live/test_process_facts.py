@@ -1,4 +1,4 @@
-"""Facts 13 and 14 of test_plugin_facts.py: what is told of a run, and its extra arguments."""
+"""Exit details and extra arguments of a process: facts 13 and 14 of test_plugin_facts.py."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from supvisors.model import ProcessState
-from tests.live.harness import Site, command_line, wait_for
+from tests.live.harness import LiveHost, command_line, wait_for
 from tests.live.probe import Probe
 
 STARTING = ProcessState.STARTING
@@ -29,19 +29,19 @@ ENDS = {
 
 
 @pytest.mark.parametrize("end", ENDS)
-def test_fact_13_events_tell_pid_exit_code_signal_and_run_time(
-    site: Site, probe: Probe, end: str
+def test_fact_13_events_include_pid_exit_code_signal_and_run_time(
+    host: LiveHost, probe: Probe, end: str
 ) -> None:
     command, code, number, state = ENDS[end]
-    site.write(f"[program:one]\ncommand = {command}\nstartsecs = 0\nautorestart = false\n")
-    site.start()
-    starting = probe.told.wait("ProcessChanged", name="one", state=STARTING)
+    host.write(f"[program:one]\ncommand = {command}\nstartsecs = 0\nautorestart = false\n")
+    host.start()
+    starting = probe.inputs.wait("ProcessChanged", name="one", state=STARTING)
     if end == "stopped":
-        site.wait_executed()
-        site.rpc().supervisor.stopProcess("one")
-    ended = probe.told.wait("ProcessChanged", name="one", state=state)
+        host.wait_executed()
+        host.rpc().supervisor.stopProcess("one")
+    ended = probe.inputs.wait("ProcessChanged", name="one", state=state)
     assert starting["pid"] > 0
-    assert {record["pid"] for record in probe.told.lines("ProcessChanged", name="one")} == {
+    assert {record["pid"] for record in probe.inputs.lines("ProcessChanged", name="one")} == {
         starting["pid"]
     }
     assert (ended["exit"]["code"], ended["exit"]["signal"]) == (code, number)
@@ -50,8 +50,8 @@ def test_fact_13_events_tell_pid_exit_code_signal_and_run_time(
     assert abs(ended["exit"]["run_time_ms"] - ran_ms) < 250
 
 
-def test_fact_13_a_failed_start_tells_why(site: Site, probe: Probe) -> None:
-    site.write(
+def test_fact_13_failed_start_reports_its_reason(host: LiveHost, probe: Probe) -> None:
+    host.write(
         """
         [program:quick]
         command = sh -c 'exit 7'
@@ -63,20 +63,22 @@ def test_fact_13_a_failed_start_tells_why(site: Site, probe: Probe) -> None:
         startretries = 0
         """
     )
-    site.start()
-    quick = probe.told.wait("ProcessChanged", name="quick", state=BACKOFF)["exit"]
-    missing = probe.told.wait("ProcessChanged", name="missing", state=BACKOFF)["exit"]
+    host.start()
+    quick = probe.inputs.wait("ProcessChanged", name="quick", state=BACKOFF)["exit"]
+    missing = probe.inputs.wait("ProcessChanged", name="missing", state=BACKOFF)["exit"]
     assert (quick["code"], quick["signal"]) == (7, None)
     assert "Exited too quickly" in quick["spawn_error"]
     assert (missing["code"], missing["signal"], missing["run_time_ms"]) == (None, None, None)
     assert "can't find command" in missing["spawn_error"]
     for name in ("quick", "missing"):
-        probe.told.wait("ProcessChanged", name=name, state=FATAL)
-        assert probe.told.states(name) == [STARTING, BACKOFF, FATAL]
+        probe.inputs.wait("ProcessChanged", name=name, state=FATAL)
+        assert probe.inputs.states(name) == [STARTING, BACKOFF, FATAL]
 
 
-def test_fact_14_extra_arguments_hold_until_the_next_plain_start(site: Site, probe: Probe) -> None:
-    site.write(
+def test_fact_14_extra_arguments_hold_until_the_next_plain_start(
+    host: LiveHost, probe: Probe
+) -> None:
+    host.write(
         """
         [program:shell]
         command = sh -c "sleep 1000; true" plain
@@ -87,27 +89,27 @@ def test_fact_14_extra_arguments_hold_until_the_next_plain_start(site: Site, pro
         killasgroup = true
         """
     )
-    site.start()
+    host.start()
 
     def arguments_of_run(number: int) -> list[str]:
-        pid = probe.told.wait("ProcessChanged", number, name="shell", state=RUNNING)["pid"]
-        site.wait_executed()
+        pid = probe.inputs.wait("ProcessChanged", number, name="shell", state=RUNNING)["pid"]
+        host.wait_executed()
         return command_line(pid)[3:]
 
     assert probe.do("start", namespec="shell", extra_args="--more") == ("", "")
     assert arguments_of_run(1) == ["plain", "--more"]
-    assert "No config updates" in site.ctl("reread")
-    assert site.ctl("update") == ""
-    os.killpg(site.info("shell")["pid"], signal.SIGKILL)
+    assert "No config updates" in host.ctl("reread")
+    assert host.ctl("update") == ""
+    os.killpg(host.info("shell")["pid"], signal.SIGKILL)
     assert arguments_of_run(2) == ["plain", "--more"], "an automatic restart keeps them"
-    site.rpc().supervisor.stopProcess("shell")
-    site.rpc().supervisor.startProcess("shell")
+    host.rpc().supervisor.stopProcess("shell")
+    host.rpc().supervisor.startProcess("shell")
     assert arguments_of_run(3) == ["plain"]
 
 
-def test_fact_14_fastcgi_programs_and_event_listeners_work(site: Site, probe: Probe) -> None:
-    site.directory.joinpath("listener.py").write_text(LISTENER)
-    site.write(
+def test_fact_14_fastcgi_programs_and_event_listeners_work(host: LiveHost, probe: Probe) -> None:
+    host.directory.joinpath("listener.py").write_text(LISTENER)
+    host.write(
         f"""
         [fcgi-program:fast]
         socket = unix://%(here)s/fast.sock
@@ -122,22 +124,22 @@ def test_fact_14_fastcgi_programs_and_event_listeners_work(site: Site, probe: Pr
         startsecs = 0
         """
     )
-    site.start()
-    heard = site.directory / "heard"
-    site.wait_output("fast", "a socket")
-    site.wait_executed()
-    site.rpc().supervisor.stopProcess("fast")
+    host.start()
+    received = host.directory / "heard"
+    host.wait_output("fast", "a socket")
+    host.wait_executed()
+    host.rpc().supervisor.stopProcess("fast")
     assert probe.do("start", namespec="fast", extra_args="more") == ("", "")
-    pid = probe.told.wait("ProcessChanged", 2, name="fast", state=RUNNING)["pid"]
-    site.wait_executed()
+    pid = probe.inputs.wait("ProcessChanged", 2, name="fast", state=RUNNING)["pid"]
+    host.wait_executed()
     assert command_line(pid)[3:] == ["plain", "more"]
-    wait_for(heard.exists, "the listener hears")
-    wait_for(lambda: heard.read_text().count("processname:fast") >= 5, "the listener hears all")
-    os.kill(site.info("ear")["pid"], signal.SIGKILL)
-    ended = probe.told.wait("ProcessChanged", name="ear", state=EXITED)
+    wait_for(received.exists, "the listener receives an event")
+    wait_for(lambda: received.read_text().count("processname:fast") >= 5, "all events arrive")
+    os.kill(host.info("ear")["pid"], signal.SIGKILL)
+    ended = probe.inputs.wait("ProcessChanged", name="ear", state=EXITED)
     assert ended["exit"]["signal"] == signal.SIGKILL
-    probe.told.wait("ProcessChanged", 2, name="ear", state=RUNNING)
-    assert probe.told.states("fast") == [
+    probe.inputs.wait("ProcessChanged", 2, name="ear", state=RUNNING)
+    assert probe.inputs.states("fast") == [
         *(STARTING, RUNNING, STOPPING, STOPPED),
         *(STARTING, RUNNING),
     ]

@@ -95,8 +95,8 @@ def test_sources_use_optional_names_only_with_a_fallback() -> None:
 @pytest.mark.slow
 def test_http_hooks_and_orphan_adoption_work_without_optional_names(tmp_path: Path) -> None:
     with receiving() as receiver, hosted(tmp_path) as host:
-        site = host.site
-        site.module_path("sitecustomize.py").write_text(SITECUSTOMIZE)
+        live_host = host.supervisord
+        live_host.module_path("sitecustomize.py").write_text(SITECUSTOMIZE)
         host.write(SECTIONS.format(url=receiver.url))
         host.start()
 
@@ -104,21 +104,21 @@ def test_http_hooks_and_orphan_adoption_work_without_optional_names(tmp_path: Pa
         assert host.alice.get("addresses/alpha/statistics").json["memory_total_bytes"] > 0
         with host.alice.stream() as messages:
             until(messages, "snapshot")
-            site.rpc().supvisors.start_process("", "radio")
+            live_host.rpc().supvisors.start_process("", "radio")
             until(messages, "process", process_name="radio", statename="RUNNING")
         receiver.wait("/hook")
-        status = run_in_new_interpreter("status", "-c", site.conf)
+        status = run_in_new_interpreter("status", "-c", live_host.conf)
         assert "radio:radio" in status.stdout, status.stderr
 
         camera = host.pid("camera")
         radio = host.pid("radio")
-        site.wait_executed()
-        site.kill()
+        live_host.wait_executed()
+        live_host.kill()
         host.start()
         assert (host.pid("camera"), host.pid("radio")) == (camera, radio)
 
         # Without a pidfd, supervisord has to poll for the exit of an adopted process.
         os.kill(camera, signal.SIGKILL)
-        site.rpc().supervisor.stopProcess("radio")
+        live_host.rpc().supervisor.stopProcess("radio")
         assert not alive(radio)
-        wait_for(lambda: host.pid("camera") != camera, site.log)
+        wait_for(lambda: host.pid("camera") != camera, live_host.log)

@@ -13,14 +13,14 @@ from tests.live.harness import wait_for
 pytestmark = [pytest.mark.slow, pytest.mark.long("live-long")]
 
 
-def test_long_cluster_survives_a_damaged_table_and_recovers_its_quorum(tmp_path: Path) -> None:
+def test_cluster_survives_a_damaged_table_and_recovers_its_quorum(tmp_path: Path) -> None:
     with cluster(tmp_path) as hosts:
 
         def warns(name: str, text: str) -> bool:
             return any(text in warning for warning in hosts.status(name)["warnings"])
 
         hosts.start("alpha", "beta", "gamma")
-        conf = hosts.sites["gamma"].conf
+        conf = hosts.by_name["gamma"].conf
         assert run("cluster", "recover", "--yes", "-c", conf).returncode == 1
         (table,) = wait_for(lambda: list(conf.parent.rglob("table.bin")), hosts.logs)
         hosts.kill_host("gamma")

@@ -15,8 +15,8 @@ from supvisors.cli.commands import roster
 from supvisors.keys import KeyStore
 from tests.live.cluster import EVERY_S, Cluster
 from tests.live.harness import wait_for
-from tests.live.hub import on_hub, servers
 from tests.live.managed import managed, pid_of, programs, wait_copies
+from tests.live.nats_setup import nats_options, servers
 
 pytestmark = [pytest.mark.slow, pytest.mark.long("live-long")]
 
@@ -33,7 +33,7 @@ def hosts(
 ) -> Iterator[Cluster]:
     directory = tmp_path_factory.mktemp("removal")
     with servers(directory, 1, started=request.param == "nats") as nats:
-        lines = on_hub(nats, "d1") if nats.processes else "cluster = star\ndirectors = d1"
+        lines = nats_options(nats, "d1") if nats.processes else "cluster = star\ndirectors = d1"
         written = programs({"shop": ("db", "web")})
         with managed(directory, RULES, f"{lines}\nconsoles = desk", written, names=NAMES) as made:
             if not nats.processes:
@@ -53,7 +53,7 @@ def _exchange_keys(directory: Path) -> None:
 
 
 def conf(hosts: Cluster) -> str:
-    return str(hosts.sites["d1"].conf)
+    return str(hosts.by_name["d1"].conf)
 
 
 def states(hosts: Cluster) -> dict[str, str]:
@@ -75,7 +75,7 @@ def wait_warning(hosts: Cluster, name: str, words: str) -> None:
 
 
 def restart_agent(hosts: Cluster, name: str) -> None:
-    supervisor = hosts.sites[name].rpc().supervisor
+    supervisor = hosts.by_name[name].rpc().supervisor
     supervisor.stopProcess("supvisors")
     supervisor.startProcess("supvisors", False)
 
@@ -88,24 +88,24 @@ def add_again(hosts: Cluster, name: str) -> None:
         roster.add(name, conf=conf(hosts))
 
 
-def check_desk_is_powerless(hosts: Cluster, words: str) -> None:
+def check_console_cannot_stop_programs(hosts: Cluster, words: str) -> None:
     pid = pid_of(hosts, "shop:db", "d1")
     with pytest.raises(Fault, match=words):
-        hosts.sites["desk"].rpc().supvisors.stop_process("shop:db", True)
+        hosts.by_name["desk"].rpc().supvisors.stop_process("shop:db", True)
     assert pid_of(hosts, "shop:db", "d1") == pid != 0
 
 
-def test_a_removed_console_is_told_and_powerless_until_it_returns(hosts: Cluster) -> None:
+def test_removed_console_warns_and_cannot_send_commands_until_added_again(hosts: Cluster) -> None:
     roster.remove(["desk"], conf=conf(hosts))
     wait_warning(hosts, "desk", "desk was removed")
-    check_desk_is_powerless(hosts, "desk was removed")
+    check_console_cannot_stop_programs(hosts, "desk was removed")
     store = KeyStore(str(hosts.directory / "d1/state"))
     wait_for(lambda: "desk" not in store.peers(), hosts.logs)
     for name in ("d1", "desk"):
         restart_agent(hosts, name)
     hosts.wait_operation("d1")
     wait_warning(hosts, "desk", "desk was removed")
-    check_desk_is_powerless(hosts, "desk was removed")
+    check_console_cannot_stop_programs(hosts, "desk was removed")
     if not store.has_own():
         wait_warning(hosts, "d1", "desk was removed from the cluster but is still connected")
     assert "desk" not in states(hosts)
@@ -113,12 +113,12 @@ def test_a_removed_console_is_told_and_powerless_until_it_returns(hosts: Cluster
     add_again(hosts, "desk")
     wait_for(lambda: hosts.status("desk")["cluster"]["through"], hosts.logs, every_s=EVERY_S)
     pid = pid_of(hosts, "shop:db", "d1")
-    hosts.sites["desk"].rpc().supvisors.restart_process("", "shop:db", "", True)
+    hosts.by_name["desk"].rpc().supvisors.restart_process("", "shop:db", "", True)
     assert pid_of(hosts, "shop:db", "d1") not in (0, pid)
 
 
 def test_a_fence_survives_remove_add_and_a_restart_of_the_director(hosts: Cluster) -> None:
-    director = hosts.sites["d1"].rpc().supvisors
+    director = hosts.by_name["d1"].rpc().supvisors
     director.fence("desk")
     roster.remove(["desk"], conf=conf(hosts))
     add_again(hosts, "desk")
@@ -128,9 +128,9 @@ def test_a_fence_survives_remove_add_and_a_restart_of_the_director(hosts: Cluste
             hosts.wait_operation("d1")
         wait_state(hosts, "desk", "ISOLATED")
         wait_warning(hosts, "desk", "has fenced this host")
-        check_desk_is_powerless(hosts, "desk")
+        check_console_cannot_stop_programs(hosts, "desk")
         assert states(hosts)["desk"] == "ISOLATED"
-    hosts.sites["d1"].rpc().supvisors.unfence("desk")
+    hosts.by_name["d1"].rpc().supvisors.unfence("desk")
     wait_state(hosts, "desk", "RUNNING")
 
 
@@ -140,8 +140,8 @@ def test_remove_dead_skips_a_host_whose_supervisord_is_alive(
     for name in NAMES:
         wait_state(hosts, name, "RUNNING")
     hosts.kill_host("m1", "m2")
-    hosts.sites["desk"].rpc().supervisor.stopProcess("supvisors")
-    preview = hosts.sites["d1"].rpc().supvisors.preview_removal
+    hosts.by_name["desk"].rpc().supervisor.stopProcess("supvisors")
+    preview = hosts.by_name["d1"].rpc().supvisors.preview_removal
     expected = {"desk": False, "m1": True, "m2": True}
     wait_for(
         lambda: {each["address_name"]: each["dead"] for each in preview()} == expected,
@@ -162,5 +162,5 @@ def test_remove_dead_skips_a_host_whose_supervisord_is_alive(
     assert "skipping desk" in printed.err
     assert list(states(hosts)) == ["d1", "desk"]
 
-    hosts.sites["m1"].launch()  # it was down when it was removed
+    hosts.by_name["m1"].launch()  # it was down when it was removed
     wait_warning(hosts, "m1", "m1 was removed")

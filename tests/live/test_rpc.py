@@ -1,4 +1,4 @@
-"""The XML-RPC namespace `supvisors`: the real agent's answers through a real supervisord."""
+"""The `supvisors` XML-RPC namespace, with a real agent behind a real supervisord."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ from xmlrpc.client import Fault
 import pytest
 
 from supvisors.agent.handlers import API_VERSION, COMMANDS
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 
 
 @pytest.fixture
-def serving(site: Site) -> Site:
+def serving(host: LiveHost) -> LiveHost:
     """A running host for a test that stops, kills or freezes the agent."""
-    return _serve(site)
+    return _serve(host)
 
 
 @pytest.fixture(scope="module")
-def shared(module_site: Site) -> Site:
+def shared(module_host: LiveHost) -> LiveHost:
     """A running host for all tests that change nothing."""
-    return _serve(module_site)
+    return _serve(module_host)
 
 
-def _serve(site: Site) -> Site:
+def _serve(host: LiveHost) -> LiveHost:
     """Start a host with one program that runs and one that is stopped."""
-    site.write(
+    host.write(
         """
         [group:station]
         programs = camera, radio
@@ -40,17 +40,17 @@ def _serve(site: Site) -> Site:
         autostart = false
         """
     )
-    site.start()
-    wait_for(lambda: _process(site, "station:camera")["statename"] == "RUNNING", site.log)
-    return site
+    host.start()
+    wait_for(lambda: _process(host, "station:camera")["statename"] == "RUNNING", host.log)
+    return host
 
 
-def _process(site: Site, namespec: str) -> dict[str, Any]:
-    found: dict[str, Any] = site.rpc().supvisors.get_process_info(namespec)[0]
+def _process(host: LiveHost, namespec: str) -> dict[str, Any]:
+    found: dict[str, Any] = host.rpc().supvisors.get_process_info(namespec)[0]
     return found
 
 
-def test_every_command(shared: Site) -> None:
+def test_status_queries_return_the_state_of_a_single_host(shared: LiveHost) -> None:
     wait_for(lambda: _process(shared, "supvisors")["statename"] == "RUNNING", "the last change")
     rpc = shared.rpc().supvisors
     assert rpc.get_api_version() == API_VERSION
@@ -110,7 +110,9 @@ def test_every_command(shared: Site) -> None:
         (("no_such_method",), "UNKNOWN_METHOD", ""),
     ],
 )
-def test_refusals(shared: Site, call: tuple[Any, ...], fault: str, words: str) -> None:
+def test_invalid_call_returns_the_matching_fault(
+    shared: LiveHost, call: tuple[Any, ...], fault: str, words: str
+) -> None:
     method, *params = call
     with pytest.raises(Fault) as error:
         getattr(shared.rpc().supvisors, method)(*params)
@@ -118,7 +120,7 @@ def test_refusals(shared: Site, call: tuple[Any, ...], fault: str, words: str) -
     assert words in error.value.faultString
 
 
-def test_supervisor_knows_the_methods(shared: Site) -> None:
+def test_introspection_lists_and_documents_every_method(shared: LiveHost) -> None:
     system = shared.rpc().system
     listed = {name for name in system.listMethods() if name.startswith("supvisors.")}
     assert listed == {f"supvisors.{name}" for name in COMMANDS}
@@ -127,7 +129,7 @@ def test_supervisor_knows_the_methods(shared: Site) -> None:
         assert system.methodSignature(name)
 
 
-def test_a_call_while_the_agent_starts_is_answered_when_it_serves(serving: Site) -> None:
+def test_call_during_an_agent_restart_succeeds_or_suggests_a_retry(serving: LiveHost) -> None:
     os.kill(serving.agent_pid(), signal.SIGKILL)
     failures = []
 
@@ -145,7 +147,7 @@ def test_a_call_while_the_agent_starts_is_answered_when_it_serves(serving: Site)
         assert "try again" in failure
 
 
-def test_a_hanging_agent_faults_and_does_not_hold_others(serving: Site) -> None:
+def test_call_to_a_hanging_agent_faults_without_blocking_supervisord(serving: LiveHost) -> None:
     pid = serving.agent_pid()
     os.kill(pid, signal.SIGSTOP)
     faults: list[str] = []
@@ -168,7 +170,7 @@ def test_a_hanging_agent_faults_and_does_not_hold_others(serving: Site) -> None:
         thread.join()
 
 
-def test_many_at_once(shared: Site) -> None:
+def test_concurrent_calls_all_succeed(shared: LiveHost) -> None:
     answers: list[int] = []
 
     def ask() -> None:

@@ -18,8 +18,8 @@ import pytest
 
 from tests.live.cluster import EVERY_S, QUICK, Cluster, cluster
 from tests.live.harness import wait_for
-from tests.live.hub import on_hub, servers
 from tests.live.managed import pid_of, programs, wait_copies
+from tests.live.nats_setup import nats_options, servers
 
 pytestmark = pytest.mark.slow
 
@@ -47,7 +47,7 @@ def run(hosts: Cluster, name: str, *words: object) -> subprocess.CompletedProces
     """Run the command line on a host."""
     command = [sys.executable, "-m", "supvisors.cli", *map(str, words)]
     return subprocess.run(
-        [*command, "-c", str(hosts.sites[name].conf)],
+        [*command, "-c", str(hosts.by_name[name].conf)],
         capture_output=True,
         stdin=subprocess.DEVNULL,
         text=True,
@@ -60,7 +60,7 @@ def loading(hosts: Cluster, name: str) -> int | None:
     """Return the radio's loading in the rules of a host; a member would ask a director."""
     try:
         return int(
-            hosts.sites[name].rpc().supvisors.get_process_rules(RADIO)[0]["expected_loading"]
+            hosts.by_name[name].rpc().supvisors.get_process_rules(RADIO)[0]["expected_loading"]
         )
     except Fault:
         return None
@@ -89,11 +89,11 @@ def in_topology(
 ) -> Iterator[Cluster]:
     """Make three directors and, except in a mesh, the member `far`. None is started yet."""
     directors = ", ".join(DIRECTORS)
-    with servers(directory, 1, started=topology == "nats") as hub:
+    with servers(directory, 1, started=topology == "nats") as nats_servers:
         lines = {
             "mesh": "",
             "star": f"cluster = star\ndirectors = {directors}",
-            "nats": on_hub(hub, directors),
+            "nats": nats_options(nats_servers, directors),
         }
         names = DIRECTORS if topology == "mesh" else (*DIRECTORS, "far")
         options = f"{QUICK}\n{lines[topology]}\nstate_dir = %(here)s/state\n{options}"
@@ -101,17 +101,17 @@ def in_topology(
             yield hosts
 
 
-def apply_large_file(hosts: Cluster, asker: str) -> Any:
+def apply_large_file(hosts: Cluster, caller: str) -> Any:
     """Preview and apply the first rules with the command line, and return the result."""
     file = hosts.directory / "new.xml"
     # Random text does not compress, so these rules exceed every limit on a single message.
-    file.write_text(rules(1, asker, base64.b64encode(os.urandom(750_000)).decode()))
-    preview = run(hosts, asker, "rules", "apply", file, "--dry-run")
+    file.write_text(rules(1, caller, base64.b64encode(os.urandom(750_000)).decode()))
+    preview = run(hosts, caller, "rules", "apply", file, "--dry-run")
     assert f"+ program {RADIO}: " in preview.stdout, preview.stderr
     assert f"start automatically: {RADIO}" in preview.stdout
-    assert run(hosts, asker, "rules", "apply", file).returncode == 2  # nobody can confirm
-    assert set(hosts.status(asker)["rules"].values()) == {""}
-    done = run(hosts, asker, "rules", "apply", file, "--yes", "--json")
+    assert run(hosts, caller, "rules", "apply", file).returncode == 2  # no terminal to confirm
+    assert set(hosts.status(caller)["rules"].values()) == {""}
+    done = run(hosts, caller, "rules", "apply", file, "--yes", "--json")
     assert done.returncode == 0, done.stderr
     first = json.loads(done.stdout)["result"]
     assert first["hosts"] == dict.fromkeys(hosts.names, "applied")
@@ -124,25 +124,25 @@ def test_applied_rules_reach_every_host_and_survive_failures(tmp_path: Path, top
     with in_topology(tmp_path, topology, programs({"station": ("radio",)})) as hosts:
         hosts.start()
         master = hosts.status("alpha")["master"]
-        asker, other = (name for name in DIRECTORS if name != master)
+        caller, other = (name for name in DIRECTORS if name != master)
 
-        first = apply_large_file(hosts, asker)
-        wait_copies(hosts, RADIO, [asker])
-        pid = pid_of(hosts, RADIO, asker)
+        first = apply_large_file(hosts, caller)
+        wait_copies(hosts, RADIO, [caller])
+        pid = pid_of(hosts, RADIO, caller)
 
-        api = hosts.sites[asker].rpc().supvisors
+        api = hosts.by_name[caller].rpc().supvisors
         with pytest.raises(Fault, match="bta is not a host of this cluster"):
             api.apply_rules(rules(2, "bta"))
         if "far" in hosts.names:
             with pytest.raises(Fault, match="far is not allowed"):
-                hosts.sites["far"].rpc().supvisors.apply_rules(rules(2))
+                hosts.by_name["far"].rpc().supvisors.apply_rules(rules(2))
         wait_digest(hosts, first["digest"])
 
         # One host misses a change. It returns after the master has failed.
         away = "far" if "far" in hosts.names else other
         hosts.kill_host(away)
-        hosts.wait_address(away, "SILENT", asker)
-        second = api.apply_rules(rules(2, asker))
+        hosts.wait_address(away, "SILENT", caller)
+        second = api.apply_rules(rules(2, caller))
         assert second["hosts"][away] == "away"
         assert second["changes"] == [f"~ program {RADIO}: expected_loading 1 -> 2"]
         hosts.kill_host(master)
@@ -154,8 +154,8 @@ def test_applied_rules_reach_every_host_and_survive_failures(tmp_path: Path, top
             hosts.signal_agent(name, signal.SIGKILL)
         wait_for(lambda: all(loading(hosts, name) == 2 for name in hosts.names), hosts.logs)
         wait_digest(hosts, second["digest"])
-        wait_copies(hosts, RADIO, [asker])
-        assert pid_of(hosts, RADIO, asker) == pid
+        wait_copies(hosts, RADIO, [caller])
+        assert pid_of(hosts, RADIO, caller) == pid
 
 
 def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
@@ -166,7 +166,7 @@ def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
         for file in files.values():
             file.write_text(rules(1))
         hosts.start()
-        beta = hosts.sites["beta"].rpc().supvisors
+        beta = hosts.by_name["beta"].rpc().supvisors
 
         # The old files are outdated on purpose, and a reload must not bring them back.
         beta.apply_rules(rules(2))
@@ -178,7 +178,7 @@ def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
         files["beta"].write_text(rules("three"))
         with pytest.raises(Fault, match="three"):
             beta.reload_rules()
-        hosts.sites["beta"].ctl("restart", "supvisors")
+        hosts.by_name["beta"].ctl("restart", "supvisors")
         hosts.wait_operation()
         assert loading(hosts, "beta") == 2
         wait_for(lambda: f"{files['beta']} is not in use" in warnings(hosts, "alpha"), hosts.logs)
@@ -198,10 +198,10 @@ def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
 @pytest.mark.long("live-long")
 def test_warns_in_nats_mode_if_the_rules_file_names_an_unknown_host(tmp_path: Path) -> None:
     (tmp_path / "rules.xml").write_text(rules(1, "bta"))
-    with servers(tmp_path, 1) as hub:
-        options = f"{on_hub(hub, 'alpha')}\nrules_file = {tmp_path}/rules.xml"
+    with servers(tmp_path, 1) as nats_servers:
+        options = f"{nats_options(nats_servers, 'alpha')}\nrules_file = {tmp_path}/rules.xml"
         with cluster(tmp_path, names=("alpha",), options=options) as hosts:
             hosts.start()
             assert "have not joined the cluster: bta" in warnings(hosts, "alpha")
-            hosts.sites["alpha"].rpc().supvisors.apply_rules(rules(1, "alpha"))
+            hosts.by_name["alpha"].rpc().supvisors.apply_rules(rules(1, "alpha"))
             assert "have not joined" not in warnings(hosts, "alpha")

@@ -138,7 +138,7 @@ class Example:
 
 def listed_by_check(hosts: Cluster) -> dict[str, str]:
     """Return the programs that `supvisors check` lists, each with its first reason."""
-    done = run("check", "--json", hosts.sites["alpha"].conf)
+    done = run("check", "--json", hosts.by_name["alpha"].conf)
     assert done.returncode == 0, done.stdout
     gaps = json.loads(done.stdout)["no_failover"]
     return {name: gap["reason"] for gap in reversed(gaps) for name in gap["processes"]}
@@ -148,7 +148,7 @@ def running(hosts: Cluster, names: list[str]) -> dict[str, list[str]]:
     """Return the hosts of each running program, as these hosts' supervisords report them."""
     found: dict[str, list[str]] = {}
     for name in names:
-        for info in hosts.sites[name].rpc().supervisor.getAllProcessInfo():
+        for info in hosts.by_name[name].rpc().supervisor.getAllProcessInfo():
             if info["statename"] == "RUNNING" and info["group"] != "supvisors":
                 found.setdefault(f"{info['group']}:{info['name']}", []).append(name)
     return found
@@ -174,7 +174,7 @@ def settle(hosts: Cluster, names: list[str], expected: set[str]) -> dict[str, li
 def start_everything(hosts: Cluster, example: Example) -> dict[str, list[str]]:
     """Start the hosts, and by hand the programs that the example does not start automatically."""
     hosts.start()
-    rpc = hosts.sites["alpha"].rpc().supvisors
+    rpc = hosts.by_name["alpha"].rpc().supvisors
     manual = {
         namespec
         for namespec in example.services

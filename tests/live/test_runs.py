@@ -12,7 +12,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.live.harness import Site, alive, wait_for
+from tests.live.harness import LiveHost, alive, wait_for
 from tests.live.probe import Probe
 
 PROGRAMS = """
@@ -43,38 +43,38 @@ PROGRAMS = """
 MANAGED = {"namespec": "g:*", "is_managed": True}
 
 
-class Host:
+class PluginDriver:
     """A supervisord whose plugin the test drives directly."""
 
-    def __init__(self, site: Site, probe: Probe, more: str = "") -> None:
-        self.site = site
+    def __init__(self, host: LiveHost, probe: Probe, more: str = "") -> None:
+        self.host = host
         self.probe = probe
-        self.state_dir = site.directory / "supervisord.state"
+        self.state_dir = host.directory / "supervisord.state"
         self.state_dir.mkdir()
         saved = {"v": 1, "instructions": [{"programs": [MANAGED]}]}
         (self.state_dir / "instructions.json").write_text(json.dumps(saved))
-        site.write(textwrap.dedent(PROGRAMS) + more)
+        host.write(textwrap.dedent(PROGRAMS) + more)
         self.start()
         self.wait("web", phase="running")
 
     def start(self) -> None:
-        count = len(self.probe.told.lines("ProcessListLoaded"))
-        self.site.start()
-        self.boot = self.probe.told.wait("ProcessListLoaded", count + 1)["boot"]
+        count = len(self.probe.inputs.lines("ProcessListLoaded"))
+        self.host.start()
+        self.boot = self.probe.inputs.wait("ProcessListLoaded", count + 1)["boot"]
 
     def instruct(self, *programs: dict[str, Any], **fields: Any) -> None:
-        self.probe.say({"instructions": {"programs": [MANAGED, *programs], **fields}})
+        self.probe.send({"instructions": {"programs": [MANAGED, *programs], **fields}})
         self.probe.do("progress")  # the plugin handles the lines in order
 
-    def command(self, verb: str, name: str, run_id: int, **fields: Any) -> str:
+    def command(self, action: str, name: str, run_id: int, **fields: Any) -> str:
         run = {"incarnation": self.boot, "run_id": run_id, "generation": 10, **fields}
-        return self.probe.do(verb, namespec=f"g:{name}", run=run)[0]
+        return self.probe.do(action, namespec=f"g:{name}", run=run)[0]
 
     def report(self, name: str, group: str = "g") -> dict[str, Any]:
         """Return the latest report of this incarnation, with the fields of its run."""
         found: dict[str, Any] = {}
         seq = 0
-        for line in self.probe.told.lines():
+        for line in self.probe.inputs.lines():
             if line.get("boot") != self.boot or line.get("seq", -1) < seq:
                 continue
             seq = max(line["seq"], line.get("reports_seq", 0)) + 1
@@ -86,107 +86,109 @@ class Host:
     def wait(self, name: str, group: str = "g", **fields: Any) -> dict[str, Any]:
         wait_for(
             lambda: fields.items() <= self.report(name, group).items(),
-            lambda: f"{name} {fields}: {self.report(name, group)}\n{self.site.log()[-2000:]}",
+            lambda: f"{name} {fields}: {self.report(name, group)}\n{self.host.log()[-2000:]}",
             timeout_s=20,
         )
         return self.report(name, group)
 
     def state(self, name: str) -> str:
-        return str(self.site.info(f"g:{name}")["statename"])
+        return str(self.host.info(f"g:{name}")["statename"])
 
     def start_wrapper(self, run_id: int) -> int:
         """Start the wrapper; return the PID of its child, which ignores SIGTERM."""
-        rpc = self.site.rpc().supervisor
+        rpc = self.host.rpc().supervisor
         assert self.command("start", "wrapper", run_id) == ""
         # Each run adds one line to the log.
         pids = wait_for(lambda: rpc.readProcessStdoutLog("g:wrapper", 0, 0).split()[run_id - 1 :])
         return int(pids[0])
 
 
-def test_commands_and_manual_actions_in_one_incarnation(site: Site, probe: Probe) -> None:
-    host = Host(site, probe)
-    check_admission(host)
-    check_manual_starts(host)
-    check_crashes(host)
-    check_process_groups(host)
-    check_update_and_reload(host)
-    assert "internal error" not in site.log()
+def test_run_phases_follow_commands_manual_actions_crashes_and_updates(
+    host: LiveHost, probe: Probe
+) -> None:
+    driver = PluginDriver(host, probe)
+    check_admission(driver)
+    check_manual_starts(driver)
+    check_crashes(driver)
+    check_process_groups(driver)
+    check_update_and_reload(driver)
+    assert "internal error" not in host.log()
 
 
-def check_admission(host: Host) -> None:
-    assert host.command("cancel", "standby", 1) == ""
-    host.wait("standby", highest_run_id=1, run=None)
-    assert host.command("start", "standby", 1) != ""
-    assert host.command("start", "standby", 2, incarnation="earlier") != ""
-    assert host.state("standby") == "STOPPED"
-    assert host.command("start", "standby", 2) == ""
-    host.wait("standby", run_id=2, origin="master", phase="running")
-    host.site.wait_executed()
-    assert host.command("stop", "standby", 1) == ""
-    assert host.state("standby") == "RUNNING"
-    assert host.command("stop", "standby", 2) == ""
-    host.wait("standby", phase="stopped_by_command", is_alive=False)
-    host.command("start", "standby", 2)
-    assert host.state("standby") == "STOPPED"
-    assert host.command("start", "missing", 1) == "NO_FILE"
-    assert "/no/such" in host.wait("missing", phase="start_failed", is_alive=False)["error"]
-    assert host.command("start", "unknown", 4) == "BAD_NAME"
-    host.wait("unknown", highest_run_id=4, run=None)
+def check_admission(driver: PluginDriver) -> None:
+    assert driver.command("cancel", "standby", 1) == ""
+    driver.wait("standby", highest_run_id=1, run=None)
+    assert driver.command("start", "standby", 1) != ""
+    assert driver.command("start", "standby", 2, incarnation="earlier") != ""
+    assert driver.state("standby") == "STOPPED"
+    assert driver.command("start", "standby", 2) == ""
+    driver.wait("standby", run_id=2, origin="master", phase="running")
+    driver.host.wait_executed()
+    assert driver.command("stop", "standby", 1) == ""
+    assert driver.state("standby") == "RUNNING"
+    assert driver.command("stop", "standby", 2) == ""
+    driver.wait("standby", phase="stopped_by_command", is_alive=False)
+    driver.command("start", "standby", 2)
+    assert driver.state("standby") == "STOPPED"
+    assert driver.command("start", "missing", 1) == "NO_FILE"
+    assert "/no/such" in driver.wait("missing", phase="start_failed", is_alive=False)["error"]
+    assert driver.command("start", "unknown", 4) == "BAD_NAME"
+    driver.wait("unknown", highest_run_id=4, run=None)
 
 
-def check_manual_starts(host: Host) -> None:
-    rpc = host.site.rpc().supervisor
+def check_manual_starts(driver: PluginDriver) -> None:
+    rpc = driver.host.rpc().supervisor
     stop = {"namespec": "g:standby", "stopped_at": 2**61, "assigned_to": "beta"}
     elsewhere = {"namespec": "g:wrapper", "assigned_to": "beta"}
-    host.instruct(stop, may_override_stops=False)
+    driver.instruct(stop, may_override_stops=False)
     with pytest.raises(Fault, match="stopped in the whole cluster"):
         rpc.startProcess("g:standby")
-    host.instruct(stop, elsewhere)
+    driver.instruct(stop, elsewhere)
     assert {each["name"] for each in rpc.startAllProcesses(False)} == {"job", "missing"}
     rpc.startProcess("g:standby")
-    assert host.wait("standby", run_id=4, origin="manual")["generation"] > 2**61
+    assert driver.wait("standby", run_id=4, origin="manual")["generation"] > 2**61
 
 
-def check_crashes(host: Host) -> None:
-    pid = host.site.info("g:web")["pid"]
+def check_crashes(driver: PluginDriver) -> None:
+    pid = driver.host.info("g:web")["pid"]
     os.kill(pid, signal.SIGKILL)
-    wait_for(lambda: host.site.info("g:web")["pid"] not in (0, pid))
-    pid = host.site.wait_state("g:web", "RUNNING")["pid"]
-    host.wait("web", run_id=2, phase="running")
-    host.instruct({"namespec": "g:web", "reports_crashes": True})
+    wait_for(lambda: driver.host.info("g:web")["pid"] not in (0, pid))
+    pid = driver.host.wait_state("g:web", "RUNNING")["pid"]
+    driver.wait("web", run_id=2, phase="running")
+    driver.instruct({"namespec": "g:web", "reports_crashes": True})
     os.kill(pid, signal.SIGKILL)
-    host.wait("web", run_id=2, phase="crashed", is_alive=False)
-    assert host.state("web") == "EXITED"
+    driver.wait("web", run_id=2, phase="crashed", is_alive=False)
+    assert driver.state("web") == "EXITED"
 
 
-def check_process_groups(host: Host) -> None:
-    child = host.start_wrapper(1)
-    host.command("stop", "wrapper", 1)
-    host.wait("wrapper", phase="stopped_by_command", is_alive=False)
+def check_process_groups(driver: PluginDriver) -> None:
+    child = driver.start_wrapper(1)
+    driver.command("stop", "wrapper", 1)
+    driver.wait("wrapper", phase="stopped_by_command", is_alive=False)
     assert not alive(child)
-    child = host.start_wrapper(2)
-    os.kill(host.site.wait_state("g:wrapper", "RUNNING")["pid"], signal.SIGKILL)
-    host.wait("wrapper", phase="crashed", is_alive=False)
+    child = driver.start_wrapper(2)
+    os.kill(driver.host.wait_state("g:wrapper", "RUNNING")["pid"], signal.SIGKILL)
+    driver.wait("wrapper", phase="crashed", is_alive=False)
     assert not alive(child)
 
 
-def check_update_and_reload(host: Host) -> None:
-    site = host.site
-    host.instruct()
-    site.conf.write_text(site.conf.read_text().replace("sleep 1000", "sleep 1001"))
-    site.ctl("update")
-    removed = host.probe.told.wait("GroupRemoved")["reports"]
+def check_update_and_reload(driver: PluginDriver) -> None:
+    host = driver.host
+    driver.instruct()
+    host.conf.write_text(host.conf.read_text().replace("sleep 1000", "sleep 1001"))
+    host.ctl("update")
+    removed = driver.probe.inputs.wait("GroupRemoved")["reports"]
     assert {each["namespec"]: each["run"]["phase"] for each in removed} == {
         f"g:{name}": "stopped_by_update" for name in ("web", "standby", "missing", "wrapper")
     }
-    host.wait("web", run_id=4, origin="autostart", phase="running")
-    site.wait_executed()
-    site.ctl("stop", "g:web")
-    site.rpc().supervisor.restart()
-    host.probe.told.wait("GroupsReset")
-    wait_for(lambda: "autostart of g:web is skipped" in site.log())
-    host.wait("web", highest_run_id=4, phase="stopped_locally")
-    host.wait("job", phase="completed")
+    driver.wait("web", run_id=4, origin="autostart", phase="running")
+    host.wait_executed()
+    host.ctl("stop", "g:web")
+    host.rpc().supervisor.restart()
+    driver.probe.inputs.wait("GroupsReset")
+    wait_for(lambda: "autostart of g:web is skipped" in host.log())
+    driver.wait("web", highest_run_id=4, phase="stopped_locally")
+    driver.wait("job", phase="completed")
 
 
 INIT_JOB = """
@@ -200,26 +202,26 @@ stopwaitsecs = 1
 
 
 def test_children_survive_an_expected_exit_and_any_end_of_an_unmanaged_program(
-    site: Site, probe: Probe
+    host: LiveHost, probe: Probe
 ) -> None:
-    host = Host(site, probe, INIT_JOB)
-    rpc = site.rpc().supervisor
+    driver = PluginDriver(host, probe, INIT_JOB)
+    rpc = host.rpc().supervisor
     unmanaged = {"namespec": "g:wrapper"}
     init = {"namespec": "init:init", "is_managed": True}
-    host.instruct(unmanaged, init)
+    driver.instruct(unmanaged, init)
     rpc.startProcess("init", False)
-    site.wait_state("init", "EXITED")
+    host.wait_state("init", "EXITED")
     children = [int(wait_for(lambda: rpc.readProcessStdoutLog("init", 0, 0)))]
-    host.wait("init", group="init", phase="completed", is_alive=False)
+    driver.wait("init", group="init", phase="completed", is_alive=False)
 
-    children.append(host.start_wrapper(1))
+    children.append(driver.start_wrapper(1))
     rpc.stopProcess("g:wrapper")
-    children.append(host.start_wrapper(2))
-    os.kill(site.wait_state("g:wrapper", "RUNNING")["pid"], signal.SIGKILL)
-    host.wait("wrapper", phase="crashed", is_alive=False)
-    assert site.stop() == 0
+    children.append(driver.start_wrapper(2))
+    os.kill(host.wait_state("g:wrapper", "RUNNING")["pid"], signal.SIGKILL)
+    driver.wait("wrapper", phase="crashed", is_alive=False)
+    assert host.stop() == 0
     survivors = [pid for pid in children if alive(pid)]
-    site.end_processes()
+    host.end_processes()
     assert survivors == children
 
 
@@ -255,42 +257,44 @@ def make(supervisord):
 
 
 @pytest.mark.long("live-long")
-def test_an_update_by_another_plugin_is_no_local_stop(site: Site, probe: Probe) -> None:
+def test_an_update_by_another_plugin_is_no_local_stop(host: LiveHost, probe: Probe) -> None:
     """The dashboard stops `standby` when `job` starts, and updates when `wrapper` starts."""
-    site.module_path("dashboard.py").write_text(DASHBOARD)
-    host = Host(
-        site, probe, "[rpcinterface:board]\nsupervisor.rpcinterface_factory = dashboard:make"
+    host.module_path("dashboard.py").write_text(DASHBOARD)
+    driver = PluginDriver(
+        host, probe, "[rpcinterface:board]\nsupervisor.rpcinterface_factory = dashboard:make"
     )
-    host.command("start", "standby", 1)
-    site.wait_executed()
-    host.command("start", "job", 1)
-    host.wait("standby", phase="stopped_locally", is_alive=False)
-    host.command("start", "wrapper", 1)
-    probe.told.wait("GroupRemoved")
-    host.wait("web", phase="stopped_by_update")
-    host.wait("standby", phase="stopped_locally")
+    driver.command("start", "standby", 1)
+    host.wait_executed()
+    driver.command("start", "job", 1)
+    driver.wait("standby", phase="stopped_locally", is_alive=False)
+    driver.command("start", "wrapper", 1)
+    probe.inputs.wait("GroupRemoved")
+    driver.wait("web", phase="stopped_by_update")
+    driver.wait("standby", phase="stopped_locally")
 
 
-def test_ended_runs_survive_a_shutdown_but_never_a_later_run(site: Site, probe: Probe) -> None:
-    host = Host(site, probe)
-    host.command("start", "job", 1)
-    host.command("start", "standby", 1)
-    job = host.wait("job", phase="completed", is_alive=False)
-    site.wait_executed()
-    site.ctl("stop", "supvisors", "g:web")
-    assert site.stop() == 0
-    host.start()
-    assert host.wait("job", highest_run_id=0)["run"] == job["run"]
-    host.wait("standby", phase="supervisord_exited", is_alive=False)
-    assert host.wait("web", phase="stopped_locally")["stopped_at"] > 0
-    assert host.state("web") == "STOPPED"
+def test_finished_runs_survive_a_shutdown_unless_a_later_run_started(
+    host: LiveHost, probe: Probe
+) -> None:
+    driver = PluginDriver(host, probe)
+    driver.command("start", "job", 1)
+    driver.command("start", "standby", 1)
+    job = driver.wait("job", phase="completed", is_alive=False)
+    host.wait_executed()
+    host.ctl("stop", "supvisors", "g:web")
+    assert host.stop() == 0
+    driver.start()
+    assert driver.wait("job", highest_run_id=0)["run"] == job["run"]
+    driver.wait("standby", phase="supervisord_exited", is_alive=False)
+    assert driver.wait("web", phase="stopped_locally")["stopped_at"] > 0
+    assert driver.state("web") == "STOPPED"
 
-    host.command("start", "job", 1)
-    site.kill()
-    site.end_processes()
-    for path in site.tmpdir.iterdir():  # a power cut also takes the runtime directory
+    driver.command("start", "job", 1)
+    host.kill()
+    host.end_processes()
+    for path in host.tmpdir.iterdir():  # a power cut also takes the runtime directory
         shutil.rmtree(path)
-    host.start()
-    assert host.report("job") == {}
-    assert host.state("web") == "STOPPED"
-    assert "internal error" not in site.log()
+    driver.start()
+    assert driver.report("job") == {}
+    assert driver.state("web") == "STOPPED"
+    assert "internal error" not in host.log()

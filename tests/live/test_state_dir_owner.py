@@ -12,44 +12,44 @@ import pytest
 from supvisors.shared.instance import configured, pid_namespace
 from supvisors.shared.pid_table import boot_id, start_time
 from tests.cli.harness import run
-from tests.live.harness import BASE, Site, wait_for
+from tests.live.harness import BASE, LiveHost, wait_for
 from tests.ports import free_port
 
 WEB = "[program:web]\ncommand = sleep 1000\nstartsecs = 0\nstopsignal = KILL\n"
 
 
 @pytest.fixture(scope="module")
-def staging(module_site: Site) -> Site:
+def staging(module_host: LiveHost) -> LiveHost:
     """A running host in which an operator has disabled `web`."""
-    site = module_site
-    site.environment["STATE"] = str(site.directory)
-    site.write(WEB, f"event_port = {site.event_port}\nstate_dir = %(ENV_STATE)s/state")
-    site.start()
-    site.wait_state("web", "RUNNING")
-    done = run("disable", "web:web", "-c", site.conf, STATE=str(site.directory))
+    host = module_host
+    host.environment["STATE"] = str(host.directory)
+    host.write(WEB, f"event_port = {host.event_port}\nstate_dir = %(ENV_STATE)s/state")
+    host.start()
+    host.wait_state("web", "RUNNING")
+    done = run("disable", "web:web", "-c", host.conf, STATE=str(host.directory))
     assert done.returncode == 0, done.stderr
-    saved = site.directory / "state/instructions.json"
+    saved = host.directory / "state/instructions.json"
     wait_for(lambda: saved.exists() and "web:web" in saved.read_text())
-    return site
+    return host
 
 
 def test_second_supervisord_refuses_the_directory_and_ignores_its_stops(
-    staging: Site, site: Site
+    staging: LiveHost, host: LiveHost
 ) -> None:
-    options = f"event_port = {site.event_port}\nhttp_port = {free_port()}"
-    site.write(WEB, f"{options}\nstate_dir = {staging.directory}/state")
-    site.start(ready=False)
-    site.wait_state("web", "RUNNING")
+    options = f"event_port = {host.event_port}\nhttp_port = {free_port()}"
+    host.write(WEB, f"{options}\nstate_dir = {staging.directory}/state")
+    host.start(ready=False)
+    host.wait_state("web", "RUNNING")
     owner = f"this directory belongs to the supervisord of {staging.conf}"
     for program in ("supvisors", "supvisors_http"):
-        assert owner in site.wait_state(program, "FATAL")["spawnerr"]
-    checked = run("check", site.conf)
+        assert owner in host.wait_state(program, "FATAL")["spawnerr"]
+    checked = run("check", host.conf)
     assert checked.returncode == 1
     assert owner in checked.stdout
 
 
 def test_command_line_uses_the_agents_directory_in_another_environment(
-    staging: Site, tmp_path: Path
+    staging: LiveHost, tmp_path: Path
 ) -> None:
     done = run("tokens", "add", "bot", "-c", staging.conf, cwd=tmp_path, STATE=str(tmp_path))
     assert done.returncode == 0, done.stderr
@@ -57,41 +57,41 @@ def test_command_line_uses_the_agents_directory_in_another_environment(
     assert list((staging.directory / "state/tokens").iterdir())
 
 
-def test_stops_survive_moving_both_the_pid_file_and_the_socket(site: Site) -> None:
-    site.write(WEB)
-    site.start()
-    site.wait_state("web", "RUNNING")
-    done = run("disable", "web:web", "-c", site.conf)
+def test_stops_survive_moving_both_the_pid_file_and_the_socket(host: LiveHost) -> None:
+    host.write(WEB)
+    host.start()
+    host.wait_state("web", "RUNNING")
+    done = run("disable", "web:web", "-c", host.conf)
     assert done.returncode == 0, done.stderr
-    site.stop()
+    host.stop()
     # The harness needs the usual paths, so the record is given the old ones.
-    record = site.directory / "supervisord.state/owner.json"
+    record = host.directory / "supervisord.state/owner.json"
     moved = {"pidfile": ["/old/supervisord.pid"], "servers": ["/old/supervisor.sock"]}
     record.write_text(json.dumps(json.loads(record.read_text()) | moved))
-    checked = run("check", site.conf)
+    checked = run("check", host.conf)
     assert checked.returncode == 0, checked.stdout
-    site.start()
-    assert site.info("web")["description"] == "Not started"
+    host.start()
+    assert host.info("web")["description"] == "Not started"
 
 
-def test_supervisords_with_one_file_and_one_pid_file_do_not_share_stops(site: Site) -> None:
+def test_supervisords_with_one_file_and_one_pid_file_do_not_share_stops(host: LiveHost) -> None:
     base = BASE.replace("file = %(here)s/supervisor.sock", "file = %(ENV_SOCKET)s")
-    site.write(WEB, base=base)
-    site.environment["SOCKET"] = str(site.directory / "supervisor.sock")
+    host.write(WEB, base=base)
+    host.environment["SOCKET"] = str(host.directory / "supervisor.sock")
     # This process stands for a staging supervisord that runs the same file on another socket.
     staging = replace(
-        configured(str(site.conf), f"{site.directory}/supervisord.pid", [{"file": "/staging"}]),
+        configured(str(host.conf), f"{host.directory}/supervisord.pid", [{"file": "/staging"}]),
         pid=os.getpid(),
         started=start_time(os.getpid()) or 0,
         boot=boot_id(),
         pid_namespace=pid_namespace(),
     )
-    state = site.directory / "supervisord.state"
+    state = host.directory / "supervisord.state"
     state.mkdir(0o700)
     (state / "owner.json").write_text(staging.to_json())
     saved = {"v": 1, "instructions": [{"programs": [{"namespec": "web:web", "stopped_at": 2}]}]}
     (state / "instructions.json").write_text(json.dumps(saved))
-    site.start(ready=False)
-    wait_for(lambda: "this directory belongs to the supervisord of" in site.log(), site.log)
-    assert site.info("web")["pid"]
-    site.wait_state("supvisors", "FATAL")
+    host.start(ready=False)
+    wait_for(lambda: "this directory belongs to the supervisord of" in host.log(), host.log)
+    assert host.info("web")["pid"]
+    host.wait_state("supvisors", "FATAL")

@@ -1,5 +1,7 @@
-"""`supvisors status`, `fence` and `unfence` ask a real agent through a real supervisord, and
-say in one line, with the cure, when they cannot."""
+"""`supvisors status`, `fence` and `unfence` against a real agent and a real supervisord.
+
+On failure, they print one line with a hint.
+"""
 
 from __future__ import annotations
 
@@ -15,38 +17,38 @@ import pytest
 
 from tests.cli.harness import check_one_line, run, start
 from tests.live.cluster import cluster
-from tests.live.harness import BASE, Site, wait_for
+from tests.live.harness import BASE, LiveHost, wait_for
 from tests.ports import free_port
 
 PROGRAM = "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n"
 
 
 @pytest.fixture
-def serving(site: Site) -> Site:
+def serving(host: LiveHost) -> LiveHost:
     """A running host for a test that stops, kills or freezes the agent."""
-    return _serve(site)
+    return _serve(host)
 
 
 @pytest.fixture(scope="module")
-def shared(module_site: Site) -> Site:
+def shared(module_host: LiveHost) -> LiveHost:
     """A running host for all tests that change nothing."""
-    return _serve(module_site)
+    return _serve(module_host)
 
 
-def _serve(site: Site) -> Site:
-    site.write(PROGRAM)
-    site.start()
+def _serve(host: LiveHost) -> LiveHost:
+    host.write(PROGRAM)
+    host.start()
     for name in ("camera", "supvisors"):  # nothing changes any more
-        wait_for(partial(_runs, site, name))
-    return site
+        wait_for(partial(_runs, host, name))
+    return host
 
 
-def _runs(site: Site, name: str) -> bool:
-    (process,) = site.rpc().supvisors.get_process_info(name)
+def _runs(host: LiveHost, name: str) -> bool:
+    (process,) = host.rpc().supvisors.get_process_info(name)
     return bool(process["statename"] == "RUNNING")
 
 
-def test_a_status_for_programs_is_what_the_agent_says(shared: Site) -> None:
+def test_json_status_matches_the_agents_responses(shared: LiveHost) -> None:
     done = run("status", "--json", "-c", shared.conf)
     assert (done.returncode, done.stderr) == (0, "")
     status = json.loads(done.stdout)
@@ -77,7 +79,7 @@ def test_a_status_for_programs_is_what_the_agent_says(shared: Site) -> None:
     assert status["warnings"] == []
 
 
-def test_a_status_for_people(shared: Site) -> None:
+def test_text_status_shows_hosts_applications_and_processes(shared: LiveHost) -> None:
     done = run("status", "-c", shared.conf)
     assert (done.returncode, done.stderr) == (0, "")
     lines = [" ".join(line.split()) for line in done.stdout.splitlines()]
@@ -91,7 +93,7 @@ def test_a_status_for_people(shared: Site) -> None:
         assert "supvisors:supvisors" in run("status", words, "-c", shared.conf).stdout
 
 
-def test_without_a_file_it_asks_where_supervisorctl_would(shared: Site) -> None:
+def test_status_without_a_config_option_finds_the_file_like_supervisorctl(shared: LiveHost) -> None:
     done = run("status", cwd=shared.directory)
     assert done.stdout.startswith("Supvisors  OPERATION  master alpha\n"), done.stderr
 
@@ -104,47 +106,49 @@ def test_without_a_file_it_asks_where_supervisorctl_would(shared: Site) -> None:
         (["fence", "nobody"], ["no host is named 'nobody'", "known: alpha"]),
     ],
 )
-def test_a_refusal_is_the_agents_words(shared: Site, command: list[str], words: list[str]) -> None:
+def test_rejected_command_prints_the_agents_message_without_the_fault_name(
+    shared: LiveHost, command: list[str], words: list[str]
+) -> None:
     done = run(*command, "-c", shared.conf)
     check_one_line(done, 1, *words)
     assert "BAD_NAME" not in done.stderr, "the name of a fault is for programs"
 
 
-def test_an_agent_that_is_stopped_is_told_with_the_cure(serving: Site) -> None:
+def test_status_reports_a_stopped_agent_with_a_hint(serving: LiveHost) -> None:
     serving.rpc().supervisor.stopProcess("supvisors")
     done = run("status", "-c", serving.conf)
     check_one_line(done, 1, "the agent does not answer", "'supervisorctl start supvisors'")
 
 
-def test_an_agent_that_refuses_its_configuration_is_told_in_its_words(site: Site) -> None:
-    site.write(PROGRAM, supvisors="address_list = alpha\nevent_port = none\n")
-    site.start(ready=False)
-    site.wait_state("supvisors", "FATAL")
-    check_one_line(run("status", "-c", site.conf), 1, "event_port = 'none'", "supervisord.conf")
+def test_status_reports_the_agents_configuration_error(host: LiveHost) -> None:
+    host.write(PROGRAM, supvisors="address_list = alpha\nevent_port = none\n")
+    host.start(ready=False)
+    host.wait_state("supvisors", "FATAL")
+    check_one_line(run("status", "-c", host.conf), 1, "event_port = 'none'", "supervisord.conf")
 
 
-def test_a_supervisord_without_the_plugin(site: Site) -> None:
+def test_status_reports_a_missing_plugin_with_a_hint(host: LiveHost) -> None:
     without = BASE.replace("[rpcinterface:supvisors]", "[nothing]")
-    site.write(PROGRAM, base=without)
-    site.start(ready=False)
-    done = run("status", "-c", site.conf)
+    host.write(PROGRAM, base=without)
+    host.start(ready=False)
+    done = run("status", "-c", host.conf)
     check_one_line(done, 1, "does not provide supvisors.get_status", "'supvisors check -c ")
 
 
 @pytest.fixture
-def guarded(site: Site) -> Site:
+def guarded(host: LiveHost) -> LiveHost:
     """A supervisord whose HTTP server wants a password; `[supervisorctl]` has it."""
     login = "username = me\npassword = %%secret\n"
     server = BASE.replace("supervisor.sock\n\n", f"supervisor.sock\n{login}\n", 1)
     port = free_port()
-    site.write(f"[inet_http_server]\nport = 127.0.0.1:{port}\n{login}\n{PROGRAM}", base=server)
-    text = site.conf.read_text()
-    site.conf.write_text(
+    host.write(f"[inet_http_server]\nport = 127.0.0.1:{port}\n{login}\n{PROGRAM}", base=server)
+    text = host.conf.read_text()
+    host.conf.write_text(
         text.replace("unix://%(here)s/supervisor.sock", f"http://127.0.0.1:{port}")
     )
-    site.launch()
-    wait_for(lambda: "rejected the username" in run("status", "-c", site.conf).stderr, site.log)
-    return site
+    host.launch()
+    wait_for(lambda: "rejected the username" in run("status", "-c", host.conf).stderr, host.log)
+    return host
 
 
 def _log_in(conf: Path, password: str) -> None:
@@ -156,7 +160,7 @@ def _log_in(conf: Path, password: str) -> None:
     )
 
 
-def test_a_password_is_used_and_a_wrong_one_is_told(guarded: Site) -> None:
+def test_status_uses_the_configured_password_and_reports_a_wrong_one(guarded: LiveHost) -> None:
     check_one_line(run("status", "-c", guarded.conf), 1, "rejected the username", "[supervisorctl]")
     right = guarded.conf.read_text()
     _log_in(guarded.conf, "wrong")
@@ -169,7 +173,7 @@ def test_a_password_is_used_and_a_wrong_one_is_told(guarded: Site) -> None:
     wait_for(lambda: run("status", "-c", guarded.conf).returncode == 0, guarded.log)
 
 
-def test_a_reader_that_leaves_is_no_error(shared: Site) -> None:
+def test_status_succeeds_if_its_output_pipe_is_closed(shared: LiveHost) -> None:
     read_end, write_end = os.pipe()
     os.close(read_end)
     try:
@@ -180,7 +184,7 @@ def test_a_reader_that_leaves_is_no_error(shared: Site) -> None:
     assert (process.returncode, stderr) == (0, "")
 
 
-def test_a_frozen_agent_is_told(serving: Site) -> None:
+def test_status_reports_a_frozen_agent(serving: LiveHost) -> None:
     pid = serving.agent_pid()
     os.kill(pid, signal.SIGSTOP)
     try:
@@ -190,10 +194,10 @@ def test_a_frozen_agent_is_told(serving: Site) -> None:
         os.kill(pid, signal.SIGCONT)
 
 
-def test_an_address_is_fenced_and_comes_back(tmp_path: Path) -> None:
+def test_fence_isolates_a_host_and_unfence_lets_it_rejoin(tmp_path: Path) -> None:
     with cluster(tmp_path) as hosts:
         hosts.start()
-        conf = hosts.sites["alpha"].conf
+        conf = hosts.by_name["alpha"].conf
         hosts.wait_address("beta", "RUNNING")
 
         done = run("fence", "beta", "-c", conf)
@@ -213,10 +217,10 @@ def test_an_address_is_fenced_and_comes_back(tmp_path: Path) -> None:
         check_one_line(run("unfence", "beta", "-c", conf), 1, "beta is not fenced", "RUNNING")
 
 
-def test_a_warning_is_shown_and_is_no_failure(tmp_path: Path) -> None:
+def test_status_shows_a_warning_and_still_exits_with_zero(tmp_path: Path) -> None:
     with cluster(tmp_path) as hosts:
         hosts.start()
-        conf = hosts.sites["alpha"].conf
+        conf = hosts.by_name["alpha"].conf
         hosts.kill_host("beta")
         hosts.kill_host("gamma")
         hosts.wait_address("beta", "SILENT", "alpha")

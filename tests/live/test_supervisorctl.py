@@ -9,7 +9,7 @@ import pytest
 from supervisor.supervisorctl import LSBInitExitStatuses
 
 from supvisors.model import BY_AUTOSTART
-from tests.live.harness import BASE, Site, wait_for
+from tests.live.harness import BASE, LiveHost, wait_for
 
 PLUGIN = """
 [ctlplugin:supvisors]
@@ -27,18 +27,18 @@ PROGRAMS = """
 
 
 @pytest.fixture
-def serving(site: Site) -> Site:
+def serving(host: LiveHost) -> LiveHost:
     """A host with a program that runs and one that does not."""
-    site.write(PROGRAMS, base=BASE + PLUGIN)
-    site.start()
-    wait_for(lambda: "camera:camera  RUNNING  alpha" in ctl(site, "sprocesses", "camera"))
-    return site
+    host.write(PROGRAMS, base=BASE + PLUGIN)
+    host.start()
+    wait_for(lambda: "camera:camera  RUNNING  alpha" in ctl(host, "sprocesses", "camera"))
+    return host
 
 
-def ctl(site: Site, *words: str, status: int = LSBInitExitStatuses.SUCCESS) -> str:
+def ctl(host: LiveHost, *words: str, status: int = LSBInitExitStatuses.SUCCESS) -> str:
     """Run supervisorctl, which ends with this exit status; return what it prints."""
     done = subprocess.run(
-        [sys.executable, "-m", "supervisor.supervisorctl", "-c", str(site.conf), *words],
+        [sys.executable, "-m", "supervisor.supervisorctl", "-c", str(host.conf), *words],
         capture_output=True,
         text=True,
         timeout=120,
@@ -48,7 +48,7 @@ def ctl(site: Site, *words: str, status: int = LSBInitExitStatuses.SUCCESS) -> s
     return done.stdout
 
 
-def test_what_informs(serving: Site) -> None:
+def test_supervisorctl_queries_print_the_cluster_state(serving: LiveHost) -> None:
     assert ctl(serving, "sversion")[0].isdigit()
     assert ctl(serving, "sstate") == "OPERATION\n"
     assert ctl(serving, "smaster") == "alpha\n"
@@ -71,7 +71,7 @@ def test_what_informs(serving: Site) -> None:
     assert "supvisors commands" in ctl(serving, "help")
 
 
-def test_what_controls(serving: Site) -> None:
+def test_supervisorctl_commands_stop_start_disable_and_enable_programs(serving: LiveHost) -> None:
     serving.wait_executed()
     assert ctl(serving, "sstop_process", "camera") == "camera: stopped\n"
     assert serving.info("camera")["statename"] == "STOPPED"
@@ -81,7 +81,7 @@ def test_what_controls(serving: Site) -> None:
     assert ctl(serving, "senable", "camera") == "camera: enabled\n"
 
 
-def test_what_is_refused(serving: Site) -> None:
+def test_supervisorctl_errors_set_the_matching_exit_status(serving: LiveHost) -> None:
     unknown = ctl(serving, "sstop_process", "nobody", status=LSBInitExitStatuses.GENERIC)
     assert unknown.startswith("nobody: ERROR (BAD_NAME: no process is named 'nobody'")
     stopped = ctl(serving, "sstop_process", "radio", status=LSBInitExitStatuses.NOT_RUNNING)

@@ -1,7 +1,7 @@
-"""The tap: nothing that supervisord does is missing, doubled or out of order at its reader.
+"""The tap delivers every change in supervisord to its reader once and in order.
 
-What a reader was told is judged in two ways: the numbers of its records over all its lives are
-1, 2, 3, … without a hole or a repetition, and replayed they give what supervisord says.
+There are two checks. The record numbers across all successive readers are 1, 2, 3, ... without a
+gap or a duplicate, and replaying the records gives the state that supervisord reports.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from supvisors.model import ProcessState
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 from tests.live.probe import CHANGED, Probe, replayed
 
 RUNNING = ProcessState.RUNNING
@@ -45,31 +45,31 @@ def facts(processes: dict[str, dict[str, Any]]) -> dict[str, list[Any]]:
     return {namespec: [p[key] for key in CHANGED] for namespec, p in processes.items()}
 
 
-def wait_told(probe: Probe, count: int) -> None:
-    """Wait until so many records were told."""
-    wait_for(lambda: len(probe.told.numbered()) >= count, f"{count} records are told")
+def wait_reported(probe: Probe, count: int) -> None:
+    """Wait until the reader has received `count` records."""
+    wait_for(lambda: len(probe.inputs.numbered()) >= count, f"{count} records are received")
 
 
-def wait_settled(site: Site) -> None:
-    """Wait until the last burst is over: what still stops cannot be started."""
-    wait_for(lambda: set(site.states().values()) <= {"RUNNING", "STOPPED"}, site.log)
+def wait_settled(host: LiveHost) -> None:
+    """Wait until the last burst is over, because a stopping process cannot be started."""
+    wait_for(lambda: set(host.states().values()) <= {"RUNNING", "STOPPED"}, host.log)
 
 
 def assert_complete(probe: Probe) -> None:
-    """The numbers have no hole and no repetition, and lead to what supervisord says."""
+    """Check that the records have no gap or duplicate, and reproduce supervisord's state."""
     wait_for(
-        lambda: states(replayed(probe.told.lines())) == probe.site.states(),
-        lambda: f"{states(replayed(probe.told.lines()))} is not {probe.site.states()}",
+        lambda: states(replayed(probe.inputs.lines())) == probe.host.states(),
+        lambda: f"{states(replayed(probe.inputs.lines()))} is not {probe.host.states()}",
     )
-    numbers = [record["seq"] for record in probe.told.numbered()]
+    numbers = [record["seq"] for record in probe.inputs.numbered()]
     assert numbers == list(range(1, len(numbers) + 1))
-    events = [record["number"] for record in probe.told.lines("ProcessChanged")]
+    events = [record["number"] for record in probe.inputs.lines("ProcessChanged")]
     assert events == list(range(1, len(events) + 1))
 
 
 def assert_lists_fit(probe: Probe) -> None:
-    """Each list that a later life or connection began with is what was told before it."""
-    lines = probe.told.lines()
+    """Check that each later snapshot matches the records that were received before it."""
+    lines = probe.inputs.lines()
     for index, line in enumerate(lines):
         if line["input"] == "ProcessListLoaded" and line["lost"] is None and line["seq"] > 0:
             before = [earlier for earlier in lines[:index] if "seq" in earlier]
@@ -77,92 +77,92 @@ def assert_lists_fit(probe: Probe) -> None:
             assert facts(replayed([line])) == facts(replayed(before))
 
 
-def test_the_reader_hears_a_list_and_then_every_record(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER + MANY.format(count=1))
-    site.start()
-    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
+def test_reader_receives_a_snapshot_and_then_every_record(host: LiveHost, probe: Probe) -> None:
+    host.write(SLEEPER + MANY.format(count=1))
+    host.start()
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
     assert probe.do("stop", namespec="sleeper") == ("", "")
-    probe.told.wait("ProcessChanged", name="sleeper", state=STOPPED)
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=STOPPED)
 
-    hello, loaded, *_ = probe.told.lines()
+    hello, loaded, *_ = probe.inputs.lines()
     assert (hello["input"], hello["identifier"], hello["supervisord_pid"]) == (
         "HelloFrame",
         "alpha",
-        site.pid,
+        host.pid,
     )
-    # the first reader hears all from the very beginning, itself included
+    # The first reader receives all records from the beginning, including its own start.
     assert (loaded["input"], loaded["seq"], loaded["lost"]) == ("ProcessListLoaded", 0, None)
     assert states(replayed([loaded])) == {
         "many:000": "STOPPED",
         "sleeper:sleeper": "STOPPED",
         "supvisors:supvisors": "STOPPED",
     }
-    assert probe.told.states("sleeper") == [10, 20, 40, 0]
-    assert {record["boot"] for record in probe.told.numbered()} == {hello["boot"]}
+    assert probe.inputs.states("sleeper") == [10, 20, 40, 0]
+    assert {record["boot"] for record in probe.inputs.numbered()} == {hello["boot"]}
     assert_complete(probe)
 
 
-def test_a_new_reader_goes_on_where_the_last_one_ended(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER)
-    site.start()
-    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
-    os.kill(site.agent_pid(), signal.SIGKILL)
-    # nobody reads at this moment
-    site.rpc().supervisor.stopProcess("sleeper")
-    probe.told.wait("ProcessListLoaded", 2)
-    probe.told.wait("ProcessChanged", name="sleeper", state=STOPPED)
+def test_new_reader_resumes_where_the_previous_one_stopped(host: LiveHost, probe: Probe) -> None:
+    host.write(SLEEPER)
+    host.start()
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    os.kill(host.agent_pid(), signal.SIGKILL)
+    # The tap has no reader at this moment.
+    host.rpc().supervisor.stopProcess("sleeper")
+    probe.inputs.wait("ProcessListLoaded", 2)
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=STOPPED)
     assert_complete(probe)
     assert_lists_fit(probe)
 
 
-def test_a_reader_killed_before_its_cursor_moved_hears_nothing_twice(
-    site: Site, probe: Probe
+def test_reader_killed_before_saving_its_cursor_receives_no_duplicate(
+    host: LiveHost, probe: Probe
 ) -> None:
-    site.write(SLEEPER)
-    site.start()
-    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
-    site.wait_state("supvisors", "RUNNING")  # so that it is started again at once
-    probe.order("die", after=1)
-    site.rpc().supervisor.stopProcess("sleeper")
-    probe.told.wait("ProcessListLoaded", 2)
+    host.write(SLEEPER)
+    host.start()
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    host.wait_state("supvisors", "RUNNING")  # so that it is started again at once
+    probe.schedule_fault("die", after=1)
+    host.rpc().supervisor.stopProcess("sleeper")
+    probe.inputs.wait("ProcessListLoaded", 2)
     assert_complete(probe)
     assert_lists_fit(probe)
 
 
-def test_a_stream_cut_in_a_burst_is_resumed(site: Site, probe: Probe) -> None:
-    site.write(MANY.format(count=60))
-    site.start()
-    probe.order("cut", after=50)
-    site.rpc().supervisor.startProcessGroup("many", False)
-    probe.told.wait("ProcessChanged", 60, group="many", state=RUNNING)
-    probe.told.wait("ProcessListLoaded", 2)
+def test_stream_resumes_after_a_disconnect_during_a_burst(host: LiveHost, probe: Probe) -> None:
+    host.write(MANY.format(count=60))
+    host.start()
+    probe.schedule_fault("cut", after=50)
+    host.rpc().supervisor.startProcessGroup("many", False)
+    probe.inputs.wait("ProcessChanged", 60, group="many", state=RUNNING)
+    probe.inputs.wait("ProcessListLoaded", 2)
     assert_complete(probe)
     assert_lists_fit(probe)
-    assert len(probe.told.lines("HelloFrame")) == 1, "the reader lived on"
+    assert len(probe.inputs.lines("HelloFrame")) == 1, "the reader lived on"
 
 
 @pytest.mark.long("live-long")
-def test_five_kills_in_bursts_of_300_processes_lose_and_double_nothing(
-    site: Site, probe: Probe
+def test_five_agent_kills_during_bursts_lose_and_duplicate_no_record(
+    host: LiveHost, probe: Probe
 ) -> None:
-    site.write(MANY.format(count=300))
-    site.start()
+    host.write(MANY.format(count=300))
+    host.start()
     for burst in range(1, 6):
-        site.wait_state("supvisors", "RUNNING")  # so that it is started again at once
-        wait_settled(site)
-        begun = len(probe.told.numbered())
-        group = site.rpc().supervisor
+        host.wait_state("supvisors", "RUNNING")  # so that it is started again at once
+        wait_settled(host)
+        begun = len(probe.inputs.numbered())
+        group = host.rpc().supervisor
         (group.startProcessGroup if burst % 2 else group.stopProcessGroup)("many", False)
-        wait_told(probe, begun + 40)
-        os.kill(site.agent_pid(), signal.SIGKILL)
-        probe.told.wait("ProcessListLoaded", burst + 1)
+        wait_reported(probe, begun + 40)
+        os.kill(host.agent_pid(), signal.SIGKILL)
+        probe.inputs.wait("ProcessListLoaded", burst + 1)
     wait_for(
-        lambda: len(probe.told.lines("ProcessChanged", group="many", state=RUNNING)) == 900,
-        "the last burst is told",
+        lambda: len(probe.inputs.lines("ProcessChanged", group="many", state=RUNNING)) == 900,
+        "the last burst is received",
     )
     assert_complete(probe)
     assert_lists_fit(probe)
-    assert list(site.states().values()).count("RUNNING") >= 300
+    assert list(host.states().values()).count("RUNNING") >= 300
 
 
 SMALL_RING = """
@@ -183,63 +183,65 @@ WITH_SMALL_RING = """
 
 
 @pytest.fixture
-def small_ring(site: Site) -> None:
+def small_ring(host: LiveHost) -> None:
     """Lets the tap keep 40 records only."""
-    site.module_path("small_ring.py").write_text(SMALL_RING)
+    host.module_path("small_ring.py").write_text(SMALL_RING)
 
 
-def test_a_reader_that_the_ring_outran_is_told_what_is_lost(
-    site: Site, small_ring: None, probe: Probe
+def test_reader_receives_the_lost_range_after_a_ring_buffer_overflow(
+    host: LiveHost, small_ring: None, probe: Probe
 ) -> None:
-    site.write(WITH_SMALL_RING + MANY.format(count=30))
-    site.start()
-    site.rpc().supervisor.stopProcess("supvisors")
-    stood_at = probe.told.numbered()[-1]["seq"]
-    site.rpc().supervisor.startProcessGroup("many", False)
-    site.rpc().supervisor.startProcess("supvisors")
+    host.write(WITH_SMALL_RING + MANY.format(count=30))
+    host.start()
+    host.rpc().supervisor.stopProcess("supvisors")
+    stood_at = probe.inputs.numbered()[-1]["seq"]
+    host.rpc().supervisor.startProcessGroup("many", False)
+    host.rpc().supervisor.startProcess("supvisors")
 
-    loaded = probe.told.wait("ProcessListLoaded", 2)
+    loaded = probe.inputs.wait("ProcessListLoaded", 2)
     first, last = loaded["lost"]
     assert first == stood_at + 1
     assert loaded["seq"] == last
-    wait_for(lambda: states(replayed(probe.told.lines())) == site.states(), "it knows all again")
-    numbers = [record["seq"] for record in probe.told.numbered()]
+    wait_for(lambda: states(replayed(probe.inputs.lines())) == host.states(), "it knows all again")
+    numbers = [record["seq"] for record in probe.inputs.numbered()]
     kept = [number for number in range(1, numbers[-1] + 1) if not first <= number <= last]
     assert numbers == kept
 
 
-def test_groups_that_come_go_and_shrink_are_told(site: Site, probe: Probe) -> None:
-    site.write(MANY.format(count=3))
-    site.start()
-    site.write(MANY.format(count=3) + SLEEPER)
-    site.ctl("update")
-    added = probe.told.wait("GroupAdded", group="sleeper")
+def test_added_removed_and_resized_groups_are_reported(host: LiveHost, probe: Probe) -> None:
+    host.write(MANY.format(count=3))
+    host.start()
+    host.write(MANY.format(count=3) + SLEEPER)
+    host.ctl("update")
+    added = probe.inputs.wait("GroupAdded", group="sleeper")
     assert [process["name"] for process in added["processes"]] == ["sleeper"]
-    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
     assert_complete(probe)
 
-    site.write(MANY.format(count=2))
-    site.ctl("update")
-    probe.told.wait("GroupRemoved", group="sleeper")
-    probe.told.wait("GroupRemoved", group="many")
-    added = probe.told.wait("GroupAdded", group="many")
+    host.write(MANY.format(count=2))
+    host.ctl("update")
+    probe.inputs.wait("GroupRemoved", group="sleeper")
+    probe.inputs.wait("GroupRemoved", group="many")
+    added = probe.inputs.wait("GroupAdded", group="many")
     assert [process["name"] for process in added["processes"]] == ["000", "001"]
     assert_complete(probe)
-    assert "many:002" not in replayed(probe.told.lines())
+    assert "many:002" not in replayed(probe.inputs.lines())
 
 
-def test_a_reload_is_told_as_an_end_and_a_new_list(site: Site, probe: Probe) -> None:
-    site.write(SLEEPER)
-    site.start()
-    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
-    site.write(MANY.format(count=2))
-    site.rpc().supervisor.restart()
-    leaving = probe.told.wait("SupervisordLeaving")
-    reset = probe.told.wait("GroupsReset")
+def test_reload_is_reported_as_a_leave_notice_and_a_group_reset(
+    host: LiveHost, probe: Probe
+) -> None:
+    host.write(SLEEPER)
+    host.start()
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    host.write(MANY.format(count=2))
+    host.rpc().supervisor.restart()
+    leaving = probe.inputs.wait("SupervisordLeaving")
+    reset = probe.inputs.wait("GroupsReset")
     assert leaving["mode"] == "reload"
     assert leaving["seq"] < reset["seq"]
     assert {process["group"] for process in reset["processes"]} == {"many", "supvisors"}
-    site.wait_ready()
+    host.wait_ready()
     assert_complete(probe)
     assert_lists_fit(probe)
-    assert probe.told.states("sleeper") == [10, 20, 40, 0]
+    assert probe.inputs.states("sleeper") == [10, 20, 40, 0]

@@ -10,102 +10,102 @@ from xmlrpc.client import Fault
 import pytest
 
 from tests.cli.harness import run
-from tests.live.harness import BASE, Site, wait_for
+from tests.live.harness import BASE, LiveHost, wait_for
 from tests.ports import internal_port
-from tests.web.harness import DOOR, hosted, make_certificate
+from tests.web.harness import HTTP_PROGRAM, hosted, make_certificate
 
 RETRYING = "retrying automatically"
 #: Runs a command in a new network namespace that has only the loopback addresses.
 NO_NETWORK = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
 
 
-def status_check(site: Site) -> tuple[int, str]:
-    done = run("status", "--check", "-c", site.conf)
+def status_check(host: LiveHost) -> tuple[int, str]:
+    done = run("status", "--check", "-c", host.conf)
     return done.returncode, done.stdout + done.stderr
 
 
-def wait_check_fails(site: Site, *words: str) -> str:
+def wait_check_fails(host: LiveHost, *words: str) -> str:
     """Wait until `status --check` fails with all `words` in one line, and return its output."""
 
     def output() -> str:
-        code, text = status_check(site)
+        code, text = status_check(host)
         is_found = any(all(word in line for word in words) for line in text.splitlines())
         return text if code == 1 and is_found else ""
 
-    return wait_for(output, lambda: f"{words}: {status_check(site)}", every_s=0.2)
+    return wait_for(output, lambda: f"{words}: {status_check(host)}", every_s=0.2)
 
 
-def wait_check_passes(site: Site) -> None:
-    wait_for(lambda: status_check(site)[0] == 0, lambda: str(status_check(site)), every_s=0.2)
+def wait_check_passes(host: LiveHost) -> None:
+    wait_for(lambda: status_check(host)[0] == 0, lambda: str(status_check(host)), every_s=0.2)
 
 
-def test_the_agent_starts_once_its_files_exist_and_its_ports_are_free(site: Site) -> None:
+def test_the_agent_starts_once_its_files_exist_and_its_ports_are_free(host: LiveHost) -> None:
     port = internal_port()
-    logs = site.directory / "logs"
-    rules = site.directory / "rules.xml"
-    site.write(
+    logs = host.directory / "logs"
+    rules = host.directory / "rules.xml"
+    host.write(
         supvisors=f"""
         address_list = <alpha>127.0.0.1:{port}, <beta>127.0.0.1:{internal_port()}
-        event_port = {site.event_port}
+        event_port = {host.event_port}
         logfile = {logs}/agent.log
         rules_file = {rules}
         """
     )
     with socket.create_server(("127.0.0.1", port)):
-        with socket.create_server(("127.0.0.1", site.event_port)):
-            site.start(ready=False)
-            wait_check_fails(site, RETRYING, "logfile", "No such file")
+        with socket.create_server(("127.0.0.1", host.event_port)):
+            host.start(ready=False)
+            wait_check_fails(host, RETRYING, "logfile", "No such file")
             logs.mkdir(0o700)
-            wait_check_fails(site, RETRYING, "rules_file", "No such file")
+            wait_check_fails(host, RETRYING, "rules_file", "No such file")
             rules.write_text("<root/>")
-            wait_check_fails(site, RETRYING, "event_port", f"sport = :{site.event_port}")
-        wait_check_fails(site, RETRYING, "internal_port", f"sport = :{port}")
-        wait_for(lambda: f"sport = :{port}" in site.info("supvisors")["description"], site.log)
-    wait_for(lambda: "agent ready" in site.agent_log(), site.agent_log)
-    assert RETRYING not in status_check(site)[1]
-    assert "event_port" in site.log()
+            wait_check_fails(host, RETRYING, "event_port", f"sport = :{host.event_port}")
+        wait_check_fails(host, RETRYING, "internal_port", f"sport = :{port}")
+        wait_for(lambda: f"sport = :{port}" in host.info("supvisors")["description"], host.log)
+    wait_for(lambda: "agent ready" in host.agent_log(), host.agent_log)
+    assert RETRYING not in status_check(host)[1]
+    assert "event_port" in host.log()
 
 
 @pytest.mark.long("live-long")
 @pytest.mark.parametrize("has_run_before", [False, True])
 def test_a_wait_that_is_over_is_not_reported_as_a_crash_loop(
-    site: Site, has_run_before: bool
+    host: LiveHost, has_run_before: bool
 ) -> None:
-    site.write()
+    host.write()
     if has_run_before:
-        site.start()
-        site.ctl("stop", "supvisors")
-    with socket.create_server(("127.0.0.1", site.event_port)):
+        host.start()
+        host.ctl("stop", "supvisors")
+    with socket.create_server(("127.0.0.1", host.event_port)):
         if has_run_before:
-            site.rpc().supervisor.startProcess("supvisors", False)
+            host.rpc().supervisor.startProcess("supvisors", False)
         else:
-            site.start(ready=False)
-        wait_for(lambda: site.agent_log().count("cannot start yet") >= 3, site.agent_log)
-    site.wait_ready()
-    assert "crash loop" not in status_check(site)[1]
+            host.start(ready=False)
+        wait_for(lambda: host.agent_log().count("cannot start yet") >= 3, host.agent_log)
+    host.wait_ready()
+    assert "crash loop" not in status_check(host)[1]
 
 
 def test_the_http_server_listens_once_its_port_is_free(tmp_path: Path) -> None:
     with hosted(tmp_path) as host:
         host.write("")
         with socket.create_server(("127.0.0.1", host.port)):
-            host.site.start()
-            wait_check_fails(host.site, RETRYING, "http_port", f"sport = :{host.port}")
+            host.supervisord.start()
+            wait_check_fails(host.supervisord, RETRYING, "http_port", f"sport = :{host.port}")
             with pytest.raises(Fault, match="not listening"):  # no sign-in link to that process
-                host.site.rpc().supvisors.open_session()
+                host.supervisord.rpc().supvisors.open_session()
         host.anonymous.wait_ready()
-        wait_check_passes(host.site)
+        wait_check_passes(host.supervisord)
 
 
 @pytest.mark.needs("netns", "openssl")
-def test_a_host_recovers_when_its_addresses_and_its_certificate_arrive_late(site: Site) -> None:
+def test_a_host_recovers_when_its_addresses_and_its_certificate_arrive_late(host: LiveHost) -> None:
     def in_namespace(*command: str) -> str:
         return subprocess.check_output(
-            ["nsenter", f"--target={site.pid}", "--net", *command], text=True
+            ["nsenter", f"--target={host.pid}", "--net", *command], text=True
         )
 
-    site.prefix = NO_NETWORK
-    site.write(
+    host.prefix = NO_NETWORK
+    host.write(
         supvisors="""
         address_list = <one>192.0.2.7, <two>two.invalid
         synchro_timeout = 1
@@ -119,25 +119,25 @@ def test_a_host_recovers_when_its_addresses_and_its_certificate_arrive_late(site
         """,
         base=BASE.replace("identifier = alpha", "identifier = one"),
     )
-    assert run("keys", "init", "-c", site.conf).returncode == 0
-    site.conf.write_text(site.conf.read_text().replace("identifier = one", ""))
-    site.start(ready=False)
-    wait_check_fails(site, RETRYING, "no entry matches this host")
+    assert run("keys", "init", "-c", host.conf).returncode == 0
+    host.conf.write_text(host.conf.read_text().replace("identifier = one", ""))
+    host.start(ready=False)
+    wait_check_fails(host, RETRYING, "no entry matches this host")
     in_namespace("ip", "address", "add", "192.0.2.7/32", "dev", "lo")
-    site.wait_ready()  # the cluster does not wait for event_host
+    host.wait_ready()  # the cluster does not wait for event_host
 
-    wait_check_fails(site, RETRYING, "two.invalid does not resolve")
-    assert run("absent", "two", "-c", site.conf).returncode == 0
-    assert "does not resolve" not in wait_check_fails(site, RETRYING, "event_host", "192.0.2.8")
-    wait_check_fails(site, RETRYING, "http_certificate", "No such file")
-    make_certificate(site.directory, "door")
-    wait_check_fails(site, RETRYING, "http_host", "192.0.2.9")
+    wait_check_fails(host, RETRYING, "two.invalid does not resolve")
+    assert run("absent", "two", "-c", host.conf).returncode == 0
+    assert "does not resolve" not in wait_check_fails(host, RETRYING, "event_host", "192.0.2.8")
+    wait_check_fails(host, RETRYING, "http_certificate", "No such file")
+    make_certificate(host.directory, "door")
+    wait_check_fails(host, RETRYING, "http_host", "192.0.2.9")
 
-    pids = site.agent_pid(), site.info(DOOR)["pid"]
+    pids = host.agent_pid(), host.info(HTTP_PROGRAM)["pid"]
     for address in ("192.0.2.8", "192.0.2.9"):
         in_namespace("ip", "address", "add", f"{address}/32", "dev", "lo")
-    wait_for(lambda: RETRYING not in status_check(site)[1], site.agent_log, every_s=0.2)
+    wait_for(lambda: RETRYING not in status_check(host)[1], host.agent_log, every_s=0.2)
     listening = in_namespace("ss", "-ltn")
     assert "192.0.2.8:4000" in listening
     assert "192.0.2.9:4080" in listening
-    assert (site.agent_pid(), site.info(DOOR)["pid"]) == pids
+    assert (host.agent_pid(), host.info(HTTP_PROGRAM)["pid"]) == pids

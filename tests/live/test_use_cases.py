@@ -1,7 +1,7 @@
-"""Three sites as they are run in the field, from their rules to the loss of a host.
+"""Three realistic clusters, from their rules to the loss of a host.
 
-Three fixed nodes behind a mount that comes late; items that share a bus and move to where there is
-room; a server with consoles that are switched off and on at will.
+The first has three fixed nodes that wait for a late mount. The second balances items over servers
+that share a message bus. The third has servers, and consoles that are switched off and on.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ def test_fixed_nodes_wait_for_a_mount_and_keep_their_programs(tmp_path: Path) ->
     )
     with managed(tmp_path, STATION, written=written) as hosts:
         for name in hosts.names:
-            hosts.sites[name].launch()
+            hosts.by_name[name].launch()
         wait_for(lambda: "station:mount" in started_since(hosts, 0.0, 3), hosts.logs)
         assert not any(copies(hosts, name) for name in NODES)
         mounted.touch()
@@ -72,14 +72,14 @@ def test_fixed_nodes_wait_for_a_mount_and_keep_their_programs(tmp_path: Path) ->
         check_stages(changes(hosts, master(hosts)), stages, "STARTING", ("RUNNING", "EXITED"))
         a_node_is_lost_and_comes_back(hosts)
         begin = now()
-        rpc = hosts.sites["gamma"].rpc().supvisors
+        rpc = hosts.by_name["gamma"].rpc().supvisors
         assert rpc.restart_application("CONFIG", "station", True) is True
         wait_nodes(hosts)
         assert set(NODES) <= started_since(hosts, begin)
 
 
 def a_node_is_lost_and_comes_back(hosts: Cluster) -> None:
-    """Nothing of it starts elsewhere, the application says so, and it goes on where it was."""
+    """Check that the program stays down with a major failure, and restarts when its host does."""
     begin = now()
     hosts.kill_host("beta")
     hosts.wait_address("beta", "SILENT", since=begin)
@@ -93,18 +93,18 @@ def a_node_is_lost_and_comes_back(hosts: Cluster) -> None:
 
 
 def station(hosts: Cluster) -> dict[str, Any]:
-    found: dict[str, Any] = hosts.sites["gamma"].rpc().supvisors.get_application_info("station")
+    found: dict[str, Any] = hosts.by_name["gamma"].rpc().supvisors.get_application_info("station")
     return found
 
 
 def wait_nodes(hosts: Cluster) -> None:
     for name, node in NODES.items():
         wait_copies(hosts, name, [node])
-    hosts.wait_true()
+    hosts.wait_consistent()
 
 
 def started_since(hosts: Cluster, since: float, count: int = 1) -> set[str]:
-    """Return what began to start since then, on so many hosts, as any client heard it."""
+    """Return the processes that have started on at least `count` hosts since a time."""
     found = {c[:2] for w in hosts.names for c in changes(hosts, w, since) if c[2] == "STARTING"}
     names = [name for name, _ in found]
     return {name for name in names if names.count(name) >= count}
@@ -139,7 +139,7 @@ def test_items_share_the_servers_evenly_and_move_when_one_fails(tmp_path: Path) 
     written = programs({"bus": ("broker",), "factory": ITEMS})
     with managed(tmp_path, FACTORY, written=written) as hosts:
         hosts.start()
-        hosts.wait_true()
+        hosts.wait_consistent()
         items = [f"factory:{name}" for name in ITEMS]
         check_stages(changes(hosts, master(hosts)), [["bus:broker"], items], "STARTING", RUNNING)
         assert held(hosts) == {"alpha": 2, "beta": 2, "gamma": 2}
@@ -147,9 +147,9 @@ def test_items_share_the_servers_evenly_and_move_when_one_fails(tmp_path: Path) 
         hosts.kill_host("alpha")
         hosts.wait_address("alpha", "SILENT", since=begin)
         wait_for(lambda: held(hosts, "beta", "gamma") == {"beta": 3, "gamma": 3}, hosts.logs)
-        hosts.wait_true("beta", "gamma")
+        hosts.wait_consistent("beta", "gamma")
         moved = {c for c in changes(hosts, "gamma", begin) if c[2] == "STARTING"}
-        assert len(moved) == 2, "what runs is left alone"
+        assert len(moved) == 2, "running items are not moved"
 
 
 RUNNING: Final = ("RUNNING",)
@@ -190,7 +190,7 @@ OFFICE: Final = """
 
 
 @pytest.mark.long("live-long")
-def test_consoles_come_and_go_and_the_server_does_not_notice(tmp_path: Path) -> None:
+def test_restarting_console_hosts_does_not_affect_the_servers(tmp_path: Path) -> None:
     written = programs({"server": SERVICES, "console": ("screen",)})
     with managed(tmp_path, OFFICE, written=written, names=(*SERVERS, *CONSOLES)) as hosts:
         hosts.start()
@@ -198,15 +198,15 @@ def test_consoles_come_and_go_and_the_server_does_not_notice(tmp_path: Path) -> 
         services = {name: pids(hosts, name) for name in SERVERS}
         assert [len(found) for found in services.values()] == [2, 2]
         begin = now()
-        hosts.sites["console1"].ctl("stop", "console:screen")
-        hosts.sites["console1"].stop()
-        hosts.kill_host("console2")  # switched off without a word
+        hosts.by_name["console1"].ctl("stop", "console:screen")
+        hosts.by_name["console1"].stop()
+        hosts.kill_host("console2")  # switched off without a shutdown
         for name in CONSOLES:
             hosts.wait_address(name, "SILENT", *SERVERS)
         hosts.start(*CONSOLES)
         wait_screens(hosts, ["console2"])
-        hosts.wait_true()
-        hosts.sites["console1"].ctl("start", "console:screen")
+        hosts.wait_consistent()
+        hosts.by_name["console1"].ctl("start", "console:screen")
         wait_screens(hosts, CONSOLES)
         assert {name: pids(hosts, name) for name in SERVERS} == services
         assert {*hosts.supvisors_of("server1", begin)} <= {"OPERATION"}

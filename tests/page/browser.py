@@ -1,4 +1,4 @@
-"""A real Chromium. Every tab fails its test by an error of a script, or a violation of the CSP."""
+"""Drives a real Chromium. A script error or a CSP violation in any tab fails the test."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ ROWS = """(grids) => grids.flatMap((grid) => [...grid.querySelectorAll("[role=ro
 
 @contextmanager
 def chromium(*, is_whole: bool = LONG) -> Iterator[Browser]:
-    """Give Debian's Chromium. Its headless shell is the same engine at a third of the cost."""
+    """Launch Debian's Chromium. Its headless shell has the same engine at a third of the cost."""
     whole, shell = map(shutil.which, ("chromium", "chromium-headless-shell"))
     path = (is_whole and whole) or shell or whole
     assert path, f"Chromium was not found: {REQUIREMENTS['chromium'].fix}"
@@ -39,7 +39,7 @@ def chromium(*, is_whole: bool = LONG) -> Iterator[Browser]:
 
 @contextmanager
 def profile(browser: Browser, **options: Any) -> Iterator[BrowserContext]:
-    """Give the browser of one person, with its own storage."""
+    """Yield a browser context with its own storage, as one user would have."""
     faults: list[str] = []
     options = {"viewport": {"width": 1280, "height": 800}, **options}
     with browser.new_context(**options) as context:
@@ -53,7 +53,7 @@ def profile(browser: Browser, **options: Any) -> Iterator[BrowserContext]:
 
 
 class Tab:
-    """One tab, and its parts as a person names them."""
+    """A browser tab, with locators for the parts of the web UI."""
 
     def __init__(self, context: BrowserContext, door: Caller | str, view: str = "") -> None:
         if isinstance(door, Caller):
@@ -97,7 +97,7 @@ class Tab:
         return found
 
     def order(self, title: str) -> Locator:
-        """Return progress or outcome of the last order with this title."""
+        """Return the progress or the outcome of the last command with this title."""
         return self.page.get_by_role("listitem").filter(has=self.button(f"Close: {title}")).first
 
     def keys(self, *keys: str) -> None:
@@ -109,8 +109,8 @@ class Tab:
             expect(self.page.locator("body")).not_to_contain_text(waiting)
         self.painted()
 
-    def wait_true(self, conf: Path) -> None:
-        """Wait until the page shows what `supvisors status` tells; it was never loaded again."""
+    def wait_consistent(self, conf: Path) -> None:
+        """Wait until the UI agrees with `supvisors status`, and check that it was not reloaded."""
         self.wait_live()
         self.page.mouse.move(0, 0)
         wait_for(
@@ -131,7 +131,7 @@ class Tab:
         return shown | {"places": {name: set(on.split(", ")) for name, on in places.items()}}
 
     def inspect(self, name: str) -> list[str]:
-        """Keep a screenshot; return the violations that axe finds, and a page that is too wide."""
+        """Save a screenshot, and return the axe violations and any horizontal overflow."""
         self.page.screenshot(path=ARTEFACTS / f"{name}.png", caret="initial")
         if not self.page.evaluate("'axe' in window"):
             self.page.evaluate(AXE.read_text())

@@ -1,4 +1,4 @@
-"""Fixtures of the tests of the page."""
+"""Fixtures for the tests of the web UI."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.page.shop import OPTIONS, PROGRAMS, RULES, Shop
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
-    """It ends with its file: Playwright's event loop would be in the way of other tests."""
+    """A browser for one test file, because Playwright's event loop would disturb other tests."""
     with chromium() as launched:
         yield launched
 
@@ -27,7 +27,7 @@ def context(browser: Browser) -> Iterator[BrowserContext]:
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
-    """Three hosts that serve all tests of a file, in their order."""
+    """Three hosts that the tests of a file share, so those tests must run in order."""
     with managed(tmp_path_factory.mktemp("shop"), RULES, OPTIONS, PROGRAMS) as cluster:
         yield (shop := Shop(cluster))
         assert "Traceback" not in shop.door.log() + cluster.logs()

@@ -1,4 +1,4 @@
-"""10,000 processes on 300 addresses, behind a real publisher, journal and door."""
+"""10,000 synthetic processes on 300 hosts, with a real publisher, journal and HTTP server."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def fill(agent: SyntheticAgent) -> None:
         *(Publish(ApplicationStatus(f"app{n}", ApplicationState.RUNNING)) for n in groups),
         *(Publish(status_of(n, ProcessState.RUNNING)) for n in range(PROCESSES)),
     )
-    agent.start_door()  # a new door is ready when it has all of them
+    agent.start_http_server()  # a new HTTP server is ready when it has all of them
 
 
 def change(

@@ -1,4 +1,4 @@
-"""Three real hosts with rules. The page is that of gamma, which is not the master."""
+"""Three real hosts with rules. The web UI is served by gamma, which is not the master."""
 
 from __future__ import annotations
 
@@ -34,58 +34,60 @@ PROGRAMS = programs(
 
 
 class Shop:
-    """Starts the hosts. The loader runs for as long as the file `gate` exists."""
+    """Starts the hosts. The init job `loader` runs for as long as the file `gate` exists."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self.sites = cluster.sites
+        self.sites = cluster.by_name
         self.gate = cluster.directory / "gate"
-        self.door = Host(cluster.sites["gamma"])
-        self.conf, self.admin = self.door.site.conf, self.door.caller("eve", Role.ADMIN)
+        self.door = Host(cluster.by_name["gamma"])
+        self.conf, self.admin = self.door.supervisord.conf, self.door.caller("eve", Role.ADMIN)
         cluster.write("gamma", cluster.names, f"{cluster.options}\nhttp_port = {self.door.port}")
         cluster.start()
         wait_for(lambda: "HTTP server ready" in self.door.log(), self.door.log)
         wait_for(lambda: self.places("shop:web_10"), cluster.logs)
 
     def places(self, namespec: str) -> list[str]:
-        """Return where a process runs, by the word of the supervisords."""
+        """Return the hosts on which a process runs, according to the supervisords."""
         return copies(self.cluster, namespec)
 
     def pids(self, *namespecs: str) -> set[int]:
         return {site.info(name)["pid"] for site in self.sites.values() for name in namespecs} - {0}
 
 
+def _forward(source: socket.socket, sink: socket.socket, is_plugged: threading.Event) -> None:
+    """Copy bytes until `source` closes, and pause while `is_plugged` is clear."""
+    with suppress(OSError):
+        while (data := source.recv(65536)) and is_plugged.wait():
+            sink.sendall(data)
+    with suppress(OSError):
+        sink.shutdown(socket.SHUT_RDWR)
+
+
 @contextmanager
 def cable(
     port: int, make: Callable[[], socket.socket] = socket.socket
 ) -> Iterator[tuple[int, threading.Event]]:
-    """Give a port that leads to a door, and an event: while that is clear, no byte passes.
+    """Run a TCP proxy to an HTTP server. Yield its port, and an event that pauses it while clear.
 
     Args:
-        make: returns a socket in the network of the door.
+        make: returns a socket in the server's network namespace.
     """
     is_plugged = threading.Event()
     ends = [socket.create_server(("127.0.0.1", 0))]
     threads: list[threading.Thread] = []
 
-    def begin(work: Callable[..., None], *arguments: socket.socket) -> None:
+    def begin(work: Callable[..., None], *arguments: object) -> None:
         threads.append(thread := threading.Thread(target=work, args=arguments))
         thread.start()
-
-    def carry(source: socket.socket, sink: socket.socket) -> None:
-        with suppress(OSError):
-            while (data := source.recv(65536)) and is_plugged.wait():
-                sink.sendall(data)
-        with suppress(OSError):
-            sink.shutdown(socket.SHUT_RDWR)
 
     def accept() -> None:
         with suppress(OSError):
             while True:
                 ends.extend(pair := (ends[0].accept()[0], make()))
                 pair[1].connect_ex(("127.0.0.1", port))
-                begin(carry, *pair)
-                begin(carry, *reversed(pair))
+                begin(_forward, *pair, is_plugged)
+                begin(_forward, *reversed(pair), is_plugged)
 
     is_plugged.set()
     begin(accept)

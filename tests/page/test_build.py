@@ -1,4 +1,4 @@
-"""The committed files of the page are what its sources give, and they reach the users."""
+"""The committed web UI files match their sources, and are served and packaged."""
 
 from __future__ import annotations
 
@@ -21,22 +21,22 @@ def files(directory: Path = Path(STATIC)) -> dict[str, bytes]:
 
 
 @pytest.mark.needs("npm")
-def test_form_types_and_unit_tests_of_the_sources() -> None:
+def test_ui_sources_pass_format_type_and_unit_checks() -> None:
     succeed("npm", "run", "check", cwd=ROOT / "page")
 
 
 @pytest.mark.needs("npm")
-def test_a_new_build_has_the_same_bytes(tmp_path: Path) -> None:
+def test_rebuild_reproduces_the_committed_files(tmp_path: Path) -> None:
     succeed("npm", "run", "build", "--", "--outDir", tmp_path, cwd=ROOT / "page")
     assert not {name for name, _ in files(tmp_path).items() ^ files().items()}, "run 'make page'"
 
 
-def test_the_door_serves_all_of_it_in_80_kb() -> None:
+def test_all_ui_files_are_served_and_fit_in_80_kb() -> None:
     assert files().keys() == {name for name, _ in ASSETS.values()}
     assert sum(len(gzip.compress(data, ASSET_GZIP_LEVEL)) for data in files().values()) <= 80_000
 
 
-def test_the_wheel_has_it(tmp_path: Path) -> None:
+def test_wheel_contains_the_ui_files(tmp_path: Path) -> None:
     succeed(sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path, cwd=ROOT)
     with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as wheel:
         assert all(

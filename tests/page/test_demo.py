@@ -1,4 +1,4 @@
-"""The first five minutes of a stranger, and every view of that site for everybody."""
+"""A new user's first minutes with the demo, and the accessibility of every view."""
 
 from __future__ import annotations
 
@@ -84,9 +84,7 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
         process.wait(TIMEOUT_S)
 
 
-def test_four_questions_are_answered_from_the_screen(
-    context: BrowserContext, demo: RunningDemo
-) -> None:
+def test_demo_ui_answers_four_basic_questions(context: BrowserContext, demo: RunningDemo) -> None:
     assert "skips a step" not in demo.output.read_text()
     assert "Look at 'Problems'" in demo.output.read_text()
     page = context.new_page()
@@ -150,7 +148,7 @@ def test_every_view_passes_axe_and_fits(
     assert not faults, "\n".join(faults)
 
 
-def test_the_look_is_kept_and_motion_is_a_choice(
+def test_theme_persists_and_animation_can_be_disabled(
     context: BrowserContext, demo: RunningDemo
 ) -> None:
     tab = Tab(context, demo.link, "settings")

@@ -1,4 +1,7 @@
-"""A large site: windows of rows, filters, and what an update must leave alone. Times: bench/."""
+"""The web UI of a large cluster: virtual scrolling, filters, and stability during updates.
+
+Timings are measured in `bench/`.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +41,7 @@ def names(tab: Tab) -> list[str]:
     return [row[0] for row in tab.rows("Processes")]
 
 
-def test_only_a_window_exists_and_a_filter_says_what_it_hides(
+def test_only_visible_rows_render_and_filters_count_hidden_rows(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:
     tab = Tab(context, agent.caller, "processes")
@@ -63,7 +66,7 @@ def test_only_a_window_exists_and_a_filter_says_what_it_hides(
     expect(other.main).to_contain_text("10,000 of 10,000")
 
 
-def test_nothing_moves_under_the_pointer_and_an_act_keeps_its_name(
+def test_rows_stay_under_the_pointer_and_actions_keep_their_target(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:
     token, record = new_token("bob", Role.OPERATE, 0)
@@ -89,7 +92,7 @@ def test_nothing_moves_under_the_pointer_and_an_act_keeps_its_name(
     assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("door.*"))
 
 
-def test_a_plan_that_stops_announces_no_start(context: BrowserContext) -> None:
+def test_stop_plan_is_not_shown_as_a_start(context: BrowserContext) -> None:
     plan = {
         "plan_id": "alpha#1",
         "verb": "stop",
@@ -100,13 +103,13 @@ def test_a_plan_that_stops_announces_no_start(context: BrowserContext) -> None:
     }
     with synthetic() as agent:
         agent.board = structs.replace(agent.board, plans=(plan,))
-        agent.start_door()  # a new server requests the cluster summary
+        agent.start_http_server()  # a new server requests the cluster summary
         tab = Tab(context, agent.caller, "plans")
         expect(tab.main).to_contain_text(re.compile("now: stop shop:web .* · waiting: shop:db"))
 
 
 @pytest.mark.long("live-long")
-def test_the_overview_of_300_hosts_holds_still(
+def test_overview_of_300_hosts_keeps_its_layout_during_updates(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:
     tab = Tab(context, agent.caller, "overview")
@@ -130,7 +133,7 @@ def test_the_overview_of_300_hosts_holds_still(
     tick(agent, [77])
 
 
-def test_updates_and_a_new_snapshot_leave_the_reader_alone(
+def test_updates_and_snapshots_keep_scroll_position_and_focus(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:
     tab = Tab(context, agent.caller, "processes?state=RUNNING")
@@ -141,7 +144,7 @@ def test_updates_and_a_new_snapshot_leave_the_reader_alone(
     place = tab.row("app50:p5005").bounding_box()
     change(agent, range(100), STOPPED)
     expect(tab.main).to_contain_text("100 hidden")
-    agent.start_door()
+    agent.start_http_server()
     change(agent, range(50), RUNNING)
     expect(tab.main).to_contain_text("50 hidden")
     assert (tab.page.url, tab.row("app50:p5005").bounding_box()) == (link, place)
@@ -149,7 +152,9 @@ def test_updates_and_a_new_snapshot_leave_the_reader_alone(
     expect(tab.main.get_by_label("Search")).to_be_focused()
 
 
-def test_just_now_goes_on_when_it_is_full(context: BrowserContext, agent: SyntheticAgent) -> None:
+def test_recent_events_keep_updating_when_the_list_is_full(
+    context: BrowserContext, agent: SyntheticAgent
+) -> None:
     tab = Tab(context, agent.caller, "overview")
     tab.wait_answered()
     for turn in ("first", "second", "third"):
@@ -157,7 +162,9 @@ def test_just_now_goes_on_when_it_is_full(context: BrowserContext, agent: Synthe
         expect(tab.grid("Recent events")).to_contain_text(turn)
 
 
-def test_the_live_region_does_not_chatter(context: BrowserContext, agent: SyntheticAgent) -> None:
+def test_aria_live_announcements_are_rate_limited(
+    context: BrowserContext, agent: SyntheticAgent
+) -> None:
     tab = Tab(context, agent.caller, "settings")
     tab.page.locator("[aria-live=polite]").evaluate(
         """(region) => {
@@ -174,14 +181,14 @@ def test_the_live_region_does_not_chatter(context: BrowserContext, agent: Synthe
 
 
 @pytest.mark.long("live-long")
-def test_a_busy_timeline_begins_with_the_newest_and_says_its_holes(
+def test_busy_timeline_shows_newest_events_first_and_marks_gaps(
     browser: Browser, agent: SyntheticAgent
 ) -> None:
     for first in range(0, 6000, 500):
         change(agent, range(first, first + 500), RUNNING)
     agent.lose(7)
     change(agent, [9000], FATAL, "the newest")
-    agent.start_door()  # all of it is in the past for this one
+    agent.start_http_server()  # all of it is in the past for this one
     with profile(browser, timezone_id="Asia/Kathmandu") as context:
         context.clock.set_system_time(time.time() - 86_400)  # the clock of the reader is wrong
         tab = Tab(context, agent.caller, "timeline")
@@ -207,17 +214,17 @@ def test_a_busy_timeline_begins_with_the_newest_and_says_its_holes(
         expect(date).to_contain_text(f"{utc}Z")
 
 
-def test_old_news_is_not_live(
+def test_old_statuses_are_shown_as_lagging(
     context: BrowserContext, agent: SyntheticAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Statuses with an old date are what a door passes on that has fallen behind its agent."""
+    """A server that has fallen behind its agent forwards statuses with old timestamps."""
     tab = Tab(context, agent.caller, "plans")
     monkeypatch.setattr(publisher, "wall_clock_ms", lambda: int(time.time() - 610) * 1000)
 
-    def is_said() -> bool:
+    def shows_lag() -> bool:
         tick(agent, [0])
         return "behind by 10 min" in tab.header.inner_text()
 
-    wait_for(is_said, tab.header.inner_text, every_s=0.1)
+    wait_for(shows_lag, tab.header.inner_text, every_s=0.1)
     monkeypatch.undo()
     tab.wait_live()

@@ -1,4 +1,7 @@
-"""Hostile names and output are text. The host has no anonymous role, so this is the sign-in too."""
+"""The web UI shows hostile names and log output as plain text.
+
+The host has no anonymous role, so these tests also cover signing in.
+"""
 
 from __future__ import annotations
 
@@ -35,14 +38,14 @@ stopsignal = KILL
 @pytest.fixture(scope="module")
 def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
     with hosted(tmp_path_factory.mktemp("texts")) as host:
-        (host.site.directory / "input").touch()
+        (host.supervisord.directory / "input").touch()
         host.write(PROGRAMS, "http_anonymous = none")
         host.start()
         yield host
 
 
-def say(host: Host, data: bytes) -> None:
-    with Path(host.site.directory, "input").open("ab") as file:
+def write_log(host: Host, data: bytes) -> None:
+    with Path(host.supervisord.directory, "input").open("ab") as file:
         file.write(data)
 
 
@@ -52,14 +55,16 @@ def tail(context: BrowserContext, host: Host) -> tuple[Tab, Locator]:
     return tab, tab.page.get_by_role("log")
 
 
-def test_names_are_text_and_can_be_acted_upon(context: BrowserContext, host: Host) -> None:
+def test_hostile_names_are_escaped_and_actions_still_work(
+    context: BrowserContext, host: Host
+) -> None:
     tab = Tab(context, host.alice, "processes")
     for name, shown in NAMES.items():
         tab.main.get_by_role("link", name=f"{shown}:{shown}").click()
         expect(tab.detail.get_by_role("heading")).to_contain_text(shown)
         tab.button("Stop").click()
         tab.button(f"Stop {shown}:{shown}").click()
-        host.site.wait_state(name, "STOPPED")
+        host.supervisord.wait_state(name, "STOPPED")
     assert tab.inspect("names") == []
     for view in VIEWS:
         tab.go(f"{view}?span=1e99&until=-1&case=x&tab=constructor&show=host:<img src=x>%E2%80%AE%")
@@ -68,32 +73,34 @@ def test_names_are_text_and_can_be_acted_upon(context: BrowserContext, host: Hos
         assert not tab.page.locator("body script, body img").count()
 
 
-def test_output_is_text_and_is_cut_with_a_note(context: BrowserContext, host: Host) -> None:
+def test_log_output_is_escaped_and_truncated_with_a_note(
+    context: BrowserContext, host: Host
+) -> None:
     tab, log = tail(context, host)
     expect(log).to_have_text("the stdout log on alpha is empty")
-    say(host, b"\x1b[31mred\x1b]0;title\x07 \x00\x08 \xff\xfe <b>bold</b> \xe2\x80\xae\n")
+    write_log(host, b"\x1b[31mred\x1b]0;title\x07 \x00\x08 \xff\xfe <b>bold</b> \xe2\x80\xae\n")
     expect(log).to_contain_text("␛[31mred␛]0;title␇ ␀␈ \ufffd\ufffd <b>bold</b>")
     expect(log).to_contain_text("U+202E")
-    say(host, b"x" * 1_000_000 + b"\nafter\n")
+    write_log(host, b"x" * 1_000_000 + b"\nafter\n")
     expect(log).to_contain_text("xtruncated: 998,000 more charactersafter")
     expect(log.get_by_text("after")).to_be_in_viewport()
     assert tab.inspect("output") == []
 
 
-def test_a_tail_pauses_finds_and_lets_the_reader_scroll_back(
+def test_log_tail_supports_pause_search_and_scrolling_back(
     context: BrowserContext, host: Host
 ) -> None:
     tab, log = tail(context, host)
     expect(log).to_contain_text("earlier output is in the log on alpha")
     tab.button("Pause").click()
     expect(tab.detail).to_contain_text("paused")
-    say(host, b"".join(b"line %d\n" % number for number in range(200)))
+    write_log(host, b"".join(b"line %d\n" % number for number in range(200)))
     expect(tail(context, host)[1]).to_contain_text("line 199")
     assert "line 0" not in log.inner_text()
     tab.button("Pause").click()
     expect(log.get_by_text("line 199")).to_be_in_viewport()
     log.evaluate("(log) => log.scrollTo(0, 100)")
-    say(host, b"last\n")
+    write_log(host, b"last\n")
     expect(tab.detail).to_contain_text("to see new lines")
     assert log.evaluate("(log) => log.scrollTop") == 100
     log.evaluate("(log) => log.scrollTo(0, log.scrollHeight)")
@@ -103,27 +110,27 @@ def test_a_tail_pauses_finds_and_lets_the_reader_scroll_back(
     expect(tab.detail).to_contain_text("lines hidden")
 
 
-def test_a_flood_is_skipped_in_words(context: BrowserContext, host: Host) -> None:
+def test_log_flood_is_skipped_with_a_note(context: BrowserContext, host: Host) -> None:
     tab, log = tail(context, host)
     tab.button("Pause").click()
-    with (host.site.directory / "echo.log").open("ab") as file:
+    with (host.supervisord.directory / "echo.log").open("ab") as file:
         file.write((b"y" * 99_999 + b"\n") * 200 + b"the end\n")
     tab.button("Pause").click()
     expect(log).to_contain_text(re.compile("output was skippedy+the end"))
 
 
-def test_a_rotated_and_a_deleted_log_are_said(context: BrowserContext, host: Host) -> None:
+def test_log_rotation_and_deletion_are_shown(context: BrowserContext, host: Host) -> None:
     _, log = tail(context, host)
-    file = host.site.directory / "echo.log"
-    supervisor = host.site.rpc().supervisor
+    file = host.supervisord.directory / "echo.log"
+    supervisor = host.supervisord.rpc().supervisor
     file.rename(f"{file}.1")
     supervisor.clearProcessLogs("echo")  # opens a new file
-    say(host, b"second file\n")
+    write_log(host, b"second file\n")
     expect(log).to_contain_text("the log was rotatedsecond file")
     file.unlink()
     expect(log).to_contain_text(re.compile("second filethe log cannot be read: .*No such file"))
     supervisor.clearProcessLogs("echo")
-    say(host, b"third\n")
+    write_log(host, b"third\n")
     expect(log).to_contain_text("output may be missingthird")
 
 
@@ -146,20 +153,18 @@ def test_without_a_token_nothing_is_shown(context: BrowserContext, host: Host) -
     assert "alpha" not in tab.page.inner_text("body")
 
 
-def test_an_address_that_leaves_the_list_leaves_the_page(
-    context: BrowserContext, host: Host
-) -> None:
+def test_host_removed_from_the_address_list_disappears(context: BrowserContext, host: Host) -> None:
     tab = Tab(context, host.alice, "hosts")
-    alone = host.site.conf.read_text()
+    alone = host.supervisord.conf.read_text()
     two = f"<alpha>127.0.0.1:{internal_port()}, <beta>127.0.0.1:{internal_port()}"
     for text, count in ((alone.replace("list = alpha", f"list = {two}"), 2), (alone, 1)):
-        host.site.conf.write_text(text)
-        host.site.ctl("reread")  # the door stays
-        host.site.ctl("restart", "supvisors:supvisors")
+        host.supervisord.conf.write_text(text)
+        host.supervisord.ctl("reread")  # the HTTP server keeps running
+        host.supervisord.ctl("restart", "supvisors:supvisors")
         expect(tab.header).to_contain_text(f"1/{count} hosts")
 
 
-def test_a_host_without_journal_and_statistics_says_so(
+def test_disabled_journal_and_statistics_are_explained(
     context: BrowserContext, tmp_path: Path
 ) -> None:
     with hosted(tmp_path) as bare:

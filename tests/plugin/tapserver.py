@@ -1,4 +1,4 @@
-"""A tap's socket as the tests meet it: supervisord's loop around it, and peers on the other end."""
+"""Test harness for the tap server: a loop like supervisord's, and clients for its socket."""
 
 from __future__ import annotations
 
@@ -180,8 +180,8 @@ class Tap:
         for _ in range(count):
             self.source.ring.append("event", {"fill": fill})
 
-    def hear(self, peer: Peer) -> list[dict[str, Any]]:
-        """Return all that `peer` gets until there is nothing more."""
+    def read_all(self, peer: Peer) -> list[dict[str, Any]]:
+        """Run the loop until it is idle, and return the frames that `peer` received."""
         heard = []
         idle = 0
         while idle < 3:  # what is on its way in the kernel is there at once
@@ -211,7 +211,7 @@ def open_tap(directory: Path, capacity: int = 1000) -> Iterator[Tap]:
 
 
 class Reader:
-    """What a reader of streams makes of the frames: where it stands and what it lost."""
+    """Tracks a stream reader's position and its received and lost records."""
 
     def __init__(self) -> None:
         self.stands_at = 0
@@ -223,7 +223,7 @@ class Reader:
         return [BOOT, self.stands_at] if self.stands_at else None
 
     def take(self, frames: list[dict[str, Any]]) -> None:
-        """Check frame by frame that nothing is missing without a word, and nothing doubled."""
+        """Process frames, and check that no record is duplicated or silently missing."""
         for frame in frames:
             if frame["type"] == "snapshot":
                 assert frame["after"] == self.stands_at

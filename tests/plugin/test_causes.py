@@ -1,5 +1,4 @@
-"""Why a process was started or stopped last: each way to a start or a stop, and how often it was
-started again by itself; the words are those that the agent knows."""
+"""The recorded cause of a process's last start or stop, and its count of automatic restarts."""
 
 from __future__ import annotations
 
@@ -15,7 +14,7 @@ from supvisors.plugin.causes import (
     BY_RELOAD,
     BY_SHUTDOWN,
     Causes,
-    why_leaving,
+    shutdown_cause,
 )
 
 RUNNING = SupervisorStates.RUNNING
@@ -23,71 +22,71 @@ RESTARTING = SupervisorStates.RESTARTING
 SHUTDOWN = SupervisorStates.SHUTDOWN
 
 
-def by_itself(told: Causes, state: int) -> None:
-    told.by_itself = True
-    told.starts(state)
-    told.by_itself = False
+def is_automatic(tracked: Causes, state: int) -> None:
+    tracked.is_automatic = True
+    tracked.record_start(state)
+    tracked.is_automatic = False
 
 
-def test_plugin_and_agent_use_the_same_words() -> None:
+def test_plugin_and_agent_define_the_same_causes() -> None:
     def words(module: object) -> dict[str, str]:
         return {k: v for k, v in vars(module).items() if k.startswith("BY_")}
 
     assert words(causes) == words(model)
 
 
-def test_before_anything_happened_there_is_no_cause() -> None:
+def test_cause_is_empty_before_the_first_start() -> None:
     assert (Causes().cause, Causes().restarts) == ("", 0)
 
 
 def test_a_start_and_a_stop_have_the_cause_that_is_given() -> None:
-    told = Causes()
-    with told.given("rule of rank 2"):
-        told.starts(ProcessStates.STOPPED)
-    assert told.cause == "rule of rank 2"
-    with told.given("conciliation"):
-        told.stops(RUNNING)
-    assert told.cause == "conciliation"
+    tracked = Causes()
+    with tracked.attributed_to("rule of rank 2"):
+        tracked.record_start(ProcessStates.STOPPED)
+    assert tracked.cause == "rule of rank 2"
+    with tracked.attributed_to("conciliation"):
+        tracked.record_stop(RUNNING)
+    assert tracked.cause == "conciliation"
 
 
-def test_without_one_it_is_a_command_of_supervisor() -> None:
-    told = Causes()
-    told.starts(ProcessStates.STOPPED)
-    assert told.cause == BY_COMMAND
-    with pytest.raises(ValueError, match="refused"), told.given("a rule"):
+def test_cause_defaults_to_a_supervisor_command() -> None:
+    tracked = Causes()
+    tracked.record_start(ProcessStates.STOPPED)
+    assert tracked.cause == BY_COMMAND
+    with pytest.raises(ValueError, match="refused"), tracked.attributed_to("a rule"):
         raise ValueError("refused")
-    told.stops(RUNNING)
-    assert told.cause == BY_COMMAND, "what is given for one order does not hold for the next"
+    tracked.record_stop(RUNNING)
+    assert tracked.cause == BY_COMMAND, "what is given for one order does not hold for the next"
 
 
-def test_what_supervisor_starts_by_itself() -> None:
-    told = Causes()
-    by_itself(told, ProcessStates.STOPPED)
-    assert (told.cause, told.restarts) == (BY_AUTOSTART, 0)
+def test_automatic_start_is_recorded_as_autostart_or_autorestart() -> None:
+    tracked = Causes()
+    is_automatic(tracked, ProcessStates.STOPPED)
+    assert (tracked.cause, tracked.restarts) == (BY_AUTOSTART, 0)
     for count in (1, 2):
-        by_itself(told, ProcessStates.EXITED)
-        assert (told.cause, told.restarts) == (BY_AUTORESTART, count)
-    with told.given("a rule"):
-        told.starts(ProcessStates.EXITED)
-    assert (told.cause, told.restarts) == ("a rule", 0)
+        is_automatic(tracked, ProcessStates.EXITED)
+        assert (tracked.cause, tracked.restarts) == (BY_AUTORESTART, count)
+    with tracked.attributed_to("a rule"):
+        tracked.record_start(ProcessStates.EXITED)
+    assert (tracked.cause, tracked.restarts) == ("a rule", 0)
 
 
-def test_a_further_try_belongs_to_the_same_start() -> None:
-    told = Causes()
-    with told.given("a rule"):
-        told.starts(ProcessStates.STOPPED)
-    by_itself(told, ProcessStates.BACKOFF)
-    assert (told.cause, told.restarts) == ("a rule", 0)
-    by_itself(told, ProcessStates.EXITED)
-    by_itself(told, ProcessStates.BACKOFF)
-    assert (told.cause, told.restarts) == (BY_AUTORESTART, 1)
+def test_retry_after_backoff_keeps_the_cause_and_restart_count() -> None:
+    tracked = Causes()
+    with tracked.attributed_to("a rule"):
+        tracked.record_start(ProcessStates.STOPPED)
+    is_automatic(tracked, ProcessStates.BACKOFF)
+    assert (tracked.cause, tracked.restarts) == ("a rule", 0)
+    is_automatic(tracked, ProcessStates.EXITED)
+    is_automatic(tracked, ProcessStates.BACKOFF)
+    assert (tracked.cause, tracked.restarts) == (BY_AUTORESTART, 1)
 
 
 @pytest.mark.parametrize(
     ("mood", "cause"), [(RUNNING, ""), (RESTARTING, BY_RELOAD), (SHUTDOWN, BY_SHUTDOWN)]
 )
-def test_a_supervisord_that_leaves_stops_everything(mood: int, cause: str) -> None:
-    assert why_leaving(mood) == cause
-    told = Causes()
-    told.stops(mood)
-    assert told.cause == (cause or BY_COMMAND)
+def test_stop_during_reload_or_shutdown_has_that_cause(mood: int, cause: str) -> None:
+    assert shutdown_cause(mood) == cause
+    tracked = Causes()
+    tracked.record_stop(mood)
+    assert tracked.cause == (cause or BY_COMMAND)

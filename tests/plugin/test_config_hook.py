@@ -1,7 +1,8 @@
-"""What the plugin takes from and adds to the configuration, with Supervisor's own parser and
-`ServerOptions`: every option of `[supvisors]` is handed over expanded or with the reason why
-not, the agent's program is added once and alike at every reading, and no mistake in the
-section makes the reading fail."""
+"""The plugin's hook into Supervisor's real configuration parser.
+
+It expands the options of `[supvisors]` and adds the agent's program. An error in that section never
+stops Supervisor from reading its configuration.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +29,7 @@ from supvisors.plugin.config_hook import (
     collect,
     has_http_server,
     install,
-    is_wanted,
+    loads_plugin,
     user_problem,
 )
 from supvisors.plugin.guard import Guard
@@ -83,7 +84,7 @@ def program(server_options: Any, name: str = "supvisors") -> Any:
 # --- collect -------------------------------------------------------------------------------
 
 
-def test_no_section_is_no_option_and_no_problem() -> None:
+def test_missing_section_yields_no_options_and_no_problems() -> None:
     assert collect_from("[supervisord]") == ExpandedOptions("/etc/supervisord.conf", {}, {})
 
 
@@ -123,19 +124,19 @@ def test_a_value_is_expanded_as_supervisor_does(written: str, expected: str) -> 
         ("%(here)99999999s", "Write %%"),
     ],
 )
-def test_an_expansion_that_fails_is_a_problem_of_its_option_alone(written: str, why: str) -> None:
+def test_failed_expansion_affects_only_its_own_option(written: str, why: str) -> None:
     collected = collect_from(f"[supvisors]\nbad = {written}\ngood = %(here)s\n")
     assert collected.options == {"bad": written, "good": "/etc"}
     assert list(collected.problems) == ["bad"]
     assert why in collected.problems["bad"]
 
 
-def test_an_option_without_a_known_directory_is_no_reason_to_fail() -> None:
+def test_collect_succeeds_when_the_configuration_directory_is_unknown() -> None:
     parser = parser_of("[supvisors]\nlogfile = %(here)s/log\n")
     assert collect(parser, None, None, {}) == ExpandedOptions("", {"logfile": "None/log"}, {})
 
 
-# --- is_wanted -----------------------------------------------------------------------------
+# --- loads_plugin --------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -149,8 +150,8 @@ def test_an_option_without_a_known_directory_is_no_reason_to_fail() -> None:
         ("", False),
     ],
 )
-def test_the_plugin_is_wanted_where_its_factory_is_named(text: str, wanted: bool) -> None:
-    assert is_wanted(parser_of(text)) is wanted
+def test_loads_plugin_is_true_only_if_a_section_names_the_factory(text: str, wanted: bool) -> None:
+    assert loads_plugin(parser_of(text)) is wanted
 
 
 @pytest.mark.parametrize(
@@ -162,7 +163,7 @@ def test_the_plugin_is_wanted_where_its_factory_is_named(text: str, wanted: bool
         ("[supervisord]\n[supervisorctl]\n", False),
     ],
 )
-def test_whether_supervisord_serves_http(text: str, serves: bool) -> None:
+def test_has_http_server_detects_unix_and_inet_sections(text: str, serves: bool) -> None:
     assert has_http_server(parser_of(text)) is serves
 
 
@@ -196,7 +197,7 @@ def test_the_agents_program_runs_as_the_user_of_the_option() -> None:
         ('environment = A="%(ENV_B)s"', 'A="%(ENV_B)s",'),
     ],
 )
-def test_a_program_that_the_user_wrote_wins(written: str, kept: str) -> None:
+def test_explicit_agent_program_section_overrides_the_default(written: str, kept: str) -> None:
     parser = parser_of(f"[program:supvisors]\ncommand = own --agent\n{written}\n")
     add_agent_program(parser, "nobody")
     section = dict(parser.items(PROGRAM_SECTION))
@@ -207,7 +208,7 @@ def test_a_program_that_the_user_wrote_wins(written: str, kept: str) -> None:
     }
 
 
-def test_a_user_may_say_when_his_program_is_started_again() -> None:
+def test_explicit_autorestart_of_the_agent_program_is_kept() -> None:
     parser = parser_of("[program:supvisors]\ncommand = own --agent\nautorestart = false\n")
     add_agent_program(parser)
     assert parser.get(PROGRAM_SECTION, "autorestart") == "false"
@@ -230,7 +231,7 @@ def test_a_user_may_say_when_his_program_is_started_again() -> None:
         ("nobody", "no-such-user", "no-such-user"),
     ],
 )
-def test_whether_the_agent_can_run_as_a_user(
+def test_user_problem_reports_an_unknown_or_unavailable_user(
     user: str, supervisord_user: str, problem: str
 ) -> None:
     found = user_problem(user, supervisord_user)
@@ -238,7 +239,7 @@ def test_whether_the_agent_can_run_as_a_user(
     assert bool(found) is bool(problem)
 
 
-def test_supervisord_runs_as_whoever_reads_unless_it_changes_its_user() -> None:
+def test_user_problem_assumes_the_current_user_when_supervisord_sets_none() -> None:
     assert user_problem(str(os.getuid()), None) == ""
     own_or_root = os.getuid() in (0, name_to_uid("nobody"))
     assert (user_problem("nobody", None) == "") is own_or_root
@@ -247,7 +248,7 @@ def test_supervisord_runs_as_whoever_reads_unless_it_changes_its_user() -> None:
 # --- the hook in a real reading ------------------------------------------------------------
 
 
-def test_a_reading_adds_the_program_and_hands_the_options_over(tmp_path: Path) -> None:
+def test_reading_the_configuration_adds_the_agent_and_collects_the_options(tmp_path: Path) -> None:
     found = read(tmp_path, PLUGIN + "[supvisors]\nlogfile = %(here)s/a.log\n")
     conf = str(tmp_path / "supervisord.conf")
     assert found.supvisors == ExpandedOptions(conf, {"logfile": f"{tmp_path}/a.log"}, {})
@@ -259,13 +260,13 @@ def test_a_reading_adds_the_program_and_hands_the_options_over(tmp_path: Path) -
     assert interface[:2] == ("supvisors", make_supvisors_rpcinterface)
 
 
-def test_a_reading_without_the_plugin_stays_as_it_is(tmp_path: Path) -> None:
+def test_configuration_without_the_plugin_is_unchanged(tmp_path: Path) -> None:
     found = read(tmp_path, "[supvisors]\nevent_port = 65002\n[program:a]\ncommand = cat\n")
     assert found.supvisors == ExpandedOptions()
     assert [group.name for group in found.process_group_configs] == ["a"]
 
 
-def test_without_an_http_server_the_plugin_is_not_loaded_and_says_so(tmp_path: Path) -> None:
+def test_plugin_is_skipped_with_a_warning_without_an_http_server(tmp_path: Path) -> None:
     conf = tmp_path / "supervisord.conf"
     conf.write_text("[supervisord]\nchildlogdir = %(here)s\n" + PLUGIN)
     found = ServerOptions()
@@ -293,7 +294,7 @@ def test_variables_of_the_section_supervisord_are_expanded(tmp_path: Path) -> No
     assert found.supvisors.options == {"event_port": "60123"}
 
 
-def test_the_program_is_the_same_at_every_reading(tmp_path: Path) -> None:
+def test_agent_program_is_unchanged_after_a_reread(tmp_path: Path) -> None:
     text = PLUGIN + "[supvisors]\nevent_port = {}\n"
     found = read(tmp_path, text.format(60001))
     agent = program(found)
@@ -316,14 +317,16 @@ def test_the_program_is_the_same_at_every_reading(tmp_path: Path) -> None:
         "address_list = ",
     ],
 )
-def test_no_mistake_in_the_section_makes_the_reading_fail(tmp_path: Path, section: str) -> None:
+def test_invalid_option_does_not_stop_supervisor_from_reading_the_configuration(
+    tmp_path: Path, section: str
+) -> None:
     found = read(tmp_path, f"{PLUGIN}[supvisors]\n{section}\n[program:a]\ncommand = cat\n")
     assert program(found, "a").command == "cat"
     assert program(found).uid is None
     assert section.split(" =")[0] in found.supvisors.options
 
 
-def test_a_user_that_does_not_exist_is_a_problem_and_not_a_user_of_the_program(
+def test_unknown_user_is_reported_and_not_applied_to_the_agent(
     tmp_path: Path,
 ) -> None:
     found = read(tmp_path, PLUGIN + "[supvisors]\nuser = no-such-user\n")
@@ -338,13 +341,13 @@ def test_the_agent_runs_as_the_user_of_the_option(tmp_path: Path) -> None:
     assert program(found).uid == name_to_uid(own_user)
 
 
-def test_the_hook_is_set_once() -> None:
+def test_installing_the_hook_twice_has_no_effect() -> None:
     hooked = ServerOptions.process_groups_from_parser
     install(Guard())
     assert ServerOptions.process_groups_from_parser is hooked
 
 
-def test_an_error_in_the_hook_leaves_the_reading_alone(tmp_path: Path) -> None:
+def test_exception_in_the_hook_does_not_affect_other_programs(tmp_path: Path) -> None:
     """`parser` below lacks what only `collect` asks for; the groups come nevertheless."""
     server = "[unix_http_server]\nfile = a.sock\n"
     parser = parser_of(PLUGIN + server + "[supvisors]\na = b\n[program:a]\ncommand = cat\n")
@@ -373,7 +376,7 @@ print(json.dumps([PATHS.tap, group.process_configs[0].environment]))
 @pytest.mark.parametrize(
     ("name", "is_used"), [("short", True), ("100% %(here)s", True), ("x" * 80, False)]
 )
-def test_the_socket_lies_in_tmpdir_where_the_kernel_allows(
+def test_socket_is_in_tmpdir_unless_the_path_would_be_too_long(
     tmp_path: Path, name: str, is_used: bool
 ) -> None:
     conf = tmp_path / "supervisord.conf"
@@ -421,6 +424,6 @@ def test_the_directory_of_the_socket_cannot_be_guessed() -> None:
         "[program:supvisors]\ncommand = sleep 1\nuser = nobody",
     ],
 )
-def test_the_door_runs_as_the_agents_user(tmp_path: Path, text: str) -> None:
+def test_http_server_runs_as_the_agents_user(tmp_path: Path, text: str) -> None:
     options = read(tmp_path, f"{PLUGIN}[supvisors]\nhttp_port = 8080\n{text}")
     assert program(options, "supvisors_http").uid == name_to_uid("nobody")

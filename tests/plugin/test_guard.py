@@ -1,6 +1,7 @@
-"""The guard: whatever a function of the plugin raises, its caller, supervisord, does not see it;
-it is counted and logged by the name of the function, and an error that repeats cannot fill the
-log. The logger is Supervisor's own, and nothing that is written to it looks like another entry."""
+"""The guard keeps the plugin's exceptions from reaching supervisord.
+
+It counts and logs them by function, limits repeated tracebacks, and prevents forged log entries.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +26,7 @@ def guard(logger: Any) -> Guard:
     return guard
 
 
-def test_what_a_function_takes_and_returns_passes_through() -> None:
+def test_wrapper_passes_arguments_and_result_through() -> None:
     def difference(minuend: int, *, subtrahend: int) -> int:
         return minuend - subtrahend
 
@@ -34,9 +35,7 @@ def test_what_a_function_takes_and_returns_passes_through() -> None:
     assert guarded.__name__ == "difference"
 
 
-def test_an_error_becomes_the_default_and_is_logged_with_its_place(
-    guard: Guard, logger: Any
-) -> None:
+def test_exception_is_logged_and_the_default_is_returned(guard: Guard, logger: Any) -> None:
     assert guard.wrap(fail, 7)("the disk is gone") == 7
     assert guard.failures == {"fail": 1}
     logged = logger.getvalue().decode()
@@ -46,15 +45,15 @@ def test_an_error_becomes_the_default_and_is_logged_with_its_place(
 
 
 def test_errors_are_counted_by_function(guard: Guard) -> None:
-    class Room:
-        def door(self) -> None:
+    class Outer:
+        def method(self) -> None:
             raise ValueError
 
     guard.wrap(fail, 0)()
     guard.wrap(fail, 0)()
-    guard.wrap(Room().door, None)()
+    guard.wrap(Outer().method, None)()
     prefix = "test_errors_are_counted_by_function.<locals>."
-    assert guard.failures == {"fail": 2, f"{prefix}Room.door": 1}
+    assert guard.failures == {"fail": 2, f"{prefix}Outer.method": 1}
 
 
 def test_an_error_before_there_is_a_logger_is_logged_once_there_is_one(logger: Any) -> None:
@@ -68,7 +67,9 @@ def test_an_error_before_there_is_a_logger_is_logged_once_there_is_one(logger: A
     assert logger.getvalue().decode().count("RuntimeError: too early") == Guard.TRACEBACKS_LOGGED
 
 
-def test_a_repeated_error_is_only_counted_in_the_end(guard: Guard, logger: Any) -> None:
+def test_repeated_error_is_counted_but_no_longer_logged_after_a_limit(
+    guard: Guard, logger: Any
+) -> None:
     guarded = guard.wrap(fail, 0)
     for _ in range(Guard.TRACEBACKS_LOGGED + 20):
         guarded()
@@ -87,7 +88,7 @@ def test_one_repeated_error_does_not_hide_another(guard: Guard, logger: Any) -> 
 
 
 @pytest.mark.parametrize("text", ["100% of %(memory)s", "{braces}", "caf\xe9", "\udc80 lone"])
-def test_an_error_of_any_text_is_survived(guard: Guard, text: str) -> None:
+def test_exception_with_special_characters_is_handled(guard: Guard, text: str) -> None:
     assert guard.wrap(fail, 0)(text) == 0
 
 
@@ -104,16 +105,16 @@ def test_a_callable_without_a_name_of_its_own_is_guarded_too(guard: Guard) -> No
 FORGED = "a wish\n2026-01-01 00:00:00,000 CRIT forged\x1b[2J"
 
 
-def test_whatever_is_said_is_one_line(guard: Guard, logger: Any) -> None:
-    guard.say("warn", FORGED)
+def test_log_message_is_escaped_to_one_printable_line(guard: Guard, logger: Any) -> None:
+    guard.log("warn", FORGED)
     (line,) = logger.getvalue().decode().splitlines()
     assert line == f"WARN supvisors: {FORGED}".replace("\n", "␊").replace("\x1b", "␛")
-    guard.log_to_nobody()
-    guard.say("warn", "nobody hears it")
+    guard.detach_logger()
+    guard.log("warn", "nobody hears it")
     assert b"nobody" not in logger.getvalue()
 
 
-def test_an_error_forges_no_entry(guard: Guard, logger: Any) -> None:
+def test_exception_text_cannot_forge_a_log_entry(guard: Guard, logger: Any) -> None:
     guard.wrap(fail, None)(FORGED)
     first, *others = logger.getvalue().decode().splitlines()
     assert first.startswith("CRIT supvisors: ")

@@ -1,6 +1,8 @@
-"""The calls of `supvisors.*`: each is answered once, by its result, by the agent's fault, or at
-its deadline by a fault that says why nobody answers; callers that hang up or come in crowds
-take no unbounded memory; what is returned fits XML-RPC, and faults are Supervisor's own."""
+"""The forwarding of `supvisors.*` calls to the agent.
+
+Each call completes once, with a result, the agent's fault or a timeout fault. The number of pending
+calls is bounded, and results and faults are valid in XML-RPC.
+"""
 
 from __future__ import annotations
 
@@ -64,7 +66,7 @@ def absent(text: str = ABSENT) -> tuple[int, str]:
 # --- a call --------------------------------------------------------------------------------
 
 
-def test_a_call_is_answered_when_the_answer_is_there() -> None:
+def test_call_is_deferred_until_the_agent_responds() -> None:
     agent = Agent()
     calls = calls_to(agent)
     ask = calls.forward("get_address_info", ("alpha",))
@@ -72,16 +74,16 @@ def test_a_call_is_answered_when_the_answer_is_there() -> None:
     expected = {"type": "call", "method": "get_address_info", "params": ["alpha"], "role": "watch"}
     assert {**line, "id": None} == {**expected, "id": None}
     assert ask() is NOT_DONE_YET
-    calls.answered({"type": "answer", "id": line["id"], "result": {"loading": None}})
+    calls.handle_response({"type": "answer", "id": line["id"], "result": {"loading": None}})
     assert ask() == {"loading": ""}
 
 
-def test_answers_find_their_calls_in_any_order() -> None:
+def test_responses_are_matched_to_calls_in_any_order() -> None:
     agent = Agent()
     calls = calls_to(agent)
     asks = [calls.forward("method", (str(n),)) for n in range(3)]
     for line in reversed(agent.lines):
-        calls.answered({"id": line["id"], "result": line["params"][0]})
+        calls.handle_response({"id": line["id"], "result": line["params"][0]})
     assert [ask() for ask in asks] == ["0", "1", "2"]
 
 
@@ -97,17 +99,19 @@ def test_a_fault_of_the_agent_becomes_one_of_supervisors(name: str, code: int) -
     agent = Agent()
     calls = calls_to(agent)
     ask = calls.forward("method", ())
-    calls.answered({"id": agent.lines[0]["id"], "fault": name, "text": "no such address"})
+    calls.handle_response({"id": agent.lines[0]["id"], "fault": name, "text": "no such address"})
     with pytest.raises(RPCError, match="no such address") as error:
         ask()
     assert error.value.code == code
 
 
-def test_a_fault_has_signs_for_what_xml_has_not() -> None:
+def test_characters_invalid_in_xml_are_replaced_in_a_fault() -> None:
     agent = Agent()
     calls = calls_to(agent)
     ask = calls.forward("method", ())
-    calls.answered({"id": agent.lines[0]["id"], "fault": "BAD_NAME", "text": "no \x1b\udcff é"})
+    calls.handle_response(
+        {"id": agent.lines[0]["id"], "fault": "BAD_NAME", "text": "no \x1b\udcff é"}
+    )
     with pytest.raises(RPCError) as error:
         ask()
     assert fault(error) == (Faults.BAD_NAME, "BAD_NAME: no ␛\ufffd é")
@@ -116,13 +120,13 @@ def test_a_fault_has_signs_for_what_xml_has_not() -> None:
 # --- nobody answers ------------------------------------------------------------------------
 
 
-def test_without_an_agent_a_call_says_why() -> None:
+def test_call_without_an_agent_fails_with_the_reason() -> None:
     with pytest.raises(RPCError) as error:
         calls_to(None).forward("method", ())
     assert fault(error) == absent()
 
 
-def test_an_agent_that_does_not_read_is_absent() -> None:
+def test_call_fails_when_the_agent_does_not_read() -> None:
     agent = Agent()
     agent.reads = False
     with pytest.raises(RPCError) as error:
@@ -130,7 +134,7 @@ def test_an_agent_that_does_not_read_is_absent() -> None:
     assert fault(error) == absent()
 
 
-def test_a_call_ends_at_its_deadline() -> None:
+def test_call_fails_at_its_deadline() -> None:
     agent = Agent()
     assert calls_to(agent, timeout_s=30.0).forward("method", ())() is NOT_DONE_YET
     calls = calls_to(agent, timeout_s=0.0)
@@ -138,10 +142,10 @@ def test_a_call_ends_at_its_deadline() -> None:
     with pytest.raises(RPCError) as error:
         ask()
     assert fault(error) == absent()
-    calls.answered({"id": agent.lines[1]["id"], "result": 1})  # too late, and no error
+    calls.handle_response({"id": agent.lines[1]["id"], "result": 1})  # too late, and no error
 
 
-def test_a_call_ends_with_the_connection_that_it_went_out_on() -> None:
+def test_pending_call_fails_when_its_connection_closes() -> None:
     agent = Agent()
     successor = Agent()
     connected = [agent]
@@ -155,48 +159,48 @@ def test_a_call_ends_with_the_connection_that_it_went_out_on() -> None:
     assert calls.forward("method", ())() is NOT_DONE_YET
 
 
-def test_an_answer_to_no_call_is_ignored() -> None:
+def test_response_with_an_unknown_id_is_ignored() -> None:
     calls = calls_to(Agent())
     ask = calls.forward("method", ())
     for line in ({"id": 99, "result": 1}, {"id": "x", "result": 1}, {"result": 1}):
-        calls.answered(line)
+        calls.handle_response(line)
     assert ask() is NOT_DONE_YET
 
 
 # --- limits --------------------------------------------------------------------------------
 
 
-def test_a_crowd_is_refused_until_some_are_answered() -> None:
+def test_calls_are_rejected_while_too_many_are_pending() -> None:
     agent = Agent()
     calls = calls_to(agent)
     asks = [calls.forward("method", ()) for _ in range(CALLS_MAX)]
     with pytest.raises(RPCError, match=f"too many pending calls .*{CALLS_MAX}"):
         calls.forward("method", ())
-    calls.answered({"id": agent.lines[0]["id"], "result": 1})
+    calls.handle_response({"id": agent.lines[0]["id"], "result": 1})
     assert asks[0]() == 1
     calls.forward("method", ())
 
 
-def test_callers_that_hung_up_do_not_keep_others_out() -> None:
+def test_abandoned_calls_do_not_count_towards_the_limit() -> None:
     """Supervisor asks for an answer only while the connection of its caller lives."""
     calls = calls_to(Agent(), timeout_s=-3 * DEFERRED_DELAY_S)
     for _ in range(CALLS_MAX + 1):
         calls.forward("method", ())
 
 
-def test_a_caller_that_is_still_there_is_not_taken_for_one_that_hung_up() -> None:
+def test_just_expired_call_is_not_discarded_as_abandoned() -> None:
     agent = Agent()
     calls = calls_to(agent, timeout_s=0.0)
     ask = calls.forward("method", ())
     calls.forward("method", ())
-    calls.answered({"id": agent.lines[0]["id"], "result": "before it was asked for again"})
+    calls.handle_response({"id": agent.lines[0]["id"], "result": "before it was asked for again"})
     assert ask() == "before it was asked for again"
 
 
 @pytest.mark.parametrize(
     "value", [datetime(2026, 1, 1, tzinfo=UTC), b"bytes", float("nan"), [["deep"]], {"a": 1}]
 )
-def test_a_parameter_that_the_agent_cannot_be_told_is_the_callers_mistake(value: object) -> None:
+def test_unsupported_parameter_type_raises_incorrect_parameters(value: object) -> None:
     agent = Agent()
     with pytest.raises(RPCError) as error:
         calls_to(agent).forward("method", (value,))
@@ -221,7 +225,7 @@ def channels() -> Iterator[list[Any]]:
         channel.socket.close()
 
 
-def test_an_answer_lets_the_waiting_channels_look_in_the_next_turn(channels: list[Any]) -> None:
+def test_response_wakes_only_the_waiting_http_channels(channels: list[Any]) -> None:
     agent = Agent()
     socket_map = {3: Agent(), **dict(enumerate(channels, 4))}
     calls = PendingCalls(lambda: ABSENT, lambda: agent, lambda: socket_map)
@@ -229,7 +233,7 @@ def test_an_answer_lets_the_waiting_channels_look_in_the_next_turn(channels: lis
     looked_at = other.last_writable_check
     calls.forward("method", ())
     assert not waiting.writable()
-    calls.answered({"id": agent.lines[0]["id"], "result": 1})
+    calls.handle_response({"id": agent.lines[0]["id"], "result": 1})
     assert waiting.writable()
     assert other.last_writable_check == looked_at
 
@@ -255,7 +259,7 @@ def test_an_answer_lets_the_waiting_channels_look_in_the_next_turn(channels: lis
         ({"a": {"b": [None]}}, {"a": {"b": [""]}}),
     ],
 )
-def test_a_value_fits_xml_rpc_and_stays_what_it_is(value: object, expected: object) -> None:
+def test_results_are_converted_to_valid_xml_rpc_values(value: object, expected: object) -> None:
     converted = marshallable(value)
     assert converted == expected
     assert type(converted) is type(expected)
@@ -283,7 +287,7 @@ def test_a_method_forwards_its_name_and_parameters(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", METHODS)
-def test_a_method_documents_itself_as_supervisors_help_reads_it(name: str) -> None:
+def test_method_docstring_lists_its_parameters_and_result(name: str) -> None:
     doc = getattr(SupvisorsRPCInterface, name).__doc__
     documented = [line.split()[2] for line in doc.splitlines() if "@param" in line]
     parameters = inspect.signature(getattr(SupvisorsRPCInterface, name)).parameters
@@ -301,7 +305,7 @@ WAITING = [name for name in METHODS if "wait" in parameters_of(name)]
 
 @pytest.mark.parametrize("name", WAITING)
 @pytest.mark.parametrize("wait", [True, False])
-def test_who_waits_for_processes_may_wait_long(name: str, wait: bool) -> None:
+def test_call_with_wait_gets_the_long_timeout(name: str, wait: bool) -> None:
     assert parameters_of(name)["wait"].default is True, "as Supervisor's own do"
     calls = calls_to(Agent(), CALL_TIMEOUT_S)
     before_s = time.monotonic()
@@ -312,13 +316,13 @@ def test_who_waits_for_processes_may_wait_long(name: str, wait: bool) -> None:
     assert timeout_s <= call.deadline_s - before_s < timeout_s + 5
 
 
-#: What a server where strangers may call lets through.
-INFORMS = {name for name in METHODS if name.startswith(("get_", "plan_", "why"))}
+#: The read-only methods, which a server without a password allows.
+INFORMS = {name for name in METHODS if name.startswith(("get_", "plan_", "preview_", "why"))}
 INFORMS -= {"get_hooks", "get_update", "get_backup"}
 
 
 @pytest.mark.parametrize("name", METHODS)
-def test_a_door_lets_through_what_it_allows(name: str) -> None:
+def test_method_is_rejected_below_its_required_access_level(name: str) -> None:
     agent = Agent()
 
     def call(allows: str) -> None:

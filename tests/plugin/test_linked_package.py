@@ -21,7 +21,7 @@ from supervisor.options import UnhosedConfigParser
 from supvisors.plugin import config_hook
 parser = UnhosedConfigParser()
 config_hook.add_agent_program(parser)
-config_hook.add_door_program(parser, {})
+config_hook.add_http_program(parser, {})
 print(json.dumps([parser.get(section, "command") for section in parser.sections()]))
 """
 

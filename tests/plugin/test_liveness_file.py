@@ -1,4 +1,4 @@
-"""The secret of the witness reaches the next supervisord, and nobody else."""
+"""The file that passes the liveness probe's secret to the next supervisord."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.plugin.tapserver import Loop
 PLACE = "5e" * 32, "*", 65005
 
 
-class Beside:
+class ProbeFileHarness:
     """The path of the file, and the log of the supervisords that use it."""
 
     def __init__(self, directory: Path) -> None:
@@ -27,37 +27,37 @@ class Beside:
         return ProbeFile(guard, lambda: str(self.path))
 
 
-def test_the_next_supervisord_reads_it_and_no_other_user(tmp_path: Path) -> None:
-    beside = Beside(tmp_path)
-    assert beside.supervisord().read() is None
+def test_file_is_private_and_readable_by_the_next_supervisord(tmp_path: Path) -> None:
+    harness = ProbeFileHarness(tmp_path)
+    assert harness.supervisord().read() is None
 
-    beside.supervisord().write(PLACE)
+    harness.supervisord().write(PLACE)
 
-    assert beside.supervisord().read() == PLACE
-    assert stat.S_IMODE(beside.path.stat().st_mode) == 0o600
-    assert beside.log.getvalue() == b""
+    assert harness.supervisord().read() == PLACE
+    assert stat.S_IMODE(harness.path.stat().st_mode) == 0o600
+    assert harness.log.getvalue() == b""
 
 
-def test_it_follows_the_agent_and_a_cleaner(tmp_path: Path) -> None:
-    beside = Beside(tmp_path)
-    file = beside.supervisord()
+def test_file_is_updated_repaired_and_removed(tmp_path: Path) -> None:
+    harness = ProbeFileHarness(tmp_path)
+    file = harness.supervisord()
     file.write(("old", "*", 1))
     file.write(PLACE)
     assert file.read() == PLACE
-    beside.path.unlink()
+    harness.path.unlink()
     file.repair()
     assert file.read() == PLACE
     file.write(("", "*", 1))
-    assert not beside.path.exists()
+    assert not harness.path.exists()
 
 
 def test_the_secret_is_not_written_through_a_link(tmp_path: Path) -> None:
-    beside = Beside(tmp_path)
+    harness = ProbeFileHarness(tmp_path)
     other = tmp_path / "other"
     other.write_text("")
-    beside.path.symlink_to(other)
+    harness.path.symlink_to(other)
 
-    beside.supervisord().write(PLACE)
+    harness.supervisord().write(PLACE)
 
     assert other.read_text() == ""
 
@@ -65,20 +65,20 @@ def test_the_secret_is_not_written_through_a_link(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "mode"), [("", 0o600), ('["a", "*"]', 0o600), ('["a", "*", 1]', 0o666)]
 )
-def test_what_is_damaged_or_open_to_others_is_not_believed(
+def test_corrupt_or_world_writable_file_is_ignored_and_logged(
     tmp_path: Path, content: str, mode: int
 ) -> None:
-    beside = Beside(tmp_path)
-    beside.path.write_text(content)
-    beside.path.chmod(mode)
+    harness = ProbeFileHarness(tmp_path)
+    harness.path.write_text(content)
+    harness.path.chmod(mode)
 
-    assert beside.supervisord().read() is None
-    assert f"cannot read the liveness probe file {beside.path}" in beside.log.getvalue().decode()
+    assert harness.supervisord().read() is None
+    assert f"cannot read the liveness probe file {harness.path}" in harness.log.getvalue().decode()
 
 
-def test_a_file_that_cannot_be_written_is_said_once(tmp_path: Path) -> None:
-    beside = Beside(tmp_path / "none")
-    file = beside.supervisord()
+def test_write_failure_is_logged_once(tmp_path: Path) -> None:
+    harness = ProbeFileHarness(tmp_path / "none")
+    file = harness.supervisord()
     file.write(PLACE)
     file.write(PLACE)
-    assert beside.log.getvalue().count(b"cannot write") == 1
+    assert harness.log.getvalue().count(b"cannot write") == 1

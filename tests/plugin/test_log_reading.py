@@ -92,7 +92,7 @@ def secret(tmp_path: Path) -> Path:
 # --- rotation ------------------------------------------------------------------------------
 
 
-def test_every_character_comes_once_over_rotations(program: Program) -> None:
+def test_each_character_is_read_once_across_rotations(program: Program) -> None:
     program.start(maxbytes=20)
     assert program.follow() == ""
     lines = [f"{n} °C \N{ROCKET}\n" for n in range(15)]
@@ -102,7 +102,7 @@ def test_every_character_comes_once_over_rotations(program: Program) -> None:
     assert program.follow(4) == "".join(lines)
 
 
-def test_a_lost_place_is_a_gap(program: Program) -> None:
+def test_invalid_position_is_reported_as_a_gap(program: Program) -> None:
     program.path.write_text("hello")
     end = program.log.read(100, -2, 0)
     assert (end.text, end.offset, end.gap) == ("lo", 5, False)

@@ -53,7 +53,7 @@ def start(parents: list[Path]) -> Iterator[Open]:
 def left_by_a_kill(start: Open, program: PidEntry = PROGRAM) -> Path:
     """Return the directory of a supervisord that was killed while it ran a program."""
     table, _ = start(RUNNING)
-    table.change(lambda roll: roll.add(program))
+    table.change(lambda file: file.add(program))
     path = Path(table.path)
     header, _, rest = path.read_text().partition("\n")
     path.write_text(header.replace(f'"started": {PROGRAM.started}', '"started": 1') + "\n" + rest)
@@ -101,7 +101,7 @@ def test_table_in_a_directory_of_another_user_is_ignored(start: Open) -> None:
 @pytest.mark.parametrize("is_name_taken", [False, True])
 def test_removed_table_is_recreated(start: Open, is_name_taken: bool) -> None:
     table, _ = start(RUNNING)
-    table.change(lambda roll: roll.add(PROGRAM))
+    table.change(lambda file: file.add(PROGRAM))
     directory = Path(table.path).parent
     shutil.rmtree(directory)
     if is_name_taken:
@@ -117,7 +117,7 @@ def test_failure_is_reported_until_a_directory_can_be_written(
     for parent in parents:
         parent.rmdir()
     table, _ = start(RUNNING)
-    table.change(lambda roll: roll.add(PROGRAM))
+    table.change(lambda file: file.add(PROGRAM))
     table.repair()
     assert "cannot write the PID table" in table.problem
     parents[1].mkdir()

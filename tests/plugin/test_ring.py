@@ -1,6 +1,7 @@
-"""The records of the tap: a frame is one line of valid UTF-8 whatever a name holds; the numbers
-in the ring rise by one, what it holds is a contiguous range of them, and its memory is bounded
-by its capacity. A list that forgets nothing is the ring's twin."""
+"""The tap's frames and its ring buffer of records.
+
+A frame is one line of valid UTF-8. The ring holds a bounded, contiguous range of record numbers.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +32,7 @@ def test_a_frame_is_one_line_of_valid_utf8(text: str) -> None:
     assert json.loads(line.decode("utf-8")) == {"text": text.encode("utf-8", "replace").decode()}
 
 
-def test_a_frame_has_json_values_of_each_kind() -> None:
+def test_frame_preserves_every_json_type() -> None:
     content = {"n": None, "b": True, "i": 2**60, "l": [1, [2]], "d": {"k": "v"}, "s": "é\n"}
     assert json.loads(frame(content)) == content
 
@@ -39,13 +40,13 @@ def test_a_frame_has_json_values_of_each_kind() -> None:
 # --- the ring ------------------------------------------------------------------------------
 
 
-def test_an_empty_ring_has_nothing_from_its_first_number_on() -> None:
+def test_empty_ring_returns_no_records() -> None:
     ring = RecordRing(5)
     assert (ring.first, ring.last) == (1, 0)
     assert seqs(ring, 1) == []
 
 
-def test_a_record_carries_its_kind_and_its_number_and_events_count_alone() -> None:
+def test_all_records_have_a_sequence_number_and_events_are_also_numbered_separately() -> None:
     ring = RecordRing(5)
     assert ring.append("event", {"name": "a"}) == 1
     assert ring.append("stopping", {"mode": "reload"}) == 2
@@ -59,7 +60,7 @@ def test_a_record_carries_its_kind_and_its_number_and_events_count_alone() -> No
 
 
 @given(capacity=st.integers(1, 12), count=st.integers(0, 40))
-def test_the_ring_holds_the_end_of_all_records(capacity: int, count: int) -> None:
+def test_ring_keeps_the_newest_records_up_to_its_capacity(capacity: int, count: int) -> None:
     ring = RecordRing(capacity)
     twin = []
     for number in range(1, count + 1):
@@ -74,7 +75,9 @@ def test_the_ring_holds_the_end_of_all_records(capacity: int, count: int) -> Non
 
 
 @given(sizes=st.lists(st.integers(0, 300), min_size=1, max_size=20), max_bytes=st.integers(1, 2000))
-def test_a_chunk_ends_with_the_record_that_fills_it(sizes: list[int], max_bytes: int) -> None:
+def test_read_stops_after_the_record_that_reaches_the_byte_limit(
+    sizes: list[int], max_bytes: int
+) -> None:
     ring = RecordRing()
     for size in sizes:
         ring.append("event", {"fill": "x" * size})
@@ -86,7 +89,7 @@ def test_a_chunk_ends_with_the_record_that_fills_it(sizes: list[int], max_bytes:
 
 
 @pytest.mark.parametrize("seq", [3, 4, 22])
-def test_a_number_that_is_not_held_is_our_own_mistake(seq: int) -> None:
+def test_reading_a_number_outside_the_ring_fails_an_assertion(seq: int) -> None:
     ring = RecordRing(16)
     for _ in range(20):
         ring.append("event", {})

@@ -1,5 +1,7 @@
-"""The directory of the tap's socket belongs to the agent's user, who gets no file of root by it,
-whatever he puts there between any two calls of supervisord."""
+"""The agent's user owns the directory of the tap socket, but cannot use it to attack root's files.
+
+The attacks run between any two system calls of supervisord.
+"""
 
 from __future__ import annotations
 
@@ -48,9 +50,9 @@ def owners(directory: Path) -> dict[str, tuple[int, int]]:
     return {name: (info.st_uid, stat.S_IMODE(info.st_mode)) for name, info in found.items()}
 
 
-#: So many calls that name a file are made at the most: he acts from each of them on.
+#: An upper bound on the file system calls; an attack is tried before each of them.
 CALLS = 16
-#: What he puts in the place of the socket, or of the directory.
+#: Commands that replace the socket or the directory.
 ATTACKS = [
     "ln -sf {vault}/shadow {run}/tap.sock",
     "ln -sfn {vault} {run}/tap.sock",
@@ -60,7 +62,9 @@ ATTACKS = [
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_a_reload_gives_away_no_file_of_root(run: str, vault: Path, attack: str) -> None:
+def test_reload_cannot_be_tricked_into_changing_the_owner_of_a_file_of_root(
+    run: str, vault: Path, attack: str
+) -> None:
     before = owners(vault)
     for passed in range(CALLS):
         acting = between_calls(attack.format(run=run, vault=vault), passed)
@@ -70,7 +74,9 @@ def test_a_reload_gives_away_no_file_of_root(run: str, vault: Path, attack: str)
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_the_end_removes_no_file_of_root(run: str, vault: Path, attack: str) -> None:
+def test_cleanup_cannot_be_tricked_into_removing_a_file_of_root(
+    run: str, vault: Path, attack: str
+) -> None:
     before = owners(vault)
     for passed in range(CALLS):
         with between_calls(attack.format(run=run, vault=vault), passed):
@@ -80,7 +86,7 @@ def test_the_end_removes_no_file_of_root(run: str, vault: Path, attack: str) -> 
         assert owners(vault) == before
 
 
-def test_only_that_user_comes_in(run: str) -> None:
+def test_directory_and_socket_are_private_to_the_agents_user(run: str) -> None:
     assert owners(Path(run)) == {
         "run": (NOBODY.pw_uid, 0o700),
         "tap.sock": (NOBODY.pw_uid, 0o600),
@@ -88,14 +94,14 @@ def test_only_that_user_comes_in(run: str) -> None:
     assert os.listdir(os.path.dirname(run)) == ["run"]
 
 
-def test_a_link_in_its_place_makes_room(run: str, vault: Path) -> None:
+def test_symlink_in_place_of_the_directory_is_replaced(run: str, vault: Path) -> None:
     run_as_nobody(f"rm -rf {run}; ln -s {vault} {run}")
     with contextlib.closing(listen(run, NOBODY.pw_uid, 1)), socket.socket(socket.AF_UNIX) as peer:
         peer.connect(f"{run}/tap.sock")
     assert not os.path.islink(run)
 
 
-def test_a_reload_with_another_user_gives_it_to_him(run: str) -> None:
+def test_reload_with_another_user_changes_the_owner(run: str) -> None:
     run_as_nobody(f"touch {run}/cursor")
     listen(run, 0, 1).close()
     assert owners(Path(run)) == {"run": (0, 0o700), "tap.sock": (0, 0o600)}

@@ -1,7 +1,8 @@
-"""The tap's socket, over a real unix socket and a loop that treats it as supervisord's does:
-a reader hears every record once and in order, or is told which ones nobody holds any more;
-nothing that the other end does, or leaves undone, blocks the loop, ends it, makes it spin or
-takes unbounded memory; only the agent is served."""
+"""The tap server, tested over a real unix socket with a loop like supervisord's.
+
+A reader receives each record once and in order, or a report of the lost range. No client can block
+the loop, make it spin or exhaust memory, and only the agent may connect.
+"""
 
 from __future__ import annotations
 
@@ -36,33 +37,33 @@ def tap(tmp_path: Path) -> Iterator[Tap]:
 # --- the stream ----------------------------------------------------------------------------
 
 
-def test_a_first_reader_gets_all_there_is_and_then_what_happens(tap: Tap) -> None:
+def test_new_reader_gets_the_buffered_records_and_then_live_ones(tap: Tap) -> None:
     tap.append(2)
     peer = tap.stream()
-    frames = tap.hear(peer)
+    frames = tap.read_all(peer)
     assert shape(frames) == ["hello", (0, 2, None), 1, 2]
     assert frames[0] == {"type": "hello", "boot": BOOT}
     assert frames[1]["processes"] == tap.source.listed
     tap.append(2)
-    assert shape(tap.hear(peer)) == [3, 4]
+    assert shape(tap.read_all(peer)) == [3, 4]
 
 
-def test_the_first_record_of_a_turn_leaves_at_once_and_a_burst_in_few_writes(
+def test_first_record_is_sent_immediately_and_the_rest_of_a_burst_is_batched(
     tap: Tap, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("supvisors.plugin.tap.server.SEND_SPACING_S", 3600)
     peer = tap.stream()
-    tap.hear(peer)
+    tap.read_all(peer)
     for first in (1, 4):
         for _ in range(3):
             tap.append()
             tap.listener.send_newest()
         assert shape(peer.read()) == [first]
-        assert shape(tap.hear(peer)) == [first + 1, first + 2]
+        assert shape(tap.read_all(peer)) == [first + 1, first + 2]
 
 
-def test_a_reader_before_any_record_gets_the_list(tap: Tap) -> None:
-    assert shape(tap.hear(tap.stream())) == ["hello", (0, 0, None)]
+def test_reader_gets_a_snapshot_when_there_are_no_records(tap: Tap) -> None:
+    assert shape(tap.read_all(tap.stream())) == ["hello", (0, 0, None)]
 
 
 @pytest.mark.parametrize(
@@ -77,9 +78,11 @@ def test_a_reader_before_any_record_gets_the_list(tap: Tap) -> None:
         (None, [(0, 5, None), 1, 2, 3, 4, 5]),
     ],
 )
-def test_a_reader_goes_on_where_it_stood(tap: Tap, after: object, expected: list[object]) -> None:
+def test_reader_resumes_after_a_valid_cursor_and_otherwise_from_the_start(
+    tap: Tap, after: object, expected: list[object]
+) -> None:
     tap.append(5)
-    assert shape(tap.hear(tap.stream(after))) == ["hello", *expected]
+    assert shape(tap.read_all(tap.stream(after))) == ["hello", *expected]
 
 
 @pytest.mark.parametrize(
@@ -91,12 +94,12 @@ def test_a_reader_goes_on_where_it_stood(tap: Tap, after: object, expected: list
         ([BOOT, 15], (15, 25, None)),
     ],
 )
-def test_a_reader_is_told_which_records_nobody_holds(
+def test_snapshot_reports_the_range_of_evicted_records(
     tmp_path: Path, after: object, snapshot: object
 ) -> None:
     with open_tap(tmp_path, capacity=10) as tap:
         tap.append(25)
-        frames = tap.hear(tap.stream(after))
+        frames = tap.read_all(tap.stream(after))
         assert shape(frames) == ["hello", snapshot, *range(16, 26)]
 
 
@@ -104,11 +107,11 @@ def test_two_readers_do_not_disturb_each_other(tap: Tap) -> None:
     tap.append(3)
     first = tap.stream([BOOT, 2])
     second = tap.stream()
-    assert shape(tap.hear(first)) == ["hello", (2, 3, None), 3]
-    assert shape(tap.hear(second)) == ["hello", (0, 3, None), 1, 2, 3]
+    assert shape(tap.read_all(first)) == ["hello", (2, 3, None), 3]
+    assert shape(tap.read_all(second)) == ["hello", (0, 3, None), 1, 2, 3]
 
 
-def test_a_reader_that_the_ring_outran_gets_the_list_again(tmp_path: Path) -> None:
+def test_slow_reader_gets_a_new_snapshot_when_the_ring_overflows(tmp_path: Path) -> None:
     with open_tap(tmp_path, capacity=20) as tap:
         peer = tap.stream()
         reader = Reader()
@@ -116,9 +119,9 @@ def test_a_reader_that_the_ring_outran_gets_the_list_again(tmp_path: Path) -> No
         for _ in range(100):  # 4 MB, of which the ring holds 0.4 MB
             tap.append(2, fill="x" * 20_000)
             tap.loop.until_idle()
-        reader.take(tap.hear(peer))
+        reader.take(tap.read_all(peer))
         tap.append(1)
-        reader.take(tap.hear(peer))
+        reader.take(tap.read_all(peer))
         assert reader.lost, "the socket holds less than was sent"
         assert sorted(reader.heard + reader.lost) == list(range(1, 202))
         assert reader.heard[-20:] == list(range(182, 202))
@@ -162,7 +165,7 @@ def test_a_blocked_reader_does_not_make_the_loop_spin(tap: Tap) -> None:
         max_size=25,
     ),
 )
-def test_every_record_is_heard_once_or_told_lost(
+def test_every_record_is_received_once_or_reported_as_lost(
     capacity: int, steps: list[tuple[str, int]]
 ) -> None:
     with tempfile.TemporaryDirectory() as directory, open_tap(Path(directory), capacity) as tap:
@@ -180,7 +183,7 @@ def test_every_record_is_heard_once_or_told_lost(
                 case "reconnect":
                     peer.close()
                     peer = tap.stream(reader.cursor)
-        reader.take(tap.hear(peer))
+        reader.take(tap.read_all(peer))
         assert reader.stands_at == tap.source.ring.last
         assert sorted(reader.heard + reader.lost) == list(range(1, tap.source.ring.last + 1))
 
@@ -188,17 +191,17 @@ def test_every_record_is_heard_once_or_told_lost(
 # --- the commands --------------------------------------------------------------------------
 
 
-def test_lines_go_both_ways(tap: Tap) -> None:
+def test_command_connection_carries_lines_in_both_directions(tap: Tap) -> None:
     peer = tap.commands()
     peer.say({"type": "beat"}, {"do": "stop", "id": 1})
     tap.loop.until(lambda: len(tap.received) == 2)
     commands, line = tap.received[1]
     assert line == {"do": "stop", "id": 1}
     assert commands.send({"type": "done", "id": 1})
-    assert tap.hear(peer) == [{"type": "done", "id": 1}]
+    assert tap.read_all(peer) == [{"type": "done", "id": 1}]
 
 
-def test_a_line_that_comes_in_pieces_is_one_line(tap: Tap) -> None:
+def test_line_received_in_fragments_is_reassembled(tap: Tap) -> None:
     peer = tap.commands()
     for byte in json.dumps({"type": "beat", "text": "é"}).encode() + b"\n":
         assert tap.received == []
@@ -207,7 +210,7 @@ def test_a_line_that_comes_in_pieces_is_one_line(tap: Tap) -> None:
     assert [line for _, line in tap.received] == [{"type": "beat", "text": "é"}]
 
 
-def test_what_comes_with_the_first_line_is_heard(tap: Tap) -> None:
+def test_lines_received_together_with_the_opening_line_are_handled(tap: Tap) -> None:
     peer = tap.connect()
     opening = json.dumps({"open": "commands", "v": TAP_VERSION}).encode()
     peer.send(opening + b'\n{"n": 1}\n{"n"')
@@ -217,12 +220,12 @@ def test_what_comes_with_the_first_line_is_heard(tap: Tap) -> None:
     assert [line for _, line in tap.received] == [{"n": 1}, {"n": 2}]
 
 
-def test_a_long_line_leaves_in_parts_as_the_agent_reads(tap: Tap) -> None:
+def test_line_larger_than_the_socket_buffer_is_sent_completely(tap: Tap) -> None:
     peer = tap.commands()
     text = "x" * (6 * 1024 * 1024)
     assert tap.listener.commands is not None
     assert tap.listener.commands.send({"text": text})
-    assert tap.hear(peer) == [{"text": text}]
+    assert tap.read_all(peer) == [{"text": text}]
 
 
 def test_memory_is_bounded_while_the_agent_does_not_read_its_commands(tap: Tap) -> None:
@@ -233,7 +236,7 @@ def test_memory_is_bounded_while_the_agent_does_not_read_its_commands(tap: Tap) 
     while commands.send({"type": "call", "fill": "x" * 10_000}):
         sent += 1
         assert sent * 10_000 < OUT_BYTES_MAX + SOCKET_BYTES_MAX
-    assert len(tap.hear(peer)) == sent, "what was accepted arrives"
+    assert len(tap.read_all(peer)) == sent, "what was accepted arrives"
     assert commands.send({"type": "call"}), "and then there is room again"
 
 
@@ -243,10 +246,10 @@ def test_a_second_connection_replaces_the_first(tap: Tap) -> None:
     tap.loop.until(lambda: tap.is_ended(first))
     assert tap.listener.commands is not None
     assert tap.listener.commands.send({"n": 1})
-    assert tap.hear(second) == [{"n": 1}]
+    assert tap.read_all(second) == [{"n": 1}]
 
 
-def test_without_an_agent_nothing_is_sent(tap: Tap) -> None:
+def test_send_fails_after_the_agent_disconnects(tap: Tap) -> None:
     peer = tap.commands()
     commands = tap.listener.commands
     assert commands is not None
@@ -255,7 +258,7 @@ def test_without_an_agent_nothing_is_sent(tap: Tap) -> None:
     assert not commands.send({"n": 1})
 
 
-def test_a_verb_is_heard_while_the_stream_is_blocked(tap: Tap) -> None:
+def test_command_is_received_while_the_stream_is_blocked(tap: Tap) -> None:
     tap.stream()
     tap.append(500, fill="x" * 20_000)
     tap.loop.until_idle()
@@ -283,7 +286,9 @@ def test_a_verb_is_heard_while_the_stream_is_blocked(tap: Tap) -> None:
     ],
 )
 @pytest.mark.parametrize("opened", [False, True])
-def test_garbage_ends_its_connection_alone(tap: Tap, garbage: bytes, opened: bool) -> None:
+def test_invalid_line_closes_only_its_own_connection(
+    tap: Tap, garbage: bytes, opened: bool
+) -> None:
     if opened and b"open" in garbage:
         garbage = b"{} {}\n"
     others = tap.stream()
@@ -292,10 +297,10 @@ def test_garbage_ends_its_connection_alone(tap: Tap, garbage: bytes, opened: boo
     tap.loop.until(lambda: tap.is_ended(peer))
     assert tap.received == []
     tap.append(1)
-    assert shape(tap.hear(others))[-1] == 1
+    assert shape(tap.read_all(others))[-1] == 1
 
 
-def test_garbage_behind_the_first_line_ends_the_connection(tap: Tap) -> None:
+def test_invalid_line_after_the_opening_line_closes_the_connection(tap: Tap) -> None:
     peer = tap.connect()
     opening = json.dumps({"open": "commands", "v": TAP_VERSION}).encode()
     peer.send(opening + b"\nno JSON\n")
@@ -303,7 +308,7 @@ def test_garbage_behind_the_first_line_ends_the_connection(tap: Tap) -> None:
     assert tap.listener.commands is None
 
 
-def test_a_line_without_end_is_ended(tap: Tap) -> None:
+def test_oversized_line_closes_the_connection(tap: Tap) -> None:
     peer = tap.commands()
     chunk = b"x" * CHUNK_BYTES
     sent = 0
@@ -316,14 +321,14 @@ def test_a_line_without_end_is_ended(tap: Tap) -> None:
 
 
 @pytest.mark.parametrize("version", [0, TAP_VERSION + 1, "1", None])
-def test_another_version_is_not_served(tap: Tap, version: object) -> None:
+def test_client_with_another_tap_version_is_disconnected(tap: Tap, version: object) -> None:
     peer = tap.connect()
     peer.say({"open": "stream", "v": version, "after": None})
     tap.loop.until(lambda: tap.is_ended(peer))
     assert peer.bytes_read == 0
 
 
-def test_an_end_that_hangs_up_is_forgotten(tap: Tap) -> None:
+def test_disconnected_client_is_removed_from_the_socket_map(tap: Tap) -> None:
     for peer in [tap.connect(), tap.stream(), tap.commands()]:
         peer.close()
     tap.append(500, fill="x" * 20_000)
@@ -347,7 +352,7 @@ sys.exit(len(sock.recv(1)))
 """
 
 
-def test_a_stranger_is_refused(tap: Tap) -> None:
+def test_process_other_than_the_agent_is_rejected(tap: Tap) -> None:
     command = [sys.executable, "-S", "-c", CONNECT, tap.path]
     with subprocess.Popen(command) as stranger:
         tap.loop.until(lambda: stranger.poll() is not None)
@@ -363,19 +368,19 @@ def test_a_stranger_is_refused(tap: Tap) -> None:
 def test_more_connections_than_an_agent_needs_are_refused(tap: Tap) -> None:
     peers = [tap.stream() for _ in range(CONNECTIONS_MAX)]
     for peer in peers:
-        assert shape(tap.hear(peer)) == ["hello", (0, 0, None)]
+        assert shape(tap.read_all(peer)) == ["hello", (0, 0, None)]
     one_more = tap.connect()
     tap.loop.until(lambda: tap.is_ended(one_more))
     assert "only the agent may connect" not in tap.loop.logger.getvalue().decode()
     peers[0].close()
     tap.loop.until(lambda: len(tap.loop.socket_map) == CONNECTIONS_MAX)
-    assert shape(tap.hear(tap.stream())) == ["hello", (0, 0, None)]
+    assert shape(tap.read_all(tap.stream())) == ["hello", (0, 0, None)]
 
 
 # --- our own mistakes ----------------------------------------------------------------------
 
 
-def test_an_error_while_writing_ends_the_connection_and_not_the_loop(tap: Tap) -> None:
+def test_error_while_writing_closes_the_connection_and_the_loop_continues(tap: Tap) -> None:
     tap.source.listed = [{"name": object()}]  # which JSON does not have
     peer = tap.stream()
     tap.loop.until(lambda: tap.is_ended(peer))
@@ -383,7 +388,7 @@ def test_an_error_while_writing_ends_the_connection_and_not_the_loop(tap: Tap) -
     assert sum(tap.guard.failures.values()) == 1
 
 
-def test_an_error_while_a_line_is_handled_ends_the_connection(tmp_path: Path) -> None:
+def test_error_in_a_line_handler_closes_the_connection(tmp_path: Path) -> None:
     """The agent then knows that no result comes, rather than waiting for it for ever."""
     with open_tap(tmp_path) as tap:
         peer = tap.commands()
@@ -396,7 +401,7 @@ def test_an_error_while_a_line_is_handled_ends_the_connection(tmp_path: Path) ->
 # --- begin and end -------------------------------------------------------------------------
 
 
-def test_the_socket_is_its_owners_alone(tap: Tap) -> None:
+def test_socket_is_accessible_only_to_its_owner(tap: Tap) -> None:
     directory = os.path.dirname(tap.path)
     assert stat.S_IMODE(os.stat(directory).st_mode) == 0o700
     assert stat.S_IMODE(os.stat(tap.path).st_mode) == 0o600
@@ -407,7 +412,7 @@ def test_a_reload_opens_the_socket_again(tmp_path: Path) -> None:
     with open_tap(tmp_path) as before:
         before.listener.close()
         with open_tap(tmp_path) as after:
-            assert shape(after.hear(after.stream())) == ["hello", (0, 0, None)]
+            assert shape(after.read_all(after.stream())) == ["hello", (0, 0, None)]
 
 
 def test_a_socket_that_a_crash_left_is_replaced(tmp_path: Path) -> None:
@@ -415,10 +420,10 @@ def test_a_socket_that_a_crash_left_is_replaced(tmp_path: Path) -> None:
     with contextlib.closing(socket.socket(socket.AF_UNIX)) as left:
         left.bind(str(tmp_path / "run" / "tap.sock"))
     with open_tap(tmp_path) as tap:
-        assert shape(tap.hear(tap.stream())) == ["hello", (0, 0, None)]
+        assert shape(tap.read_all(tap.stream())) == ["hello", (0, 0, None)]
 
 
-def test_a_socket_that_cannot_be_made_is_an_error_and_leaves_nothing(tmp_path: Path) -> None:
+def test_failed_bind_raises_and_leaks_no_descriptor(tmp_path: Path) -> None:
     (tmp_path / "run").mkdir()
     (tmp_path / "run" / "tap.sock").mkdir()
     before = len(os.listdir("/proc/self/fd"))
@@ -427,7 +432,7 @@ def test_a_socket_that_cannot_be_made_is_an_error_and_leaves_nothing(tmp_path: P
     assert len(os.listdir("/proc/self/fd")) == before
 
 
-def test_close_ends_everything_once(tap: Tap) -> None:
+def test_close_releases_everything_and_is_idempotent(tap: Tap) -> None:
     peers = [tap.stream(), tap.commands(), tap.connect()]
     tap.loop.until(lambda: len(tap.loop.socket_map) == 4)
     tap.listener.close()

@@ -1,6 +1,7 @@
-"""The wake-ups: the poll of supervisord never sleeps past the next thing that is due, is only
-ever shortened, and ends at once at a signal; somebody else's signal wake-up descriptor stays
-theirs. The poller is Supervisor's own, the signals and the child are real."""
+"""Wake-ups shorten supervisord's poll so that it returns at the next deadline or signal.
+
+The tests use Supervisor's own poller, real signals and a real child process.
+"""
 
 from __future__ import annotations
 
@@ -56,20 +57,20 @@ def test_the_poll_sleeps_to_the_next_deadline(
     assert lower_s <= wakeups_with(*offsets_s).shorten(1.0) <= upper_s
 
 
-def test_a_deadline_is_slept_past_a_little_since_processes_compare_strictly() -> None:
+def test_poll_ends_just_after_the_deadline() -> None:
     deadline = time.time() + 0.05
     wakeups = wakeups_with()
     wakeups.at(deadline)
     assert time.time() + wakeups.shorten(1.0) > deadline
 
 
-def test_deadlines_that_have_passed_give_one_turn_together() -> None:
+def test_expired_deadlines_cause_one_immediate_iteration() -> None:
     wakeups = wakeups_with(-2.0, -1.0, -0.5)
     assert wakeups.shorten(1.0) == 0
     assert wakeups.shorten(1.0) == 1.0
 
 
-def test_soon_is_one_turn_however_often_it_was_asked() -> None:
+def test_repeated_soon_causes_one_immediate_iteration() -> None:
     wakeups = wakeups_with()
     wakeups.soon()
     wakeups.soon()
@@ -77,14 +78,14 @@ def test_soon_is_one_turn_however_often_it_was_asked() -> None:
     assert wakeups.shorten(1.0) == 1.0
 
 
-def test_soon_forgets_no_deadline() -> None:
+def test_soon_keeps_pending_deadlines() -> None:
     wakeups = wakeups_with(0.5)
     wakeups.soon()
     assert wakeups.shorten(1.0) == 0
     assert wakeups.shorten(1.0) <= 0.51
 
 
-def test_turns_follow_each_other_while_there_is_work() -> None:
+def test_poll_does_not_sleep_while_there_is_work() -> None:
     work = [True, True, False]
     wakeups = wakeups_with(work=lambda: work.pop(0))
     assert [wakeups.shorten(1.0) for _ in range(3)] == [0, 0, 1.0]
@@ -147,7 +148,7 @@ def poll(poller: Any, socket_map: dict[int, Any], timeout_s: float) -> float:
     return slept_s
 
 
-def test_the_poll_of_the_instance_is_shortened(
+def test_real_poller_returns_early_for_soon_and_for_a_deadline(
     wakeups: Wakeups, poller: Any, socket_map: dict[int, Any]
 ) -> None:
     wakeups.soon()
@@ -160,7 +161,7 @@ def test_the_poll_of_the_instance_is_shortened(
     assert poll(poller, socket_map, 0.05) >= 0.045
 
 
-def test_an_error_of_ours_leaves_the_poll_as_supervisor_has_it(
+def test_internal_error_leaves_the_poll_timeout_unchanged(
     guard: Guard, poller: Any, socket_map: dict[int, Any]
 ) -> None:
     wakeups = Wakeups(guard, lambda: bool(1 / 0))
@@ -204,7 +205,7 @@ def others_pipe() -> Iterator[tuple[int, int]]:
     os.close(write_fd)
 
 
-def test_the_end_of_a_child_ends_the_poll(
+def test_child_exit_interrupts_the_poll(
     wakeups: Wakeups, poller: Any, socket_map: dict[int, Any], handled: list[int]
 ) -> None:
     with subprocess.Popen(["sleep", "0.2"]):
@@ -236,7 +237,7 @@ def test_more_signals_than_the_pipe_holds_are_one_wake_up(
     assert capfd.readouterr().err == "", "a full pipe is no reason for a word"
 
 
-def test_after_its_end_nothing_is_left(
+def test_close_releases_the_pipe_and_the_wakeup_descriptor(
     guard: Guard, poller: Any, socket_map: dict[int, Any]
 ) -> None:
     before = sorted(os.listdir("/proc/self/fd"))
@@ -253,7 +254,7 @@ def test_after_its_end_nothing_is_left(
     pipe.handle_read_event()  # in the turn that closed it, supervisord may still call this
 
 
-def test_a_wake_up_descriptor_that_was_there_first_stays(
+def test_existing_wakeup_descriptor_is_not_replaced(
     guard: Guard, others_pipe: tuple[int, int], handled: list[int]
 ) -> None:
     read_fd, write_fd = others_pipe
@@ -268,7 +269,7 @@ def test_a_wake_up_descriptor_that_was_there_first_stays(
     assert wakeup_fd() == write_fd
 
 
-def test_a_wake_up_descriptor_that_came_later_stays(
+def test_close_keeps_a_wakeup_descriptor_that_was_set_later(
     guard: Guard, others_pipe: tuple[int, int]
 ) -> None:
     _, write_fd = others_pipe

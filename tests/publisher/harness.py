@@ -1,4 +1,4 @@
-"""A publisher on a free port with its real clients, all turned by the test itself."""
+"""Test harness with a publisher on a free port and real clients. The test drives the loop."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ BODIES: list[Body] = [
 ]
 
 
-class Stage:
+class PublisherHarness:
     """A publisher, and the context of its clients."""
 
     def __init__(self, journal: Journal | None = None) -> None:
@@ -90,13 +90,13 @@ class Stage:
         self.publisher.publish(body, source, None, gone)
 
     def turn(self) -> None:
-        """What the agent's loop does all the time."""
+        """Run one iteration of the work that the agent's event loop does for the publisher."""
         self.meanwhile()
         self.publisher.drain()
         self.publisher.serve(time.monotonic())
 
     def until(self, condition: Callable[[], object]) -> None:
-        """Turn until something is so."""
+        """Run iterations until the condition holds."""
         deadline = time.monotonic() + TIMEOUT_S
         while not condition():
             assert time.monotonic() < deadline
@@ -119,7 +119,7 @@ class Stage:
         self.until(lambda: all(self.port.wants(topic) for topic in topics))
 
     def holds(self, topic: bytes) -> bool:
-        """Tell whether the publisher has heard of a subscription; of a client that names itself."""
+        """Return whether a subscription to exactly this topic is registered for any client."""
         return any(topic in held for held in self.port._registrations._topics.values())
 
     def close(self) -> None:
@@ -130,12 +130,12 @@ class Stage:
 
 
 @contextlib.contextmanager
-def stage(journal: Journal | None = None) -> Iterator[Stage]:
-    it = Stage(journal)
+def publisher_harness(journal: Journal | None = None) -> Iterator[PublisherHarness]:
+    harness = PublisherHarness(journal)
     try:
-        yield it
+        yield harness
     finally:
-        it.close()
+        harness.close()
 
 
 def received(client: Socket, count: int) -> list[tuple[bytes, ...]]:

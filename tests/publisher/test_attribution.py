@@ -1,7 +1,7 @@
-"""Nobody is sent what others ask, whatever is said at the same instant.
+"""Simultaneous subscriptions are attributed to the right connections.
 
-The peers are of ZMTP 3.0 and filter nothing, so all that is registered for them is seen. Some send
-messages that are no subscriptions, or nothing that ZeroMQ knows.
+The clients speak ZMTP 3.0 and filter nothing, so they see everything that is sent to them. Other
+connections send invalid data at the same time.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ import pytest
 
 from supvisors.publisher import HOST
 from supvisors.wire import encode
-from supvisors.wire.requests import BEAT, TOPICS
-from tests.publisher.harness import BODIES, Stage, stage
+from supvisors.wire.requests import HEARTBEAT_TOPIC, TOPICS
+from tests.publisher.harness import BODIES, PublisherHarness, publisher_harness
 from tests.soak.peers import zmtp30
 
 HEADERS = [encode(body)[0] for body in BODIES]
-LIVE = [*TOPICS.values(), BEAT]
+LIVE = [*TOPICS.values(), HEARTBEAT_TOPIC]
 
 
 class Peer:
     """A subscriber, and the first frames of all that it should be sent."""
 
-    def __init__(self, it: Stage, number: int) -> None:
-        self.stream = it.raw_client()
+    def __init__(self, harness: PublisherHarness, number: int) -> None:
+        self.stream = harness.raw_client()
         self.topics: set[bytes] = set()
         self.expected: list[str] = []
         self.mark = b"mark %d" % number
@@ -36,9 +36,9 @@ class Peer:
         for topic in (*topics, self.mark):
             self.stream.write(zmtp30.frame(b"\x01" + topic))
 
-    def is_heard(self, it: Stage) -> bool:
-        """Tell whether the publisher has heard its subscriptions, or has cut it; of a new one."""
-        if it.holds(self.mark):
+    def is_settled(self, harness: PublisherHarness) -> bool:
+        """Return whether the publisher has registered or disconnected this new client."""
+        if harness.holds(self.mark):
             return True
         with socket.socket(fileno=os.dup(self.stream.fileno())) as sock:
             try:
@@ -58,7 +58,7 @@ class Peer:
             self.expected.append(topic.decode())
 
     def has_all(self) -> bool:
-        """Read what it was sent, and nothing else may have come; False when it was cut."""
+        """Check the received topics, and return False if the client was disconnected."""
         for topic in self.expected:
             try:
                 heard = zmtp30.read_message(self.stream)
@@ -68,46 +68,46 @@ class Peer:
         return True
 
 
-def say_what_is_no_subscription(it: Stage, chance: random.Random) -> None:
+def send_invalid_data(harness: PublisherHarness, chance: random.Random) -> None:
     if chance.random() < 0.5:
-        with it.raw_client() as stream:
+        with harness.raw_client() as stream:
             for _ in range(chance.randrange(1, 4)):
                 stream.write(zmtp30.frame(b"hello"))
     else:
-        with socket.create_connection((HOST, it.port_number)) as raw:
+        with socket.create_connection((HOST, harness.port_number)) as raw:
             raw.sendall(b"GET / HTTP/1.1\r\n" + b"Cookie: a\r\n" * 20)
 
 
-def joined(it: Stage, chance: random.Random, names: range) -> list[Peer]:
+def joined(harness: PublisherHarness, chance: random.Random, names: range) -> list[Peer]:
     """Return peers that subscribed at one instant, with others in between."""
-    peers = [Peer(it, name) for name in names]
+    peers = [Peer(harness, name) for name in names]
     for peer in peers:
         if chance.random() < 0.3:
-            say_what_is_no_subscription(it, chance)
+            send_invalid_data(harness, chance)
         peer.subscribe(chance.choice([b"", *HEADERS, *LIVE]), chance.choice(HEADERS))
-    it.until(lambda: all(peer.is_heard(it) for peer in peers))
+    harness.until(lambda: all(peer.is_settled(harness) for peer in peers))
     return peers
 
 
-def publish_all(it: Stage, peers: list[Peer]) -> None:
+def publish_all(harness: PublisherHarness, peers: list[Peer]) -> None:
     for body in BODIES:
-        it.publish(body)
-    it.publisher.heartbeat()
+        harness.publish(body)
+    harness.publisher.heartbeat()
     for peer in peers:
         for header in HEADERS:
             peer.expect(header)
             peer.expect(TOPICS[header.decode()])
-        peer.expect(BEAT)
+        peer.expect(HEARTBEAT_TOPIC)
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_each_is_sent_what_it_asked_for(seed: int) -> None:
+def test_each_client_receives_only_its_own_subscriptions(seed: int) -> None:
     chance = random.Random(seed)
-    with stage() as it:
+    with publisher_harness() as harness:
         peers: list[Peer] = []
         for number in range(0, 90, 3):
-            peers += joined(it, chance, range(number, number + 3))
-            publish_all(it, peers)
+            peers += joined(harness, chance, range(number, number + 3))
+            publish_all(harness, peers)
         cut = [peer for peer in peers if not peer.has_all()]
         for peer in peers:
             peer.stream.close()

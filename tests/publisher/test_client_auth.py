@@ -1,7 +1,4 @@
-"""The door for other hosts: clients' keys alone open it, and a key that is removed acts at once.
-
-On 127.0.0.1, which is a host like any other to ZeroMQ.
-"""
+"""The authenticated event port accepts only client keys, and key changes apply immediately."""
 
 from __future__ import annotations
 
@@ -21,7 +18,7 @@ from supvisors.publisher.port import CONNECTIONS_MAX, MESSAGES_PER_S_MAX
 from supvisors.publisher.zmtp import Violation
 from supvisors.wire import encode
 from supvisors.wire.requests import SnapshotRequest
-from tests.journal.harness import Heard
+from tests.journal.harness import RecordingLog
 from tests.ports import free_port
 from tests.publisher.harness import BODIES, TIMEOUT_S, Socket
 from tests.soak.peers import zmtp30
@@ -37,13 +34,13 @@ def pair() -> Pair:
     return public.decode(), secret.decode()
 
 
-class Site:
-    """A host with a store of keys, and a publisher behind a door."""
+class SecuredPublisher:
+    """A key store and a publisher whose port requires client keys."""
 
     def __init__(self, state_dir: Path) -> None:
         self.store = KeyStore(str(state_dir))
         self.public = self.store.init()
-        self.log = Heard()
+        self.log = RecordingLog()
 
     def open(self) -> None:
         directory = str(Path(self.store.directory).parent)
@@ -76,8 +73,8 @@ class Site:
             self.publisher.drain()
             await asyncio.sleep(0.002)
 
-    async def hears(self, client: Socket) -> bool:
-        """Publish until a client hears it."""
+    async def receives(self, client: Socket) -> bool:
+        """Publish until the client receives a message, and return whether it is the right one."""
 
         def heard() -> bool:
             self.publisher.publish(BODIES[0])
@@ -95,56 +92,56 @@ class Site:
 
 
 @contextlib.asynccontextmanager
-async def opened(tmp_path: Path, *clients: tuple[str, Pair]) -> AsyncIterator[Site]:
-    site = Site(tmp_path)
+async def opened(tmp_path: Path, *clients: tuple[str, Pair]) -> AsyncIterator[SecuredPublisher]:
+    server = SecuredPublisher(tmp_path)
     for name, keys in clients:
-        site.store.add(name, keys[0], KeyKind.CLIENT)
-    site.open()
+        server.store.add(name, keys[0], KeyKind.CLIENT)
+    server.open()
     try:
-        yield site
+        yield server
     finally:
-        site.close()
+        server.close()
 
 
-def test_a_client_with_a_key_hears_and_others_do_not(tmp_path: Path) -> None:
+def test_only_a_client_with_a_registered_key_receives_events(tmp_path: Path) -> None:
     async def run() -> None:
         mine = pair()
         peers = pair()
-        strangers = pair()
-        async with opened(tmp_path, ("viewer", mine)) as site:
-            site.store.add("beta", peers[0])
-            site.auth.look()
+        unknown = pair()
+        async with opened(tmp_path, ("viewer", mine)) as server:
+            server.store.add("beta", peers[0])
+            server.auth.reload_keys()
             outside = [
-                site.client(peers),  # a member of the bus
-                site.client(strangers),
-                site.client(None),
-                site.client(mine, server=strangers[0]),
+                server.client(peers),  # a member of the bus
+                server.client(unknown),
+                server.client(None),
+                server.client(mine, server=unknown[0]),
             ]
-            assert await site.hears(site.client(mine))
-            await site.until(lambda: len(site.log.lines) >= 3)
-            await site.until(lambda: any(strangers[0] in line for line in site.log.lines))
-            await site.until(
-                lambda: any("cannot be used as a client key" in line for line in site.log.lines)
+            assert await server.receives(server.client(mine))
+            await server.until(lambda: len(server.log.lines) >= 3)
+            await server.until(lambda: any(unknown[0] in line for line in server.log.lines))
+            await server.until(
+                lambda: any("cannot be used as a client key" in line for line in server.log.lines)
             )
-            assert await site.hears(site.client(mine))
+            assert await server.receives(server.client(mine))
             assert not any(client.poll(0) for client in outside)
-            said = " ".join(site.log.lines)
-            assert f"supvisors keys client add NAME '{strangers[0]}'" in said
-            assert "a host key cannot be used as a client key" in said
+            logged = " ".join(server.log.lines)
+            assert f"supvisors keys client add NAME '{unknown[0]}'" in logged
+            assert "a host key cannot be used as a client key" in logged
 
     asyncio.run(run())
 
 
-def test_one_key_cannot_take_the_places_of_others(tmp_path: Path) -> None:
+def test_one_key_cannot_use_up_all_connections(tmp_path: Path) -> None:
     async def run() -> None:
         greedy = pair()
         mine = pair()
-        async with opened(tmp_path, ("greedy", greedy), ("viewer", mine)) as site:
-            held = [site.client(greedy) for _ in range(CONNECTIONS_MAX + 30)]
-            await site.until(lambda: site.port.cut_counts["too many connections"])
-            clients = [site.client(mine) for _ in range(3)]
+        async with opened(tmp_path, ("greedy", greedy), ("viewer", mine)) as server:
+            held = [server.client(greedy) for _ in range(CONNECTIONS_MAX + 30)]
+            await server.until(lambda: server.port.disconnect_counts["too many connections"])
+            clients = [server.client(mine) for _ in range(3)]
             for client in clients:
-                assert await site.hears(client)
+                assert await server.receives(client)
             assert any(client.poll(0) for client in held)
 
     asyncio.run(run())
@@ -164,13 +161,13 @@ def test_a_client_with_a_key_is_disconnected_for_a_flood(
 ) -> None:
     async def run() -> None:
         mine = pair()
-        async with opened(tmp_path, ("viewer", mine)) as site:
-            hostile = site.client(mine, kind=zmq.XSUB)
+        async with opened(tmp_path, ("viewer", mine)) as server:
+            hostile = server.client(mine, kind=zmq.XSUB)
             for message in messages:
                 hostile.send(message)
-            beside = site.client(mine)  # it may subscribe while the registrations are shifted
-            await site.until(lambda: site.port.cut_counts[violation])
-            assert await site.hears(beside)
+            beside = server.client(mine)  # it may subscribe while the registrations are shifted
+            await server.until(lambda: server.port.disconnect_counts[violation])
+            assert await server.receives(beside)
 
     asyncio.run(run())
 
@@ -179,73 +176,75 @@ def test_a_client_with_a_key_is_disconnected_if_it_reads_no_responses(tmp_path: 
     async def run() -> None:
         mine = pair()
         data = bytes(1_000_000)
-        async with opened(tmp_path, ("viewer", mine)) as site:
-            hostile = site.client(mine, kind=zmq.XSUB)
+        async with opened(tmp_path, ("viewer", mine)) as server:
+            hostile = server.client(mine, kind=zmq.XSUB)
             for number in range(60):
                 topic = SnapshotRequest(f"h{number}", 0, ("process",)).topic
                 hostile.send(b"\x01" + topic)
-                await site.until(lambda: site.port._requesters or site.port.cut_counts)
-                site.port.send((topic, b"{}", data), copy=False)
-            assert site.port.cut_counts[Violation.UNREAD]
+                await server.until(lambda: server.port._requesters or server.port.disconnect_counts)
+                server.port.send((topic, b"{}", data), copy=False)
+            assert server.port.disconnect_counts[Violation.UNREAD]
 
     asyncio.run(run())
 
 
-def test_who_was_refused_gets_in_when_his_key_comes(tmp_path: Path) -> None:
+def test_rejected_client_connects_after_its_key_is_added(tmp_path: Path) -> None:
     """The same socket, which a stock client never touches again."""
 
     async def run() -> None:
         mine = pair()
         others = pair()
-        async with opened(tmp_path, ("other", others)) as site:
-            client = site.client(mine)
-            other = site.client(others)
-            assert await site.hears(other)
-            await site.until(lambda: any(mine[0] in line for line in site.log.lines))
+        async with opened(tmp_path, ("other", others)) as server:
+            client = server.client(mine)
+            other = server.client(others)
+            assert await server.receives(other)
+            await server.until(lambda: any(mine[0] in line for line in server.log.lines))
             assert not client.poll(100)
-            site.store.add("viewer", mine[0], KeyKind.CLIENT)
-            site.publisher.cut_keys(site.auth.look())
-            assert await site.hears(client)
+            server.store.add("viewer", mine[0], KeyKind.CLIENT)
+            server.publisher.disconnect_keys(server.auth.reload_keys())
+            assert await server.receives(client)
             # who was refused may have been between two tries
-            assert site.port.cut_counts["the client's key was removed or replaced"] <= 1, (
+            assert server.port.disconnect_counts["the client's key was removed or replaced"] <= 1, (
                 "the other one stays"
             )
 
     asyncio.run(run())
 
 
-def test_a_key_that_is_removed_acts_at_once(tmp_path: Path) -> None:
+def test_removing_a_key_disconnects_its_client_immediately(tmp_path: Path) -> None:
     async def run() -> None:
         mine = pair()
         others = pair()
-        async with opened(tmp_path, ("viewer", mine), ("other", others)) as site:
-            client = site.client(mine)
-            other = site.client(others)
-            assert await site.hears(client)
-            assert await site.hears(other)
+        async with opened(tmp_path, ("viewer", mine), ("other", others)) as server:
+            client = server.client(mine)
+            other = server.client(others)
+            assert await server.receives(client)
+            assert await server.receives(other)
             last = SupvisorsStatus(SupvisorsState.SHUTDOWN)  # behind all that is on its way
-            site.publisher.publish(last)
+            server.publisher.publish(last)
             while tuple(client.recv_multipart()) != encode(last):
                 pass
-            site.store.remove("viewer", KeyKind.CLIENT)
-            site.publisher.cut_keys(site.auth.look())
+            server.store.remove("viewer", KeyKind.CLIENT)
+            server.publisher.disconnect_keys(server.auth.reload_keys())
             for _ in range(50):
-                site.publisher.publish(BODIES[0])
-                await site.until(lambda: not site.publisher.has_messages())
-            assert await site.hears(other)
+                server.publisher.publish(BODIES[0])
+                await server.until(lambda: not server.publisher.has_messages())
+            assert await server.receives(other)
             assert not client.poll(100)
-            site.store.add("viewer", mine[0], KeyKind.CLIENT)
-            site.publisher.cut_keys(site.auth.look())
-            assert await site.hears(client)
+            server.store.add("viewer", mine[0], KeyKind.CLIENT)
+            server.publisher.disconnect_keys(server.auth.reload_keys())
+            assert await server.receives(client)
 
     asyncio.run(run())
 
 
 @pytest.mark.parametrize("data", [b"GET / HTTP/1.1\r\n\r\n", b"\x16\x03\x01", b"\x01\0", OLD])
-def test_who_cannot_have_a_key_is_cut_at_once(tmp_path: Path, data: bytes) -> None:
+def test_protocol_without_curve_support_is_disconnected_immediately(
+    tmp_path: Path, data: bytes
+) -> None:
     async def run() -> None:
-        async with opened(tmp_path) as site:
-            reader, writer = await asyncio.open_connection(HOST, site.port_number)
+        async with opened(tmp_path) as server:
+            reader, writer = await asyncio.open_connection(HOST, server.port_number)
             writer.write(data)
             with contextlib.suppress(ConnectionResetError):
                 heard = await asyncio.wait_for(reader.read(), TIMEOUT_S)

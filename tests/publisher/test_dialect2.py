@@ -1,4 +1,4 @@
-"""Dialect 2 on real sockets: numbers, snapshots, removals, beats, pages; many that join."""
+"""Dialect 2 on real sockets: sequence numbers, snapshots, removals, heartbeats and replay pages."""
 
 from __future__ import annotations
 
@@ -16,12 +16,19 @@ from supvisors.wire.dialect2 import (
     SnapshotMessage,
 )
 from supvisors.wire.dialect2_decode import decode
-from supvisors.wire.requests import BEAT, REMOVED, TOPICS, ReplayRequest, SnapshotRequest
-from tests.journal.harness import ControlSocket
-from tests.publisher.harness import BODIES, Socket, Stage, event, process, stage
+from supvisors.wire.requests import HEARTBEAT_TOPIC, REMOVED, TOPICS, ReplayRequest, SnapshotRequest
+from tests.journal.harness import JournalHarness
+from tests.publisher.harness import (
+    BODIES,
+    PublisherHarness,
+    Socket,
+    event,
+    process,
+    publisher_harness,
+)
 
 
-def heard(it: Stage, client: Socket, count: int) -> list[Message]:
+def heard(harness: PublisherHarness, client: Socket, count: int) -> list[Message]:
     """Return the next messages of a client, while the publisher turns."""
     messages: list[Message] = []
 
@@ -30,55 +37,55 @@ def heard(it: Stage, client: Socket, count: int) -> list[Message]:
             messages.append(decode(client.recv_multipart()))
         return len(messages) >= count
 
-    it.until(read)
+    harness.until(read)
     return messages
 
 
-def snapshot_of(it: Stage, *headers: str, slot: int = 0) -> SnapshotMessage:
-    client = it.client(SnapshotRequest("me", slot, headers).topic)
-    (message,) = heard(it, client, 1)
+def snapshot_of(harness: PublisherHarness, *headers: str, slot: int = 0) -> SnapshotMessage:
+    client = harness.client(SnapshotRequest("me", slot, headers).topic)
+    (message,) = heard(harness, client, 1)
     assert isinstance(message, SnapshotMessage)
     return message
 
 
 def test_live_messages_are_numbered_for_each_header() -> None:
-    with stage() as it:
-        client = it.client(*TOPICS.values())
-        it.until_wanted(*TOPICS.values())
+    with publisher_harness() as harness:
+        client = harness.client(*TOPICS.values())
+        harness.until_wanted(*TOPICS.values())
         for body in [*BODIES, *BODIES]:
-            it.publish(body)
-        messages = [m for m in heard(it, client, 10) if isinstance(m, Live)]
+            harness.publish(body)
+        messages = [m for m in heard(harness, client, 10) if isinstance(m, Live)]
         assert [message.body for message in messages] == [*BODIES, *BODIES]
         assert [message.meta.seq for message in messages] == [1] * 5 + [2] * 5
-        assert {message.meta.stream for message in messages} == {it.publisher.stream}
+        assert {message.meta.stream for message in messages} == {harness.publisher.stream}
         assert [m.meta.id for m in messages if m.header == "event"] == [
             ("alpha", "b1", 1),
             ("alpha", "b1", 2),
         ]
 
 
-def test_what_nobody_hears_is_numbered_too() -> None:
-    with stage() as it:
-        it.publish(process("a"))
-        it.publish(process("b"))
-        client = it.client(TOPICS["process"])
-        it.until_wanted(TOPICS["process"])
-        it.publish(process("c"))
-        (message,) = heard(it, client, 1)
+def test_sequence_numbers_advance_without_subscribers() -> None:
+    with publisher_harness() as harness:
+        harness.publish(process("a"))
+        harness.publish(process("b"))
+        client = harness.client(TOPICS["process"])
+        harness.until_wanted(TOPICS["process"])
+        harness.publish(process("c"))
+        (message,) = heard(harness, client, 1)
         assert isinstance(message, Live)
         assert message.meta.seq == 3
 
 
-def test_a_snapshot_is_what_was_published_last_and_goes_to_who_asked() -> None:
-    with stage() as it:
-        other = it.client(SnapshotRequest("other", 0, HEADERS).topic)
-        heard(it, other, 1)
+def test_snapshot_has_the_latest_statuses_and_goes_only_to_the_requester() -> None:
+    with publisher_harness() as harness:
+        other = harness.client(SnapshotRequest("other", 0, HEADERS).topic)
+        heard(harness, other, 1)
         for body in BODIES:
-            it.publish(body)
-        it.publish(process("n", ProcessState.FATAL))
-        it.publish(process("m"))
-        client = it.client(SnapshotRequest("me", 0, HEADERS).topic)
-        (snapshot,) = heard(it, client, 1)
+            harness.publish(body)
+        harness.publish(process("n", ProcessState.FATAL))
+        harness.publish(process("m"))
+        client = harness.client(SnapshotRequest("me", 0, HEADERS).topic)
+        (snapshot,) = heard(harness, client, 1)
         assert isinstance(snapshot, SnapshotMessage)
         assert {body for body, _ in snapshot.statuses} == {
             *BODIES[:3],
@@ -90,70 +97,72 @@ def test_a_snapshot_is_what_was_published_last_and_goes_to_who_asked() -> None:
         assert not other.poll(50), "it asked once and was answered"
 
 
-def test_what_is_gone_is_told_and_in_no_snapshot() -> None:
-    with stage() as it:
-        client = it.client(REMOVED, TOPICS["process"], TOPICS["application"])
-        it.until_wanted(REMOVED, TOPICS["process"], TOPICS["application"])
-        it.publish(process("n"))
-        it.publish(ApplicationStatus("g", ApplicationState.RUNNING))
-        it.publish(process("n", ProcessState.UNKNOWN), gone=True)
-        it.publish(ApplicationStatus("g", ApplicationState.STOPPED), gone=True)
-        told = [m for m in heard(it, client, 6) if isinstance(m, RemovedMessage)]
+def test_removal_is_published_and_omitted_from_snapshots() -> None:
+    with publisher_harness() as harness:
+        client = harness.client(REMOVED, TOPICS["process"], TOPICS["application"])
+        harness.until_wanted(REMOVED, TOPICS["process"], TOPICS["application"])
+        harness.publish(process("n"))
+        harness.publish(ApplicationStatus("g", ApplicationState.RUNNING))
+        harness.publish(process("n", ProcessState.UNKNOWN), gone=True)
+        harness.publish(ApplicationStatus("g", ApplicationState.STOPPED), gone=True)
+        told = [m for m in heard(harness, client, 6) if isinstance(m, RemovedMessage)]
         assert [(m.gone.application, m.gone.process, m.meta.seq) for m in told] == [
             ("g", "n", 1),
             ("g", "", 2),
         ]
-        assert snapshot_of(it, "application", "process").statuses == ()
+        assert snapshot_of(harness, "application", "process").statuses == ()
 
 
-def test_beats_tell_how_far_we_are() -> None:
-    with stage() as it:
-        client = it.client(BEAT)
-        it.until_wanted(BEAT)
-        it.publish(event(1))
-        it.publisher.heartbeat()
-        (heartbeat,) = heard(it, client, 1)
+def test_heartbeat_carries_the_current_sequence_numbers() -> None:
+    with publisher_harness() as harness:
+        client = harness.client(HEARTBEAT_TOPIC)
+        harness.until_wanted(HEARTBEAT_TOPIC)
+        harness.publish(event(1))
+        harness.publisher.heartbeat()
+        (heartbeat,) = heard(harness, client, 1)
         assert isinstance(heartbeat, HeartbeatMessage)
         assert heartbeat.positions.seqs["event"] == 1
         assert heartbeat.positions.journal is None
 
 
 def test_nothing_of_dialect_2_is_encoded_for_stock_clients() -> None:
-    with stage() as it:
-        it.client(b"")
-        it.until_wanted(b"event")
-        assert not any(it.port.wants(topic) for topic in (*TOPICS.values(), REMOVED, BEAT))
+    with publisher_harness() as harness:
+        harness.client(b"")
+        harness.until_wanted(b"event")
+        assert not any(
+            harness.port.wants(topic) for topic in (*TOPICS.values(), REMOVED, HEARTBEAT_TOPIC)
+        )
 
 
-def test_without_a_journal_a_replay_says_so() -> None:
-    with stage() as it:
-        client = it.client(ReplayRequest("me", 0, "*", since_ms=0).topic)
-        (page,) = heard(it, client, 1)
+def test_replay_without_a_journal_returns_an_empty_page() -> None:
+    with publisher_harness() as harness:
+        client = harness.client(ReplayRequest("me", 0, "*", since_ms=0).topic)
+        (page,) = heard(harness, client, 1)
         assert isinstance(page, Page)
         assert (page.meta.journal, page.meta.gone, page.records) == (None, 0, ())
 
 
-def test_pages_join_the_live_events(tmp_path: Path) -> None:
-    desk = ControlSocket(tmp_path)
-    with contextlib.closing(desk), stage(desk.journal) as it:
+def test_replay_pages_lead_into_live_events_without_a_gap(tmp_path: Path) -> None:
+    journal_harness = JournalHarness(tmp_path)
+    with contextlib.closing(journal_harness), publisher_harness(journal_harness.journal) as harness:
         for number in range(1, 1501):
-            it.publish(event(number))
-            desk.take(number)
-        identity = desk.journal.safe[0]
-        client = it.client(ReplayRequest("me", 0, identity, after=100).topic, TOPICS["event"])
-        it.until_wanted(TOPICS["event"])
-        it.meanwhile = desk.do
-        (first,) = heard(it, client, 1)
+            harness.publish(event(number))
+            journal_harness.add(number)
+        identity = journal_harness.journal.safe[0]
+        client = harness.client(ReplayRequest("me", 0, identity, after=100).topic, TOPICS["event"])
+        harness.until_wanted(TOPICS["event"])
+        harness.meanwhile = journal_harness.do
+        (first,) = heard(harness, client, 1)
         assert isinstance(first, Page)
         assert [record.seq for record in first.records] == list(range(101, 1101))
         assert (first.meta.next, first.meta.live_from) == (1100, None)
         client.subscribe(ReplayRequest("me", 1, identity, after=1100).topic)
-        (last,) = heard(it, client, 1)
+        (last,) = heard(harness, client, 1)
         assert isinstance(last, Page)
         assert [record.id[2] for record in last.records] == list(range(1101, 1501))
         assert (last.meta.next, last.meta.live_from) == (None, 1501)
-        it.publish(event(1))
-        (live,) = heard(it, client, 1)
+        harness.publish(event(1))
+        (live,) = heard(harness, client, 1)
         assert isinstance(live, Live)
         assert live.meta.seq == 1501
 
@@ -161,9 +170,9 @@ def test_pages_join_the_live_events(tmp_path: Path) -> None:
 class Joiner:
     """A client that wants a snapshot of processes and then every number after it."""
 
-    def __init__(self, it: Stage, name: str) -> None:
+    def __init__(self, harness: PublisherHarness, name: str) -> None:
         request = SnapshotRequest(name, 0, ("process",)).topic
-        self._socket = it.client(TOPICS["process"], REMOVED, request, hwm=0)
+        self._socket = harness.client(TOPICS["process"], REMOVED, request, hwm=0)
         self._early: list[int] = []
         self.last: int | None = None
         self.gaps: list[tuple[int, int]] = []
@@ -189,9 +198,9 @@ class Joiner:
 
 def test_200_clients_that_join_a_stream_miss_nothing() -> None:
     """What is published meanwhile comes as fast as it goes."""
-    with stage() as it:
+    with publisher_harness() as harness:
         for number in range(500):
-            it.publish(process(f"p{number}"))
+            harness.publish(process(f"p{number}"))
         published = 500
         joiners: list[Joiner] = []
 
@@ -201,16 +210,16 @@ def test_200_clients_that_join_a_stream_miss_nothing() -> None:
             return all(joiner.last == published for joiner in joiners)
 
         for number in range(200):
-            joiners.append(Joiner(it, f"c{number}"))
-            it.publisher.batch()  # as the event service does
+            joiners.append(Joiner(harness, f"c{number}"))
+            harness.publisher.batch()  # as the event service does
             for step in range(10):
-                it.publish(process(f"p{(number + step) % 500}", ProcessState.FATAL))
+                harness.publish(process(f"p{(number + step) % 500}", ProcessState.FATAL))
             published += 10
-            it.turn()
+            harness.turn()
             all_read()
-        it.publisher.batch()
+        harness.publisher.batch()
         for _ in range(200):
-            it.publish(process("p0"))
+            harness.publish(process("p0"))
         published += 200
-        it.until(all_read)
+        harness.until(all_read)
         assert [joiner.gaps for joiner in joiners if joiner.gaps] == []

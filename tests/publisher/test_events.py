@@ -1,6 +1,6 @@
-"""Publisher, journal and loop together: a synchronised client and a flood that it sleeps through.
+"""Publisher, journal and event loop together, with a synchronised client.
 
-The tap is synthetic: bodies are published as the core would, faster than processes could change.
+The tests publish synthetic events, because real processes cannot change state fast enough.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Output, Subscribe, Unsubscribe
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import Cursor
-from tests.journal.harness import LARGE, Heard
+from tests.journal.harness import LARGE, RecordingLog
 from tests.ports import free_port
 from tests.publisher.harness import TIMEOUT_S, Socket
 
@@ -103,7 +103,7 @@ class Source:
 
 @contextmanager
 def opened(port: int, journal: Journal | None) -> Iterator[EventService]:
-    events = EventService([Port(HOST, port)], journal, None, Heard())
+    events = EventService([Port(HOST, port)], journal, None, RecordingLog())
     try:
         yield events
     finally:
@@ -122,7 +122,7 @@ def journal_in(directory: Path | None) -> Journal | None:
     if directory is None:
         return None
     deliver = asyncio.get_running_loop().call_soon_threadsafe
-    return Journal(str(directory), LARGE, Heard(), deliver)
+    return Journal(str(directory), LARGE, RecordingLog(), deliver)
 
 
 async def flood(events: EventService, source: Source, count: int) -> None:
@@ -133,7 +133,7 @@ async def flood(events: EventService, source: Source, count: int) -> None:
 
 
 def check_events(client: Client, published: int) -> None:
-    """Held and reported make what was published."""
+    """Check that each published event was either received once or reported in a gap."""
     assert len(client.events) == len(set(client.events))
     assert client.events == sorted(client.events)
     gaps = [gap for gap in client.gaps if gap.header == PROCESS_EVENT_HEADER]
@@ -142,7 +142,7 @@ def check_events(client: Client, published: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("has_journal", [True, False])
-def test_who_sleeps_through_a_flood_ends_with_the_right_state(
+def test_client_that_pauses_during_a_flood_reaches_the_correct_state(
     tmp_path: Path, has_journal: bool
 ) -> None:
     async def run() -> None:
@@ -171,10 +171,10 @@ def _is_settled(client: Client, source: Source) -> bool:
     return told >= source.number
 
 
-async def life(
+async def run_incarnation(
     directory: Path, source: Source, had: list[tuple[str, str, int]], cursor: Cursor | None
 ) -> Cursor | None:
-    """Let an agent and a client live for a while; return where the client is to go on."""
+    """Run an agent and a client for a while, and return the client's cursor."""
     port = free_port()
     with opened(port, journal_in(directory)) as events:
         client = Client(port, cursor)
@@ -192,19 +192,19 @@ async def life(
 
 
 @pytest.mark.slow
-def test_a_cursor_goes_on_over_restarts_of_client_and_agent(tmp_path: Path) -> None:
+def test_cursor_resumes_across_restarts_of_client_and_agent(tmp_path: Path) -> None:
     async def run() -> None:
         source = Source()
         had = list[tuple[str, str, int]]()
         cursor = None
         for _ in range(3):
-            cursor = await life(tmp_path, source, had, cursor)
+            cursor = await run_incarnation(tmp_path, source, had, cursor)
         assert [number for _, _, number in had] == list(range(1, len(had) + 1))
 
     asyncio.run(run())
 
 
-def test_facts_reach_the_clients() -> None:
+def test_process_facts_are_included_in_the_snapshot() -> None:
     async def run() -> None:
         port = free_port()
         with opened(port, None) as events:
@@ -217,7 +217,7 @@ def test_facts_reach_the_clients() -> None:
     asyncio.run(run())
 
 
-def test_what_was_cut_for_a_limit_is_told_to_operators() -> None:
+def test_disconnect_for_exceeding_a_limit_produces_a_warning() -> None:
     async def run() -> None:
         port = free_port()
         with opened(port, None) as events, zmq.Context() as context:

@@ -1,6 +1,6 @@
-"""A client that stands still holds up nobody, and is cut in the end.
+"""A frozen client does not block other clients and is eventually disconnected.
 
-The system of its host answers for it as ever: only what it does not take tells that it is frozen.
+Its kernel still acknowledges packets, so the only sign is that it stops reading.
 """
 
 from __future__ import annotations
@@ -11,33 +11,33 @@ import pytest
 
 from supvisors.publisher import port
 from supvisors.wire import encode
-from tests.publisher.harness import Stage, event, received, stage
+from tests.publisher.harness import PublisherHarness, event, publisher_harness, received
 
 
 @pytest.fixture
-def it(monkeypatch: pytest.MonkeyPatch) -> Iterator[Stage]:
+def harness(monkeypatch: pytest.MonkeyPatch) -> Iterator[PublisherHarness]:
     monkeypatch.setattr(port, "STANDSTILL_MS", 1_000)  # instead of 40 s
-    with stage() as it:
-        yield it
+    with publisher_harness() as harness:
+        yield harness
 
 
-def test_who_takes_nothing_of_what_waits_for_him_is_cut(it: Stage) -> None:
-    good = it.client(b"event", hwm=0)
-    it.until_wanted(b"event")
-    frozen = it.raw_client(b"event")
-    it.until(lambda: it.port._registrations._counts[b"event"] == 2)
+def test_client_that_stops_reading_is_disconnected(harness: PublisherHarness) -> None:
+    good = harness.client(b"event", hwm=0)
+    harness.until_wanted(b"event")
+    frozen = harness.raw_client(b"event")
+    harness.until(lambda: harness.port._registrations._counts[b"event"] == 2)
     count = 0
 
     def publish() -> None:
         nonlocal count
         for _ in range(100):
             count += 1
-            it.publish(event(count))
+            harness.publish(event(count))
 
-    it.meanwhile = publish
-    it.until(lambda: len(it.port._connections) == 1)
+    harness.meanwhile = publish
+    harness.until(lambda: len(harness.port._connections) == 1)
     frozen.close()
-    it.meanwhile = lambda: None
-    assert it.during(lambda: received(good, count)) == [
+    harness.meanwhile = lambda: None
+    assert harness.during(lambda: received(good, count)) == [
         encode(event(number)) for number in range(1, count + 1)
     ]

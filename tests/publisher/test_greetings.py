@@ -1,6 +1,6 @@
-"""Who greets as nobody does that can subscribe is cut, and nothing is sent to him.
+"""Connections without a valid ZMTP greeting are closed and receive no events.
 
-HTTP, TLS, clients of ZMTP 1, and whoever does not come to an end with his greeting.
+These include HTTP, TLS, ZMTP 1 and greetings that are never completed.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import pytest
 
 from supvisors.publisher import HOST
 from supvisors.wire import HEADERS, encode
-from tests.publisher.harness import Stage, event, received, stage
+from tests.publisher.harness import PublisherHarness, event, publisher_harness, received
 from tests.soak.peers import zmtp30
 
 #: To ZeroMQ, what begins with another byte than 0xff is a name, and then messages.
@@ -30,7 +30,7 @@ def client_hello() -> bytes:
     return outgoing.read()
 
 
-STRANGERS = {
+UNSUPPORTED_GREETINGS = {
     "HTTP": LONG,
     "HTTP, short": SHORT,
     "HTTP, much": LONG * 20,
@@ -42,11 +42,11 @@ STRANGERS = {
 UNFINISHED = [b"", b"\xff", zmtp30.SIGNATURE, zmtp30.GREETING]
 
 
-class Stranger:
+class RawConnection:
     """A connection, while an agent publishes all the time."""
 
-    def __init__(self, it: Stage, data: bytes) -> None:
-        self._raw = socket.create_connection((HOST, it.port_number))
+    def __init__(self, harness: PublisherHarness, data: bytes) -> None:
+        self._raw = socket.create_connection((HOST, harness.port_number))
         self._raw.sendall(data)
         self._raw.setblocking(False)
         self.heard = b""
@@ -64,53 +64,53 @@ class Stranger:
         return not more
 
 
-def publish_until_closed(it: Stage, *strangers: Stranger) -> int:
-    """Publish events, with a beat a second, until all are cut; return how many."""
+def publish_until_closed(harness: PublisherHarness, *connections: RawConnection) -> int:
+    """Publish events and heartbeats until all connections are closed; return the event count."""
     began_s = time.monotonic()
     heartbeats = 0
     count = 0
-    left = list(strangers)
+    left = list(connections)
 
     def publish() -> None:
         nonlocal heartbeats, count
         count += 1
-        it.publish(event(count))
+        harness.publish(event(count))
         if time.monotonic() >= began_s + heartbeats:
             heartbeats += 1
-            it.publisher.heartbeat()
+            harness.publisher.heartbeat()
 
-    it.meanwhile = publish
-    it.until(lambda: left.remove(left[0]) if left and left[0].is_closed() else not left)
-    it.meanwhile = lambda: None
+    harness.meanwhile = publish
+    harness.until(lambda: left.remove(left[0]) if left and left[0].is_closed() else not left)
+    harness.meanwhile = lambda: None
     return count
 
 
-@pytest.mark.parametrize("data", STRANGERS.values(), ids=STRANGERS)
-def test_a_stranger_is_cut_and_told_nothing(data: bytes) -> None:
-    with stage() as it:
-        stranger = Stranger(it, data)
-        publish_until_closed(it, stranger)
-        assert b"{" not in stranger.heard
-        it.until(lambda: len(it.port._connections) == 0)
-        # what may have been asked by an old client is forgotten with the beats
-        it.publisher.heartbeat()
-        assert not any(it.port.wants(header.encode()) for header in HEADERS)
+@pytest.mark.parametrize("data", UNSUPPORTED_GREETINGS.values(), ids=UNSUPPORTED_GREETINGS)
+def test_unsupported_protocol_is_disconnected_without_receiving_events(data: bytes) -> None:
+    with publisher_harness() as harness:
+        connection = RawConnection(harness, data)
+        publish_until_closed(harness, connection)
+        assert b"{" not in connection.heard
+        harness.until(lambda: len(harness.port._connections) == 0)
+        # a heartbeat expires the subscriptions of old clients
+        harness.publisher.heartbeat()
+        assert not any(harness.port.wants(header.encode()) for header in HEADERS)
 
 
 @pytest.mark.slow
-def test_who_does_not_finish_his_greeting_is_cut_after_5_s() -> None:
-    with stage() as it:
-        strangers = [Stranger(it, data) for data in UNFINISHED]
-        publish_until_closed(it, *strangers)
-        assert not any(b"{" in stranger.heard for stranger in strangers)
-        it.until(lambda: len(it.port._connections) == 0)
+def test_incomplete_greeting_is_disconnected_after_5_s() -> None:
+    with publisher_harness() as harness:
+        connections = [RawConnection(harness, data) for data in UNFINISHED]
+        publish_until_closed(harness, *connections)
+        assert not any(b"{" in connection.heard for connection in connections)
+        harness.until(lambda: len(harness.port._connections) == 0)
 
 
-def test_strangers_disturb_nobody() -> None:
-    with stage() as it:
-        good = it.client(b"event", hwm=0)
-        it.until_wanted(b"event")
-        for data in [*STRANGERS.values()] * 2:
-            count = publish_until_closed(it, Stranger(it, data))
+def test_unsupported_protocols_do_not_affect_other_clients() -> None:
+    with publisher_harness() as harness:
+        good = harness.client(b"event", hwm=0)
+        harness.until_wanted(b"event")
+        for data in [*UNSUPPORTED_GREETINGS.values()] * 2:
+            count = publish_until_closed(harness, RawConnection(harness, data))
             expected = [encode(event(number)) for number in range(1, count + 1)]
             assert received(good, count) == expected

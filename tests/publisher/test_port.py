@@ -1,5 +1,4 @@
-"""The event port: real clients hear what is published, as the two frames of dialect 1; nothing
-listens but on 127.0.0.1; a port that is taken is told apart from other errors."""
+"""The event port: delivery of dialect 1, binding to the loopback address, and bind errors."""
 
 from __future__ import annotations
 
@@ -17,26 +16,33 @@ from supvisors.publisher.port import MESSAGES_MAX
 from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX
 from supvisors.wire import encode
 from tests.ports import free_port
-from tests.publisher.harness import BODIES, Socket, Stage, event, received, stage
+from tests.publisher.harness import (
+    BODIES,
+    PublisherHarness,
+    Socket,
+    event,
+    publisher_harness,
+    received,
+)
 
 
 @pytest.fixture
-def it() -> Iterator[Stage]:
-    with stage() as it:
-        yield it
+def harness() -> Iterator[PublisherHarness]:
+    with publisher_harness() as harness:
+        yield harness
 
 
-def join(it: Stage, client: Socket, header: bytes = b"supvisors") -> None:
+def join(harness: PublisherHarness, client: Socket, header: bytes = b"supvisors") -> None:
     """Publish under `header` until `client` hears it; then drop what it heard of that."""
     first: Body = SupvisorsStatus(SupvisorsState.INITIALIZATION)
     last: Body = SupvisorsStatus(SupvisorsState.SHUTDOWN)
     if header == b"event":
         first = event(pid=1)
         last = event(pid=2)
-    it.until_wanted(header)
+    harness.until_wanted(header)
     while not client.poll(20):
-        it.publish(first)
-    it.publish(last)
+        harness.publish(first)
+    harness.publish(last)
     while tuple(client.recv_multipart()) != encode(last):
         pass
 
@@ -44,32 +50,32 @@ def join(it: Stage, client: Socket, header: bytes = b"supvisors") -> None:
 # --- what clients hear ---------------------------------------------------------------------
 
 
-def test_a_client_hears_every_message_in_order(it: Stage) -> None:
-    client = it.client(b"")
-    join(it, client)
+def test_client_receives_every_message_in_order(harness: PublisherHarness) -> None:
+    client = harness.client(b"")
+    join(harness, client)
     for body in BODIES:
-        it.publish(body)
+        harness.publish(body)
     assert received(client, len(BODIES)) == [encode(body) for body in BODIES]
 
 
-def test_a_client_hears_what_it_subscribed_to_alone(it: Stage) -> None:
-    client = it.client(b"supvisors", b"process")
-    join(it, client)
+def test_client_receives_only_its_subscribed_topics(harness: PublisherHarness) -> None:
+    client = harness.client(b"supvisors", b"process")
+    join(harness, client)
     for body in [*BODIES, *BODIES]:
-        it.publish(body)
+        harness.publish(body)
     assert [frames[0] for frames in received(client, 4)] == [b"supvisors", b"process"] * 2
 
 
-def test_what_was_published_last_arrives_though_the_publisher_closes(
+def test_close_flushes_queued_messages(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("supvisors.publisher.port.LINGER_MS", 30_000)  # for a busy machine
-    with stage() as it:
-        client = it.client(b"")
-        join(it, client)
+    with publisher_harness() as harness:
+        client = harness.client(b"")
+        join(harness, client)
         for _ in range(500):
-            it.publish(BODIES[4])
-        it.publisher.close()
+            harness.publish(BODIES[4])
+        harness.publisher.close()
         assert {frames[0] for frames in received(client, 500)} == {b"event"}
 
 
@@ -93,11 +99,11 @@ def listening(port: int) -> list[str]:
 LOOPBACK = "0100007F"
 
 
-def test_it_listens_on_loopback_alone(it: Stage) -> None:
-    assert listening(it.port_number) == [LOOPBACK]
+def test_port_listens_only_on_loopback(harness: PublisherHarness) -> None:
+    assert listening(harness.port_number) == [LOOPBACK]
 
 
-def test_a_successor_gets_the_port_when_the_last_one_is_gone() -> None:
+def test_port_can_be_bound_again_immediately_after_close() -> None:
     port = free_port()
     for _ in range(10):
         opened = Port(HOST, port)
@@ -107,7 +113,7 @@ def test_a_successor_gets_the_port_when_the_last_one_is_gone() -> None:
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0"])
-def test_a_port_that_another_listens_on_is_taken(host: str) -> None:
+def test_port_used_by_another_socket_raises_port_in_use(host: str) -> None:
     port = free_port()
     with socket.socket() as other:
         other.bind((host, port))
@@ -118,40 +124,40 @@ def test_a_port_that_another_listens_on_is_taken(host: str) -> None:
     opened.close()
 
 
-def test_a_port_of_another_publisher_is_taken(it: Stage) -> None:
+def test_port_used_by_another_publisher_raises_port_in_use(harness: PublisherHarness) -> None:
     with pytest.raises(EventPortInUseError):
-        Port(HOST, it.port_number)
+        Port(HOST, harness.port_number)
 
 
-def test_another_error_is_not_called_taken(it: Stage) -> None:
+def test_other_bind_errors_are_raised_as_os_error(harness: PublisherHarness) -> None:
     with pytest.raises(OSError, match="assign") as error:
-        Port("192.0.2.1", it.port_number)
+        Port("192.0.2.1", harness.port_number)
     assert error.value.errno == errno.EADDRNOTAVAIL
 
 
 # --- difficult subscribers -----------------------------------------------------------------
 
 
-def test_a_subscriber_that_does_not_read_holds_nobody_up(it: Stage) -> None:
-    frozen = it.client(b"event", hwm=1)
-    other = it.client(b"supvisors")
-    join(it, other)
-    it.until_wanted(b"event")
+def test_subscriber_that_does_not_read_does_not_block_others(harness: PublisherHarness) -> None:
+    frozen = harness.client(b"event", hwm=1)
+    other = harness.client(b"supvisors")
+    join(harness, other)
+    harness.until_wanted(b"event")
     for _ in range(MESSAGES_MAX + 20_000):
-        it.publish(BODIES[4])
-    it.publish(BODIES[0])
+        harness.publish(BODIES[4])
+    harness.publish(BODIES[0])
     assert other.recv_multipart()[0] == b"supvisors"
     assert frozen.recv_multipart()[0] == b"event"
 
 
-def test_a_subscription_of_monstrous_length_ends_its_connection_alone(it: Stage) -> None:
-    other = it.client(b"event")
-    join(it, other, b"event")
-    client = it.client()
+def test_oversized_subscription_closes_only_its_own_connection(harness: PublisherHarness) -> None:
+    other = harness.client(b"event")
+    join(harness, other, b"event")
+    client = harness.client()
     monitor = client.get_monitor_socket(zmq.EVENT_DISCONNECTED)
     client.subscribe(b"x" * MESSAGE_BYTES_MAX)
-    it.until(lambda: monitor.poll(0))
+    harness.until(lambda: monitor.poll(0))
     client.disable_monitor()
     monitor.close()
-    it.publish(BODIES[4])
+    harness.publish(BODIES[4])
     assert other.recv_multipart()[0] == b"event"

@@ -1,8 +1,4 @@
-"""Stock clients beside a model: whatever they subscribe and unsubscribe, in any order, they are
-registered for all that they want; and what is wanted by anybody is known.
-
-The model is ZeroMQ's own matching: a client hears a header when any of its topics begins it.
-"""
+"""Subscription tracking, compared with a model of ZeroMQ's prefix matching."""
 
 from __future__ import annotations
 
@@ -14,7 +10,7 @@ from hypothesis import strategies as st
 from supvisors.publisher.registrations import SUBSCRIPTIONS_MAX, Registrations, SubscriptionChange
 from supvisors.wire import HEADERS
 from supvisors.wire.requests import (
-    BEAT,
+    HEARTBEAT_TOPIC,
     REMOVED,
     TOPICS,
     LiveRequest,
@@ -26,9 +22,17 @@ NAMES = [header.encode() for header in HEADERS]
 SNAPSHOT = SnapshotRequest("me", 1, ("process", "event"))
 REPLAY = ReplayRequest("me", 2, "j", after=5)
 TOPICS_1 = [b"", b"p", b"proc", b"process", b"processes", b"a", b"address", b"event", b"x", b"s"]
-TOPICS_2 = [*TOPICS.values(), REMOVED, BEAT, SNAPSHOT.topic, REPLAY.topic, b"\x01", b"\x01x"]
+TOPICS_2 = [
+    *TOPICS.values(),
+    REMOVED,
+    HEARTBEAT_TOPIC,
+    SNAPSHOT.topic,
+    REPLAY.topic,
+    b"\x01",
+    b"\x01x",
+]
 
-ALL = [*NAMES, *TOPICS.values(), REMOVED, BEAT]
+ALL = [*NAMES, *TOPICS.values(), REMOVED, HEARTBEAT_TOPIC]
 
 STEPS = st.lists(
     st.tuples(
@@ -95,15 +99,17 @@ class Model:
 
 @settings(max_examples=500)
 @given(STEPS)
-def test_who_wants_is_registered_whatever_is_done(steps: list[tuple[int, str, bytes]]) -> None:
+def test_registrations_match_the_model_after_any_sequence_of_steps(
+    steps: list[tuple[int, str, bytes]],
+) -> None:
     model = Model()
     for step in steps:
         model.do(*step)
         model.check()
     for number in range(3):
         model.do(number, "leave", b"")
-    model.registrations.age()
-    model.registrations.age()
+    model.registrations.tick()
+    model.registrations.tick()
     assert not any(model.registrations.wants(topic) for topic in ALL), "nobody is there"
 
 
@@ -136,31 +142,31 @@ def test_unsubscribing_a_request_leaves_its_live_topics() -> None:
     assert change == SubscriptionChange(remove=(SNAPSHOT.topic,), withdrawn=SNAPSHOT.topic)
 
 
-def test_live_topics_are_wanted_from_the_request_on_for_a_while() -> None:
+def test_live_topics_of_a_snapshot_request_expire_after_two_ticks() -> None:
     registrations = Registrations()
     registrations.subscribe(1, SNAPSHOT.topic)
     for _ in range(2):
         assert registrations.wants(TOPICS["process"])
-        registrations.age()
+        registrations.tick()
     assert not registrations.wants(TOPICS["process"])
 
 
-def test_unknown_topics_of_dialect_2_give_nothing() -> None:
+def test_unknown_dialect_2_topics_are_ignored() -> None:
     for topic in (b"\x01", b"\x01foo", b"\x01snap|me|9|process", b"\x01" + b"x" * 300):
         assert Registrations().subscribe(1, topic) == SubscriptionChange()
 
 
-def test_too_many_subscriptions_are_cut() -> None:
+def test_client_with_too_many_subscriptions_is_disconnected() -> None:
     registrations = Registrations()
     for number in range(SUBSCRIPTIONS_MAX):
-        assert not registrations.subscribe(1, b"%d" % number).cut
-    assert registrations.subscribe(1, b"one more").cut
-    assert not registrations.subscribe(2, b"one more").cut
+        assert not registrations.subscribe(1, b"%d" % number).disconnect
+    assert registrations.subscribe(1, b"one more").disconnect
+    assert not registrations.subscribe(2, b"one more").disconnect
     registrations.unsubscribe(1, b"0")
-    assert not registrations.subscribe(1, b"one more").cut
+    assert not registrations.subscribe(1, b"one more").disconnect
 
 
-def test_who_unsubscribes_what_he_never_had_harms_nobody() -> None:
+def test_unsubscribing_from_another_clients_topic_has_no_effect() -> None:
     registrations = Registrations()
     live = LiveRequest("process").topic
     registrations.subscribe(1, live)

@@ -1,24 +1,26 @@
-"""How far the events of each address go, as beats and snapshots say it."""
+"""The latest event position of each host, as reported in heartbeats and snapshots."""
 
 from __future__ import annotations
 
-from supvisors.publisher.sources import BEATS, SourcePositions
+from supvisors.publisher.publisher import POSITION_REPEATS, SourcePositions
 
 
-def test_a_beat_has_what_went_on_lately() -> None:
+def test_recent_lists_a_changed_position_a_limited_number_of_times() -> None:
     sources = SourcePositions({"alpha": [("b2", 7), ("b1", 30)]})
     assert sources.recent() == {}
-    sources.reach(("beta", "b1", 1))
-    sources.reach(("beta", "b1", 2))
-    assert [sources.recent() for _ in range(BEATS)] == [{"beta": ("b1", 2)}] * BEATS
+    sources.advance(("beta", "b1", 1))
+    sources.advance(("beta", "b1", 2))
+    assert [sources.recent() for _ in range(POSITION_REPEATS)] == [
+        {"beta": ("b1", 2)}
+    ] * POSITION_REPEATS
     assert sources.recent() == {}
     assert sources.all() == {"alpha": ("b2", 7), "beta": ("b1", 2)}
 
 
-def test_it_never_goes_back() -> None:
+def test_position_never_moves_backwards() -> None:
     sources = SourcePositions({"alpha": [("b2", 7), ("b1", 30)]})
-    sources.reach(("alpha", "b2", 5))
-    sources.reach(("alpha", "b1", 30))
+    sources.advance(("alpha", "b2", 5))
+    sources.advance(("alpha", "b1", 30))
     assert sources.recent() == {}
-    sources.reach(("alpha", "b1", 31))  # late, of the life before
+    sources.advance(("alpha", "b1", 31))  # late, of the life before
     assert sources.recent() == sources.all() == {"alpha": ("b2", 7)}

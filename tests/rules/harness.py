@@ -1,4 +1,4 @@
-"""Rules files in few words."""
+"""Helpers that build and parse small rules files."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ FILE = "/etc/rules.xml"
 
 
 def book(text: str, addresses: tuple[str, ...] = ADDRESSES) -> ClusterRules:
-    """Return the rules of a text that has no mistake."""
+    """Parse a valid rules file and return its rules."""
     return parse_rules(text.encode(), FILE, addresses)[0]
 
 
@@ -20,16 +20,16 @@ def warnings(text: str) -> list[str]:
     return [str(warning) for warning in parse_rules(text.encode(), FILE, ADDRESSES)[1]]
 
 
-def mistakes(text: str | bytes) -> list[str]:
-    """Return what is said of a text that has mistakes, without the name of the file."""
+def errors_of(text: str | bytes) -> list[str]:
+    """Return the error messages for an invalid rules file, without the file name."""
     data = text.encode() if isinstance(text, str) else text
     with pytest.raises(ConfigError) as caught:
         parse_rules(data, FILE, ADDRESSES)
-    for mistake in caught.value.mistakes:
-        assert mistake.file == FILE
-        assert mistake.problem
-        assert mistake.hint
-    return [str(mistake).removeprefix(f"{FILE}:") for mistake in caught.value.mistakes]
+    for problem in caught.value.problems:
+        assert problem.file == FILE
+        assert problem.problem
+        assert problem.hint
+    return [str(problem).removeprefix(f"{FILE}:") for problem in caught.value.problems]
 
 
 def in_application(elements: str) -> str:
@@ -41,18 +41,18 @@ def in_program(elements: str, name: str = 'name="web"') -> str:
 
 
 def check(data: bytes) -> ClusterRules | None:
-    """Return the rules that any bytes are, None where there are mistakes."""
+    """Parse arbitrary bytes and return the rules, or None if they are invalid."""
     rules: ClusterRules | None
     try:
         rules, warnings = parse_rules(data, FILE, ADDRESSES)
     except ConfigError as error:
         rules = None
-        said = error.mistakes
+        message = error.problems
         warnings = error.warnings
     else:
-        said = warnings
-    assert rules is not None or said
-    for mistake in (*said, *warnings):
-        assert mistake.file == FILE
-        assert "\n" not in str(mistake)
+        message = warnings
+    assert rules is not None or message
+    for problem in (*message, *warnings):
+        assert problem.file == FILE
+        assert "\n" not in str(problem)
     return rules

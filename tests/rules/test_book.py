@@ -1,4 +1,4 @@
-"""Which rule holds for a process, against a dumb twin, and the digest of all rules."""
+"""Rule lookup, compared with a naive reference implementation, and the rules digest."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ programs = st.lists(st.tuples(st.booleans(), names), unique=True, max_size=6)
 
 
 def rules_of(written: list[tuple[bool, str]]) -> ClusterRules:
-    """Return rules of the application `shop`; each program is known by its loading."""
+    """Return rules for the application `shop`, with a distinct loading for each program."""
     elements = [
         f'<program {"pattern" if is_pattern else "name"}="{text}">'
         f"<loading>{number}</loading></program>"
@@ -29,8 +29,8 @@ def rules_of(written: list[tuple[bool, str]]) -> ClusterRules:
     return book(in_application("".join(elements)))
 
 
-def twin(written: list[tuple[bool, str]], name: str) -> tuple[bool, str] | None:
-    """Return which program holds, sentence by sentence after docs/rules.md."""
+def reference_lookup(written: list[tuple[bool, str]], name: str) -> tuple[bool, str] | None:
+    """Return the matching program element, following docs/rules.md literally."""
     if (False, name) in written:
         return False, name
     patterns = [text for is_pattern, text in written if is_pattern]
@@ -42,16 +42,16 @@ def twin(written: list[tuple[bool, str]], name: str) -> tuple[bool, str] | None:
 
 
 @given(programs, names)
-def test_the_program_that_holds_is_the_one_of_the_dumb_twin(
+def test_rule_lookup_matches_the_reference_implementation(
     written: list[tuple[bool, str]], name: str
 ) -> None:
-    found = twin(written, name)
+    found = reference_lookup(written, name)
     loading = 0 if found is None else written.index(found) + 1
     assert rules_of(written).process("shop", name) == ProcessRule(expected_loading=loading)
 
 
 @given(programs, st.randoms(use_true_random=False), names)
-def test_the_order_in_the_file_is_of_no_account(
+def test_element_order_affects_neither_lookup_nor_digest(
     written: list[tuple[bool, str]], chance: object, name: str
 ) -> None:
     text = in_application(
@@ -77,7 +77,7 @@ def test_a_name_wins_over_a_pattern_of_the_same_text(order: int) -> None:
     assert rules_of(written).process("shop", "web").expected_loading == loading
 
 
-def test_a_pattern_is_of_its_own_application() -> None:
+def test_a_pattern_applies_only_to_its_own_application() -> None:
     rules = book(
         '<root><application name="shop"><program pattern="web"><loading>1</loading></program>'
         '</application><application name="office"/></root>'
@@ -88,7 +88,7 @@ def test_a_pattern_is_of_its_own_application() -> None:
     assert not rules.is_managed("web")
 
 
-def test_the_core_can_ask_it() -> None:
+def test_parsed_rules_implement_the_interface_of_the_core() -> None:
     contract: Contract = book("<root/>")
     assert contract.process("shop", "web") == NO_RULES.process("shop", "web")
     assert contract.application("shop") == NO_RULES.application("shop")
@@ -108,7 +108,7 @@ def test_the_core_can_ask_it() -> None:
         ("web_\u0661", None),
     ],
 )
-def test_the_index_of_a_process(name: str, index: int | None) -> None:
+def test_own_index_extracts_the_number_from_a_process_name(name: str, index: int | None) -> None:
     assert own_index(name) == index
 
 
@@ -120,12 +120,12 @@ SHOP = in_program(
 )
 
 
-def test_its_form() -> None:
+def test_the_digest_is_a_short_hex_string_or_empty_without_rules() -> None:
     assert ClusterRules().digest == ""
     assert re.fullmatch(r"[0-9a-f]{12}", book("<root/>").digest)
 
 
-def test_it_never_changes() -> None:
+def test_the_digest_is_stable_across_releases() -> None:
     """Hosts of different releases compare it."""
     assert book("<root/>").digest == "e3b0c44298fc"
     assert book(SHOP).digest == "c0c2d95ea3cd"
@@ -148,7 +148,7 @@ def test_it_never_changes() -> None:
     ],
     ids=["comment", "default", "order", "alias", "model"],
 )
-def test_what_means_the_same_has_the_same(text: str) -> None:
+def test_equivalent_rules_have_the_same_digest(text: str) -> None:
     assert book(text).digest == book(SHOP).digest
 
 
@@ -166,11 +166,11 @@ def test_what_means_the_same_has_the_same(text: str) -> None:
         SHOP.replace("</application>", '<program name="db"/></application>'),
     ],
 )
-def test_what_means_something_else_has_another(text: str) -> None:
+def test_different_rules_have_different_digests(text: str) -> None:
     assert text != SHOP
     assert book(text).digest != book(SHOP).digest
 
 
-def test_markers_are_no_names() -> None:
+def test_a_hash_sign_is_parsed_as_a_marker_and_not_as_a_host_name() -> None:
     rule = book(SHOP.replace("alpha, beta", "#")).process("shop", "web")
     assert rule.addresses is AddressMarker.OWN_INDEX

@@ -1,17 +1,16 @@
-"""Every mistake, with its line, its element, its value, what is wrong and what to do."""
+"""Errors in a rules file are reported with line, element, value, cause and fix."""
 
 from __future__ import annotations
 
 import pytest
 
 from supvisors.config import ConfigError
-from supvisors.rules import load_rules
-from supvisors.rules.parse import parse_text
-from tests.rules.harness import ADDRESSES, in_application, in_program, mistakes
+from supvisors.rules import load_rules, parse_rules
+from tests.rules.harness import ADDRESSES, errors_of, in_application, in_program
 
 PROGRAM = "application shop, program web"
 RANK = "Use a whole number from -9999 to 9999, for example: <start_sequence>1</start_sequence>."
-OF_PROGRAM = (
+PROGRAM_ELEMENTS = (
     "addresses, instances, required, start_sequence, stop_sequence, wait_exit, expected_loading, "
     "loading, starting_failure_strategy, running_failure_strategy, extra_args, "
     "self_fence, reference"
@@ -21,8 +20,8 @@ ADDRESSES_CURE = (
     "the number at the end of the process name, for example: <addresses>alpha, beta</addresses>."
 )
 
-#: text -> all that is said of it
-MISTAKES = {
+#: Each rules file, with all its expected errors.
+INVALID_RULES = {
     # values
     in_program("<start_sequence>first</start_sequence>"): [
         f"4: {PROGRAM}, start_sequence = 'first': not a whole number. {RANK}"
@@ -113,7 +112,7 @@ MISTAKES = {
     ],
     in_program("<colour>red</colour>\n<required>true<b/></required>"): [
         f"4: {PROGRAM}, colour = 'red': this element is not allowed here. Use one of the allowed "
-        f"elements: {OF_PROGRAM}.",
+        f"elements: {PROGRAM_ELEMENTS}.",
         f"5: {PROGRAM}, required, b: this element is not allowed here. Remove it.",
     ],
     in_program('<required to="x">false</required>'): [
@@ -126,7 +125,7 @@ MISTAKES = {
     in_application("words"): [
         "2: application shop = 'words': text is not allowed between elements. Remove it."
     ],
-    # what is written twice
+    # duplicates
     '<root><application name="a"/>\n<application name="a"/></root>': [
         "2: application a: this is defined twice (first on line 1). Remove one of them."
     ],
@@ -176,43 +175,43 @@ MISTAKES = {
 }
 
 
-@pytest.mark.parametrize(("text", "said"), MISTAKES.items())
-def test_a_mistake(text: str, said: list[str]) -> None:
-    assert mistakes(text) == said
+@pytest.mark.parametrize(("text", "message"), INVALID_RULES.items())
+def test_each_invalid_rule_gives_the_expected_message(text: str, message: list[str]) -> None:
+    assert errors_of(text) == message
 
 
-def test_all_mistakes_are_told_at_once_and_in_the_order_of_the_file() -> None:
+def test_all_errors_are_reported_together_in_file_order() -> None:
     text = in_application(
         "<stop_sequence>x</stop_sequence>\n"
         '<program name="web"><required>maybe</required>\n<colour/></program>\n'
         '<program pattern="w"><addresses>delta</addresses></program>'
     )
-    assert [said.partition(":")[0] for said in mistakes(text)] == ["3", "4", "5", "6"]
+    assert [message.partition(":")[0] for message in errors_of(text)] == ["3", "4", "5", "6"]
 
 
-def test_a_value_cannot_steer_the_terminal() -> None:
-    (said,) = mistakes(in_program("<required>\x9b2J</required>"))
-    assert r"required = '\x9b2J'" in said
+def test_control_characters_in_a_value_are_escaped() -> None:
+    (message,) = errors_of(in_program("<required>\x9b2J</required>"))
+    assert r"required = '\x9b2J'" in message
     text = '<root><application name="\x9b2J"><program/></application></root>'
-    assert all("\x9b" not in line for line in mistakes(text))
+    assert all("\x9b" not in line for line in errors_of(text))
 
 
-def test_mistakes_do_not_hide_the_warnings() -> None:
+def test_errors_do_not_hide_the_warnings() -> None:
     text = in_program("<required>true</required><stop_sequence>x</stop_sequence>")
     with pytest.raises(ConfigError) as caught:
-        parse_text(text.encode(), "f", ADDRESSES)
+        parse_rules(text.encode(), "f", ADDRESSES)
     assert [warning.option for warning in caught.value.warnings] == [f"{PROGRAM}, required"]
 
 
-def test_a_file_that_cannot_be_read(tmp_path: object) -> None:
+def test_an_unreadable_rules_file_is_reported_at_the_rules_file_option(tmp_path: object) -> None:
     for path, words in [
         (f"{tmp_path}/none.xml", "No such file or directory"),
         (f"{tmp_path}", "Is a directory"),
     ]:
         with pytest.raises(ConfigError) as caught:
             load_rules(path, ADDRESSES, lambda option: ("conf", 7))
-        (mistake,) = caught.value.mistakes
-        assert str(mistake) == (
+        (problem,) = caught.value.problems
+        assert str(problem) == (
             f"conf:7: [supvisors] rules_file = '{path}': cannot read the rules file ({words}). "
             "Check the path, and that the agent's user can read the file."
         )

@@ -1,4 +1,4 @@
-"""What is no rules file at all, and what a hostile one cannot do."""
+"""Malformed and malicious XML documents."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from supvisors.config import ConfigError
 from supvisors.rules import load_rules
 from supvisors.rules.document import parse
 from supvisors.rules.table import BYTES_MAX
-from tests.rules.harness import ADDRESSES, FILE, book, mistakes
+from tests.rules.harness import ADDRESSES, FILE, book, errors_of
 
 XML = "Check this line and the lines before it."
 
-#: bytes -> what is said of them
+#: Each document, with its expected error.
 BROKEN = {
     b"": f"1: invalid XML: Document is empty. {XML}",
     b"<root>\n<a></root>": (
@@ -35,23 +35,27 @@ BROKEN = {
 }
 
 
-@pytest.mark.parametrize(("data", "said"), BROKEN.items())
-def test_what_is_no_rules_file(data: bytes, said: str) -> None:
-    assert mistakes(data) == [said]
+@pytest.mark.parametrize(("data", "message"), BROKEN.items())
+def test_a_document_that_is_not_a_rules_file_is_rejected(data: bytes, message: str) -> None:
+    assert errors_of(data) == [message]
 
 
-def test_an_entity_brings_no_file(tmp_path: Path) -> None:
+def test_an_external_entity_is_rejected(tmp_path: Path) -> None:
     secret = tmp_path / "secret"
     secret.write_text("gamma")
     text = f'<!DOCTYPE root [<!ENTITY s SYSTEM "file://{secret}">]><root>&s;</root>'
-    assert mistakes(text) == ["1: a document type declaration is not allowed. Remove <!DOCTYPE …>."]
+    assert errors_of(text) == [
+        "1: a document type declaration is not allowed. Remove <!DOCTYPE …>."
+    ]
 
 
-def test_a_larger_file_is_refused_and_not_read_to_its_end() -> None:
+def test_an_oversized_file_is_rejected_without_reading_all_of_it() -> None:
     blank = b"<root/>" + b" " * (BYTES_MAX - len(b"<root/>"))
     assert parse(blank, FILE).root.tag == "root"
-    (said,) = mistakes(blank + b" ")
-    assert said == f" the file is larger than {BYTES_MAX} bytes. Check that this is the rules file."
+    (message,) = errors_of(blank + b" ")
+    assert (
+        message == f" the file is larger than {BYTES_MAX} bytes. Check that this is the rules file."
+    )
     with pytest.raises(ConfigError, match="larger than"):
         load_rules("/dev/zero", ADDRESSES, lambda option: ("", None))
 
@@ -67,15 +71,15 @@ def test_a_larger_file_is_refused_and_not_read_to_its_end() -> None:
     ],
     ids=["comments", "instructions", "blanks", "open comments", "depth"],
 )
-def test_no_text_takes_long(data: bytes) -> None:
-    assert len(mistakes(data)) == 1
+def test_pathological_input_is_rejected_quickly(data: bytes) -> None:
+    assert len(errors_of(data)) == 1
 
 
-def test_a_byte_order_mark_is_passed_over() -> None:
+def test_a_byte_order_mark_is_ignored() -> None:
     assert book("\ufeff<root/>").applications == {}
 
 
-def test_a_comment_may_speak_of_document_types() -> None:
+def test_a_doctype_inside_a_comment_is_allowed() -> None:
     assert book("<!-- <!DOCTYPE x> --><root/>").applications == {}
 
 

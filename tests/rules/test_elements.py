@@ -1,4 +1,4 @@
-"""Every element, every value that it takes, and that reader and schema take the same."""
+"""Every rule element and its values, and agreement between the parser and the XML schema."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from supvisors.model import (
     StartingStrategy,
 )
 from supvisors.rules.document import parse
-from supvisors.rules.table import ADDRESS_LIST, OF_APPLICATION, OF_PROGRAM
+from supvisors.rules.table import ADDRESS_LIST, APPLICATION_ELEMENTS, PROGRAM_ELEMENTS
 from tests.rules.harness import FILE, book, in_application, in_program
 
 #: element, text, field of the rule, value
@@ -60,7 +60,7 @@ OF_AN_APPLICATION = [
     ("self_fence", "30", "self_fence", 30),
 ]
 
-#: element -> texts that it does not take
+#: Invalid values for each element.
 BAD = {
     "addresses": ["", ",", "alpha,", "*, alpha", "#alpha", "alpha beta", "alpha\u3000beta", "**"],
     "instances": ["", "ONE", "two", "one one"],
@@ -91,33 +91,41 @@ BAD = {
 
 
 @pytest.mark.parametrize(("element", "text", "field", "value"), OF_A_PROGRAM)
-def test_an_element_of_a_program(element: str, text: str, field: str, value: Any) -> None:
+def test_a_program_element_sets_its_rule_field(
+    element: str, text: str, field: str, value: Any
+) -> None:
     rules = book(in_program(f"<{element}>{text}</{element}>"))
     assert rules.process("shop", "web") == ProcessRule(**{field: value})
     assert rules.process("shop", "db") == ProcessRule()
 
 
 @pytest.mark.parametrize(("element", "text", "field", "value"), OF_AN_APPLICATION)
-def test_an_element_of_an_application(element: str, text: str, field: str, value: Any) -> None:
+def test_an_application_element_sets_its_rule_field(
+    element: str, text: str, field: str, value: Any
+) -> None:
     rules = book(in_application(f"<{element}>{text}</{element}>"))
     assert rules.application("shop") == ApplicationRule(**{field: value})
     assert rules.application("office") == ApplicationRule()
 
 
-def test_required_with_its_rank() -> None:
+def test_required_is_applied_with_a_start_sequence() -> None:
     text = in_program("<start_sequence>1</start_sequence><required>true</required>")
     assert book(text).process("shop", "web") == ProcessRule(required=True, start_sequence=1)
 
 
-@pytest.mark.parametrize("row", [*OF_PROGRAM, *OF_APPLICATION], ids=lambda row: row.name)
-def test_the_tests_know_every_element(row: Any) -> None:
+@pytest.mark.parametrize(
+    "row", [*PROGRAM_ELEMENTS, *APPLICATION_ELEMENTS], ids=lambda row: row.name
+)
+def test_every_element_has_valid_and_invalid_test_cases(row: Any) -> None:
     assert row.name in BAD
     known = {element for element, *_ in (*OF_A_PROGRAM, *OF_AN_APPLICATION)}
     assert row.name in known | {"reference"}
 
 
-@pytest.mark.parametrize("row", [*OF_PROGRAM, *OF_APPLICATION, ADDRESS_LIST], ids=lambda r: r.name)
-def test_what_a_cure_shows_is_accepted(row: Any) -> None:
+@pytest.mark.parametrize(
+    "row", [*PROGRAM_ELEMENTS, *APPLICATION_ELEMENTS, ADDRESS_LIST], ids=lambda r: r.name
+)
+def test_every_hint_shows_a_valid_example_value(row: Any) -> None:
     match = re.search(rf"<{row.name}>(.*)</{row.name}>$", row.hint)
     assert match is not None
     assert row.kind.read(match[1]) is not None
@@ -126,19 +134,19 @@ def test_what_a_cure_shows_is_accepted(row: Any) -> None:
 @pytest.mark.parametrize(
     ("element", "text"), [(element, text) for element, texts in BAD.items() for text in texts]
 )
-def test_reader_and_schema_refuse_the_same(element: str, text: str) -> None:
-    """An element is where it belongs, so what is refused is its value."""
+def test_parser_and_schema_reject_the_same_values(element: str, text: str) -> None:
+    """Each element is in a valid position, so only its value can be rejected."""
     wrap = in_application if element == "starting_strategy" else in_program
     document = parse(wrap(f"<{element}>{text}</{element}>").encode(), FILE)
-    rows = {row.name: row for row in (*OF_APPLICATION, *OF_PROGRAM)}
+    rows = {row.name: row for row in (*APPLICATION_ELEMENTS, *PROGRAM_ELEMENTS)}
     if text not in ("alpha\u3000beta", "small"):  # unknown names, which other tests are about
         with pytest.raises(ValueError, match=r"\w"):
             rows[element].kind.read(text.strip(" \t\r\n"))
     if text != "alpha\u3000beta":
-        assert document.complaints != ()
+        assert document.schema_errors != ()
 
 
-def test_a_stop_rank_is_the_start_rank_unless_it_is_written() -> None:
+def test_stop_sequence_defaults_to_start_sequence() -> None:
     elements = "<start_sequence>3</start_sequence>"
     assert book(in_program(elements)).process("shop", "web").stop_rank == 3
     assert book(in_application(elements)).application("shop").stop_rank == 3
@@ -147,14 +155,14 @@ def test_a_stop_rank_is_the_start_rank_unless_it_is_written() -> None:
     assert book(in_application(elements)).application("shop").stop_rank == 0
 
 
-def test_no_rules_at_all() -> None:
+def test_an_empty_rules_file_gives_the_default_rules() -> None:
     rules = book("<root/>")
     assert not rules.is_managed("shop")
     assert rules.application("shop") == ApplicationRule()
     assert rules.process("shop", "web") == ProcessRule()
 
 
-def test_comments_and_the_hint_for_editors_are_passed_over() -> None:
+def test_comments_and_the_schema_location_are_ignored() -> None:
     rules = book(
         '<?xml version="1.0" encoding="UTF-8"?>\n<!-- a --><?x y?>\n'
         '<root xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" '

@@ -1,4 +1,4 @@
-"""Rules and a configuration that do not fit, and the example, which does."""
+"""Warnings for rules that do not match the Supervisor configuration, and the example file."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 from supvisors.model import AddressMarker
-from supvisors.rules import against, load_rules
+from supvisors.rules import lint_rules, load_rules
 from tests.rules.harness import ADDRESSES, FILE, book, in_application
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "rules.xml"
-#: The twenty programs of the site that the example is for.
-SITE = {
+#: The twenty programs of the cluster that the example describes.
+PROGRAMS = {
     "storage": ["database", "loader", "cache", "backup"],
     "ingest": ["receiver", "decoder_0", "decoder_1", "decoder_2", "validator", "replay"],
     "shop": ["pricing", "basket", "web_0", "web_1", "web_2", "web_admin", "mailer"],
@@ -21,20 +21,20 @@ SITE = {
 RANK = "<start_sequence>1</start_sequence>"
 
 
-def said(text: str, **processes: list[str]) -> list[str]:
-    found = against(book(text), processes, len(ADDRESSES))
-    return [str(mistake).removeprefix(f"{FILE}:") for mistake in found]
+def lint_warnings(text: str, **processes: list[str]) -> list[str]:
+    found = lint_rules(book(text), processes, len(ADDRESSES))
+    return [str(problem).removeprefix(f"{FILE}:") for problem in found]
 
 
-def test_what_fits_is_not_warned_of() -> None:
+def test_matching_rules_cause_no_warning() -> None:
     text = in_application(
         f'{RANK}<program name="web">{RANK}</program><program pattern="db_">'
         "<addresses>#</addresses></program>"
     )
-    assert said(text, shop=["web", "db_0", "db_2", "other"], office=["x"]) == []
+    assert lint_warnings(text, shop=["web", "db_0", "db_2", "other"], office=["x"]) == []
 
 
-#: elements of `shop` -> what is said beside the processes web_1, web_2 and db
+#: Elements of `shop`, with the warnings expected for the processes web_1, web_2 and db.
 MISFITS = {
     '\n<program name="web"/>': [
         "4: application shop, program web: no process of the group shop on this host matches "
@@ -69,22 +69,24 @@ MISFITS = {
 
 
 @pytest.mark.parametrize(("elements", "words"), MISFITS.items())
-def test_a_misfit(elements: str, words: list[str]) -> None:
-    assert said(in_application(elements), shop=["web_1", "web_2", "db"]) == words
+def test_warns_about_a_rule_that_does_not_fit_the_configuration(
+    elements: str, words: list[str]
+) -> None:
+    assert lint_warnings(in_application(elements), shop=["web_1", "web_2", "db"]) == words
 
 
-def test_an_index_beyond_the_address_list() -> None:
+def test_warns_about_a_process_index_beyond_the_address_list() -> None:
     text = in_application('<program pattern="web_"><addresses>#</addresses></program>')
-    assert said(text, shop=["web_2", "web_3"]) == [
+    assert lint_warnings(text, shop=["web_2", "web_3"]) == [
         "3: application shop, program pattern web_, addresses = '#': web_3 selects host number "
         "3, but the hosts are numbered from 0 to 2. List the hosts by name, or rename the "
         "process."
     ]
 
 
-def test_an_application_that_is_not_there() -> None:
+def test_warns_about_an_unknown_application() -> None:
     text = '<root><application name="shop"/>\n<application name="offices"/></root>'
-    assert said(text, shop=[], office=[]) == [
+    assert lint_warnings(text, shop=[], office=[]) == [
         "2: application offices: this host's Supervisor configuration has no group or program "
         "with this name. If you meant office, correct the spelling. Ignore this if it exists "
         "only on other hosts."
@@ -94,15 +96,15 @@ def test_an_application_that_is_not_there() -> None:
 # --- the example -----------------------------------------------------------------------------
 
 
-def test_the_example_fits_its_site() -> None:
+def test_the_example_rules_cause_no_warning() -> None:
     rules, warnings = load_rules(str(EXAMPLE), ADDRESSES, lambda option: ("", None))
     assert warnings == ()
-    assert against(rules, SITE, len(ADDRESSES)) == ()
-    assert sum(map(len, SITE.values())) == 20
-    assert list(rules.applications) == list(SITE)
+    assert lint_rules(rules, PROGRAMS, len(ADDRESSES)) == ()
+    assert sum(map(len, PROGRAMS.values())) == 20
+    assert list(rules.applications) == list(PROGRAMS)
 
 
-def test_the_example_says_what_its_comments_say() -> None:
+def test_the_example_rules_match_their_comments() -> None:
     rules, _ = load_rules(str(EXAMPLE), ADDRESSES, lambda option: ("", None))
     database = rules.process("storage", "database")
     assert (database.required, database.expected_loading) == (True, 40)
@@ -112,5 +114,5 @@ def test_the_example_says_what_its_comments_say() -> None:
     assert not rules.process("watch", "collector").single
     assert rules.process("shop", "web_2").start_sequence == 2
     assert rules.process("shop", "web_admin").start_sequence == 0
-    stops = sorted(SITE, key=lambda name: rules.application(name).stop_rank, reverse=True)
+    stops = sorted(PROGRAMS, key=lambda name: rules.application(name).stop_rank, reverse=True)
     assert stops == ["shop", "ingest", "storage", "watch"]

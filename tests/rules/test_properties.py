@@ -1,4 +1,4 @@
-"""Any bytes give rules or the one error; and what the reader accepts, the schema accepts."""
+"""Any input gives rules or a `ConfigError`, and the schema accepts what the parser accepts."""
 
 from __future__ import annotations
 
@@ -49,32 +49,32 @@ files = st.lists(st.one_of(applications, programs), max_size=4).map(
 
 
 @given(st.binary())
-def test_any_bytes(data: bytes) -> None:
+def test_arbitrary_bytes_give_rules_or_a_config_error(data: bytes) -> None:
     check(data)
 
 
 @given(st.text())
-def test_any_text(text: str) -> None:
+def test_arbitrary_root_content_gives_rules_or_a_config_error(text: str) -> None:
     check(f"<root>{text}</root>".encode("utf-8", "surrogatepass"))
 
 
 @given(files)
-def test_any_file(text: str) -> None:
+def test_a_generated_file_gives_rules_or_a_config_error(text: str) -> None:
     check(text.encode())
 
 
 @given(files, st.integers(0), st.binary(max_size=4))
-def test_any_damage(text: str, at: int, damage: bytes) -> None:
+def test_a_corrupted_file_gives_rules_or_a_config_error(text: str, at: int, damage: bytes) -> None:
     data = text.encode()
     at %= len(data)
     check(data[:at] + damage + data[at + 1 :])
 
 
 @given(files)
-def test_the_schema_has_nothing_against_what_the_reader_accepts(text: str) -> None:
-    """So the schema's own words, which are worse than ours, are never shown."""
+def test_the_schema_accepts_every_file_that_the_parser_accepts(text: str) -> None:
+    """This ensures that users never see the schema validator's less helpful messages."""
     document = parse(text.encode(), FILE)
-    said = Diagnostics(FILE)
-    resolve(read(document.root, ADDRESSES, said), FILE, said)
-    if not said.mistakes:
-        assert document.complaints == ()
+    diagnostics = Diagnostics(FILE)
+    resolve(read(document.root, ADDRESSES, diagnostics), FILE, diagnostics)
+    if not diagnostics.problems:
+        assert document.schema_errors == ()

@@ -1,4 +1,4 @@
-"""References, aliases, what is inherited, and `required` without a rank."""
+"""References, aliases, inheritance, and `required` without a start sequence."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ def program(elements: str) -> ProcessRule:
     return book(text).process("shop", "web")
 
 
-def test_a_reference_brings_what_its_model_says() -> None:
+def test_a_reference_inherits_the_values_of_its_model() -> None:
     assert program("<reference>server</reference>") == ProcessRule(
         required=True, start_sequence=1, expected_loading=20, single=False
     )
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_elements_win_over_the_reference_beside_them_wherever_they_stand(order: int) -> None:
+def test_own_elements_override_the_reference_in_any_order(order: int) -> None:
     elements = [
         "<reference>server</reference>",
         "<loading>5</loading>",
@@ -40,12 +40,12 @@ def test_elements_win_over_the_reference_beside_them_wherever_they_stand(order: 
     )
 
 
-def test_a_model_wins_over_that_to_which_it_refers() -> None:
+def test_a_model_overrides_the_model_that_it_references() -> None:
     assert program("<reference>big</reference>").expected_loading == 50
     assert program("<reference>big</reference>").required
 
 
-def test_a_model_may_stand_behind_who_refers_to_it() -> None:
+def test_a_model_may_be_defined_after_its_use() -> None:
     text = (
         '<root><application name="shop"><program name="web"><reference>m</reference></program>'
         '</application><model name="m"><loading>7</loading></model></root>'
@@ -53,7 +53,7 @@ def test_a_model_may_stand_behind_who_refers_to_it() -> None:
     assert book(text).process("shop", "web").expected_loading == 7
 
 
-def test_an_alias_stands_for_its_addresses_each_once() -> None:
+def test_an_alias_expands_to_its_hosts_without_duplicates() -> None:
     text = (
         '<root><application name="shop"><program name="web"><addresses>beta, disks</addresses>'
         '</program></application><alias name="disks">gamma, beta, alpha</alias></root>'
@@ -77,14 +77,14 @@ def test_a_program_has_the_strategies_of_its_application() -> None:
         )
 
 
-def test_what_a_program_says_wins_over_its_application_continue_included() -> None:
+def test_a_program_strategy_overrides_the_application_even_with_continue() -> None:
     own = "<running_failure_strategy>CONTINUE</running_failure_strategy>"
     rules = book(in_application(f'{APPLICATION}<program name="web">{own}</program>'))
     assert rules.process("shop", "web").running_failure_strategy is R.CONTINUE
     assert rules.process("shop", "web").starting_failure_strategy is S.STOP
 
 
-def test_what_a_model_says_wins_over_the_application_too() -> None:
+def test_a_model_strategy_overrides_the_application() -> None:
     text = MODELS.format(f'{APPLICATION}<program name="web"><reference>x</reference></program>')
     own = "<running_failure_strategy>CONTINUE</running_failure_strategy>"
     text = text.replace("<root>", f'<root><model name="x">{own}</model>')
@@ -99,13 +99,13 @@ REQUIRED = (
 
 
 @pytest.mark.parametrize("rank", ["", "<start_sequence>0</start_sequence>"])
-def test_required_without_a_rank_is_taken_for_optional(rank: str) -> None:
+def test_required_without_a_start_sequence_is_ignored_with_a_warning(rank: str) -> None:
     text = in_program(f"<loading>1</loading>{rank}\n<required>true</required>")
     assert warnings(text) == [f"{FILE}:5: {REQUIRED}"]
     assert book(text).process("shop", "web") == ProcessRule(expected_loading=1)
 
 
-def test_required_by_a_model_is_told_where_the_program_is() -> None:
+def test_required_from_a_model_is_reported_at_the_program() -> None:
     text = (
         '<root><model name="m"><required>true</required></model>\n'
         '<application name="shop"><program name="web"><reference>m</reference></program>'

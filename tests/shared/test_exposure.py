@@ -1,4 +1,4 @@
-"""Who else may change what lies at a path: every directory on the way to it counts."""
+"""Detection of paths that other users can modify, directly or through a parent directory."""
 
 from __future__ import annotations
 
@@ -25,26 +25,26 @@ def problem(path: Path, *users: int) -> tuple[str, str] | None:
     return None if found is None else (found.path, found.problem)
 
 
-def test_what_is_ours_is_nobody_elses(state: Path) -> None:
+def test_own_directory_is_not_exposed(state: Path) -> None:
     assert problem(state) is None
     assert problem(state / "not" / "there") is None
 
 
 @pytest.mark.parametrize("depth", [0, 1])
-def test_everybody_may_write_in_no_directory_on_the_way(state: Path, depth: int) -> None:
+def test_world_writable_directory_or_parent_is_exposed(state: Path, depth: int) -> None:
     place = (state, *state.parents)[depth]
     place.chmod(0o777)
     assert problem(state) == (str(place), "it is writable by all users (mode 0777)")
 
 
-def test_a_directory_as_tmp_may_lie_above_only(state: Path) -> None:
+def test_sticky_directory_is_accepted_only_as_a_parent(state: Path) -> None:
     state.parent.chmod(0o1777)
     assert problem(state) is None
     state.chmod(0o1777)
     assert problem(state) == (str(state), "it is writable by all users (mode 1777)")
 
 
-def test_what_lies_behind_a_link_counts(state: Path, tmp_path: Path) -> None:
+def test_target_of_a_symlink_is_checked(state: Path, tmp_path: Path) -> None:
     (tmp_path / "link").symlink_to("site/../site/state/.")
     assert problem(tmp_path / "link" / "x") is None
     state.chmod(0o777)
@@ -54,13 +54,13 @@ def test_what_lies_behind_a_link_counts(state: Path, tmp_path: Path) -> None:
     )
 
 
-def test_a_link_to_itself_is_nothing(tmp_path: Path) -> None:
+def test_symlink_loop_is_not_reported_as_exposed(tmp_path: Path) -> None:
     (tmp_path / "link").symlink_to("link")
     assert problem(tmp_path / "link") is None
 
 
 @pytest.mark.needs("root")
-def test_a_group_may_write_when_nobody_else_is_in_it(state: Path) -> None:
+def test_group_writable_directory_is_exposed_only_if_the_group_has_other_users(state: Path) -> None:
     state.chmod(0o775)
     assert problem(state) is None, "nobody but root is in the group of root"
     daemon = pwd.getpwnam("daemon")
@@ -70,7 +70,7 @@ def test_a_group_may_write_when_nobody_else_is_in_it(state: Path) -> None:
 
 
 @pytest.mark.needs("root")
-def test_what_belongs_to_another_user_is_his(state: Path, tmp_path: Path) -> None:
+def test_parent_or_symlink_owned_by_another_user_is_exposed(state: Path, tmp_path: Path) -> None:
     os.chown(state.parent, NOBODY.pw_uid, -1)
     assert problem(state) == (str(state.parent), "it is owned by nobody")
     assert problem(state, NOBODY.pw_uid) is None

@@ -1,4 +1,4 @@
-"""The end of a file is read without waiting, whatever stands in its place."""
+"""Reading untrusted files without blocking and without following unsafe links."""
 
 from __future__ import annotations
 
@@ -21,13 +21,15 @@ from tests.intruder import NOBODY
         (b"0123456789", 100, b"0123456789"),
     ],
 )
-def test_the_end_of_a_file(tmp_path: Path, content: bytes, bytes_max: int, expected: bytes) -> None:
+def test_read_end_returns_the_last_bytes_up_to_the_limit(
+    tmp_path: Path, content: bytes, bytes_max: int, expected: bytes
+) -> None:
     path = tmp_path / "log"
     path.write_bytes(content)
     assert read_end(str(path), bytes_max) == expected
 
 
-def test_what_is_no_file_is_an_error_and_no_wait(tmp_path: Path) -> None:
+def test_special_or_missing_file_raises_without_blocking(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     for path in (tmp_path / "pipe", tmp_path, Path("/dev/zero")):
         for read in (read_end, read_whole):
@@ -37,7 +39,7 @@ def test_what_is_no_file_is_an_error_and_no_wait(tmp_path: Path) -> None:
         read_end(str(tmp_path / "nothing"), 10)
 
 
-def test_a_whole_file_is_no_link_and_no_longer_than_it_may_be(tmp_path: Path) -> None:
+def test_read_whole_rejects_symlinks_and_oversized_files(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"0123456789")
     (tmp_path / "link").symlink_to("file")
     assert read_whole(str(tmp_path / "file"), 10) == read_end(str(tmp_path / "link"), 10)
@@ -47,7 +49,7 @@ def test_a_whole_file_is_no_link_and_no_longer_than_it_may_be(tmp_path: Path) ->
         read_whole(str(tmp_path / "link"), 10)
 
 
-def test_what_others_may_have_written_is_not_believed(tmp_path: Path) -> None:
+def test_group_writable_file_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "file"
     file.write_bytes(b"1")
     assert read_whole(str(file), 10, {os.geteuid()}) == b"1"
@@ -57,7 +59,7 @@ def test_what_others_may_have_written_is_not_believed(tmp_path: Path) -> None:
 
 
 @pytest.mark.needs("root")
-def test_a_file_of_another_user_is_not_believed(tmp_path: Path) -> None:
+def test_file_of_another_user_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "file"
     file.write_bytes(b"1")
     os.chown(file, NOBODY.pw_uid, -1)

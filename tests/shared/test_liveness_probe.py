@@ -1,6 +1,7 @@
-"""The witness over real TCP, in a loop that treats it as supervisord's does: a peer that knows
-the secret is answered, at any time of the agent's life and over a reload; nobody else is, and
-nothing that anybody does blocks the loop, ends it, makes it spin or keeps more than its bounds.
+"""The liveness probe port, tested over real TCP with a loop like supervisord's.
+
+Only a peer that knows the secret gets a response. No client can block the loop, make it spin or
+exceed the connection limits.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from supvisors.shared.liveness_probe import (
     CHALLENGED_MAX,
     LINE_BYTES_MAX,
     PEERS_MAX,
-    STRANGERS_MAX,
+    UNAUTHENTICATED_MAX,
     WHY_CHARACTERS_MAX,
     ProbePort,
     proof,
@@ -36,16 +37,16 @@ from tests.ports import HOST, free_port
 SECRET = "5e" * 32
 
 
-class Place:
-    """A witness with its loop, on a port of its own, and who connects to it."""
+class ProbeHarness:
+    """A probe port with its loop and its clients."""
 
     def __init__(self) -> None:
         self.loop = Loop()
         self.guard = Guard()
         self.guard.log_to(self.loop.logger)
-        self.fate = ("runs", "")
-        self.witness = ProbePort(self.guard, BOOT, lambda: self.fate)
-        self.witness.begin(self.loop.socket_map)
+        self.agent_state = ("runs", "")
+        self.probe = ProbePort(self.guard, BOOT, lambda: self.agent_state)
+        self.probe.begin(self.loop.socket_map)
         self.port = free_port()
         self._callers: list[socket.socket] = []
         #: the challenge of each connection, and the requests that were sent on it
@@ -53,7 +54,7 @@ class Place:
         self.sent: defaultdict[socket.socket, list[bytes]] = defaultdict(list)
 
     def open(self, host: str = HOST) -> str:
-        return self.witness.take(SECRET, host, self.port)
+        return self.probe.configure(SECRET, host, self.port)
 
     def connect(self, host: str = HOST) -> socket.socket:
         sock = socket.create_connection((host, self.port))
@@ -101,7 +102,7 @@ class Place:
         self.loop.until(is_whole)
         return data
 
-    def is_cut(self, sock: socket.socket) -> bool:
+    def is_disconnected(self, sock: socket.socket) -> bool:
         self.loop.until_idle()
         try:
             return sock.recv(1) == b""
@@ -113,7 +114,7 @@ class Place:
     def clean(self) -> None:
         for sock in self._callers:
             sock.close()
-        self.witness.end(reloads=False)
+        self.probe.close(reloads=False)
 
 
 def question(secret: str, nonce: str) -> bytes:
@@ -121,107 +122,107 @@ def question(secret: str, nonce: str) -> bytes:
 
 
 @pytest.fixture
-def place() -> Iterator[Place]:
-    place = Place()
-    yield place
-    place.clean()
-    assert not place.guard.failures, place.loop.logger.getvalue()
+def harness() -> Iterator[ProbeHarness]:
+    harness = ProbeHarness()
+    yield harness
+    harness.clean()
+    assert not harness.guard.failures, harness.loop.logger.getvalue()
 
 
 # --- who knows the secret ------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
-    "fate", [("runs", ""), ("stopped", ""), ("refused", "größe = …\n"), ("dies", "exited")]
+    "agent_state", [("runs", ""), ("stopped", ""), ("refused", "größe = …\n"), ("dies", "exited")]
 )
-def test_a_peer_hears_whose_life_it_is_and_what_became_of_the_agent(
-    place: Place, fate: tuple[str, str]
+def test_response_has_the_boot_id_and_the_state_of_the_agent(
+    harness: ProbeHarness, agent_state: tuple[str, str]
 ) -> None:
-    assert place.open() == ""
-    sock = place.connect()
-    assert place.ask(sock) == {"boot": BOOT, "agent": "runs", "why": ""}
-    place.fate = fate
-    assert place.ask(sock) == {"boot": BOOT, "agent": fate[0], "why": fate[1]}
+    assert harness.open() == ""
+    sock = harness.connect()
+    assert harness.ask(sock) == {"boot": BOOT, "agent": "runs", "why": ""}
+    harness.agent_state = agent_state
+    assert harness.ask(sock) == {"boot": BOOT, "agent": agent_state[0], "why": agent_state[1]}
 
 
-def test_a_long_reason_is_cut(place: Place) -> None:
-    place.open()
-    place.fate = ("refused", "x" * 1_000_000)
-    assert len(place.ask(place.connect())["why"]) == WHY_CHARACTERS_MAX
+def test_long_reason_is_truncated(harness: ProbeHarness) -> None:
+    harness.open()
+    harness.agent_state = ("refused", "x" * 1_000_000)
+    assert len(harness.ask(harness.connect())["why"]) == WHY_CHARACTERS_MAX
 
 
 @pytest.mark.parametrize(
     "host", ["127.0.0.1", pytest.param("::1", marks=pytest.mark.needs("ipv6"))]
 )
-def test_all_addresses_of_the_host_are_served_where_none_is_named(place: Place, host: str) -> None:
-    assert place.open("*") == ""
-    assert place.ask(place.connect(host))["boot"] == BOOT
+def test_wildcard_host_listens_on_ipv4_and_ipv6(harness: ProbeHarness, host: str) -> None:
+    assert harness.open("*") == ""
+    assert harness.ask(harness.connect(host))["boot"] == BOOT
 
 
-def test_it_survives_a_reload_and_says_that_one_is_no_end(place: Place) -> None:
-    place.open()
-    sock = place.connect()
-    place.ask(sock)
-    place.witness.end(reloads=True)
+def test_reload_is_announced_to_peers_and_the_port_reopens(harness: ProbeHarness) -> None:
+    harness.open()
+    sock = harness.connect()
+    harness.ask(sock)
+    harness.probe.close(reloads=True)
     _, _, words = sock.recv(65536).decode().partition(" ")
     assert json.loads(words)["reloads"] is True
     assert sock.recv(1) == b""
     with pytest.raises(ConnectionRefusedError):
-        place.connect()
-    place.witness.begin(place.loop.socket_map)
-    assert place.ask(place.connect())["boot"] == BOOT
+        harness.connect()
+    harness.probe.begin(harness.loop.socket_map)
+    assert harness.ask(harness.connect())["boot"] == BOOT
 
 
-def test_it_ends_with_supervisord(place: Place) -> None:
-    place.open()
-    sock = place.connect()
-    place.ask(sock)
-    place.witness.end(reloads=False)
+def test_shutdown_closes_the_port_and_all_connections(harness: ProbeHarness) -> None:
+    harness.open()
+    sock = harness.connect()
+    harness.ask(sock)
+    harness.probe.close(reloads=False)
     assert sock.recv(1) == b""
-    assert place.loop.socket_map == {}
+    assert harness.loop.socket_map == {}
 
 
-def test_a_port_that_is_taken_is_said_once_and_tried_again(place: Place) -> None:
-    with socket.create_server((HOST, place.port)):
+def test_port_in_use_is_logged_once_and_retried(harness: ProbeHarness) -> None:
+    with socket.create_server((HOST, harness.port)):
         for _ in range(3):
-            assert f"port {place.port}: Address already in use" in place.open()
-        place.witness.look()
-        assert place.loop.logger.getvalue().count(b"Address already in use") == 1
-    place.witness.look()
-    assert place.witness.problem == ""
-    assert place.ask(place.connect())["boot"] == BOOT
+            assert f"port {harness.port}: Address already in use" in harness.open()
+        harness.probe.poll()
+        assert harness.loop.logger.getvalue().count(b"Address already in use") == 1
+    harness.probe.poll()
+    assert harness.probe.problem == ""
+    assert harness.ask(harness.connect())["boot"] == BOOT
 
 
-def test_an_heir_waits_for_the_port_without_a_word(place: Place) -> None:
-    with socket.create_server((HOST, place.port)):  # the agent of the supervisord before
-        place.witness.inherit(SECRET, HOST, place.port)
-        place.witness.look()
-    place.witness.look()
+def test_inherited_port_is_retried_without_logging(harness: ProbeHarness) -> None:
+    with socket.create_server((HOST, harness.port)):  # the agent of the supervisord before
+        harness.probe.inherit(SECRET, HOST, harness.port)
+        harness.probe.poll()
+    harness.probe.poll()
 
-    assert place.ask(place.connect())["boot"] == BOOT
-    assert place.loop.logger.getvalue() == b""
-
-
-def test_an_agent_with_another_port_moves_it(place: Place) -> None:
-    place.open()
-    old = place.connect()
-    place.ask(old)
-    place.port = free_port()
-    place.open()
-    assert place.is_cut(old)
-    assert place.ask(place.connect())["boot"] == BOOT
+    assert harness.ask(harness.connect())["boot"] == BOOT
+    assert harness.loop.logger.getvalue() == b""
 
 
-def test_an_agent_without_peers_ends_it(place: Place) -> None:
-    place.open()
-    assert place.witness.take("", HOST, place.port) == ""
-    assert place.loop.socket_map == {}
+def test_changing_the_port_closes_the_old_connections(harness: ProbeHarness) -> None:
+    harness.open()
+    old = harness.connect()
+    harness.ask(old)
+    harness.port = free_port()
+    harness.open()
+    assert harness.is_disconnected(old)
+    assert harness.ask(harness.connect())["boot"] == BOOT
 
 
-def test_no_program_inherits_it(place: Place) -> None:
-    place.open()
-    place.ask(place.connect())
-    assert not [fd for fd in place.loop.socket_map if os.get_inheritable(fd)]
+def test_empty_secret_closes_the_port(harness: ProbeHarness) -> None:
+    harness.open()
+    assert harness.probe.configure("", HOST, harness.port) == ""
+    assert harness.loop.socket_map == {}
+
+
+def test_child_processes_do_not_inherit_the_sockets(harness: ProbeHarness) -> None:
+    harness.open()
+    harness.ask(harness.connect())
+    assert not [fd for fd in harness.loop.socket_map if os.get_inheritable(fd)]
 
 
 # --- who does not --------------------------------------------------------------------------
@@ -239,139 +240,141 @@ def test_no_program_inherits_it(place: Place) -> None:
         "é".encode() * 40 + b"\n",
     ],
 )
-def test_who_does_not_know_the_secret_is_cut_without_a_word(place: Place, data: bytes) -> None:
-    place.open()
-    sock = place.connect()
+def test_client_without_the_secret_is_disconnected_without_a_response(
+    harness: ProbeHarness, data: bytes
+) -> None:
+    harness.open()
+    sock = harness.connect()
     sock.send(data)
-    assert place.read(sock) == b""
+    assert harness.read(sock) == b""
 
 
-def test_replayed_requests_get_only_a_challenge(place: Place) -> None:
-    place.open()
-    peer = place.connect()
-    attacker = place.connect()
-    place.ask(peer)
-    first, second = place.sent[peer]
+def test_replayed_requests_get_only_a_challenge(harness: ProbeHarness) -> None:
+    harness.open()
+    peer = harness.connect()
+    attacker = harness.connect()
+    harness.ask(peer)
+    first, second = harness.sent[peer]
     attacker.send(first)
-    assert BOOT.encode() not in place.read(attacker)
+    assert BOOT.encode() not in harness.read(attacker)
     attacker.send(second)
-    assert place.read(attacker) == b""
+    assert harness.read(attacker) == b""
 
 
-def test_a_request_cannot_be_repeated_on_its_own_connection(place: Place) -> None:
-    place.open()
-    peer = place.connect()
-    place.ask(peer)
-    peer.send(place.sent[peer][-1])
-    assert place.read(peer) == b""
+def test_a_request_cannot_be_repeated_on_its_own_connection(harness: ProbeHarness) -> None:
+    harness.open()
+    peer = harness.connect()
+    harness.ask(peer)
+    peer.send(harness.sent[peer][-1])
+    assert harness.read(peer) == b""
 
 
 def test_replayed_requests_do_not_evict_a_peer_and_expire(
-    place: Place, monkeypatch: pytest.MonkeyPatch
+    harness: ProbeHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    place.open()
-    peer = place.connect()
-    place.ask(peer)
+    harness.open()
+    peer = harness.connect()
+    harness.ask(peer)
     for _ in range(PEERS_MAX + CHALLENGED_MAX):
-        attacker = place.connect()
-        attacker.send(place.sent[peer][0])
-        place.read(attacker)
-    assert len(place.loop.socket_map) == CHALLENGED_MAX + 2
-    monkeypatch.setattr(module, "STRANGER_AGE_MAX_S", 0.0)
-    place.witness.look()
-    assert len(place.loop.socket_map) == 2
-    assert place.ask(peer)["boot"] == BOOT
+        attacker = harness.connect()
+        attacker.send(harness.sent[peer][0])
+        harness.read(attacker)
+    assert len(harness.loop.socket_map) == CHALLENGED_MAX + 2
+    monkeypatch.setattr(module, "AUTHENTICATION_TIMEOUT_S", 0.0)
+    harness.probe.poll()
+    assert len(harness.loop.socket_map) == 2
+    assert harness.ask(peer)["boot"] == BOOT
 
 
-def test_idle_connections_do_not_evict_a_peer_during_its_challenge(place: Place) -> None:
-    place.open()
-    peer = place.connect()
-    place.challenges[peer] = place.exchange(peer, "challenge")
-    for _ in range(2 * STRANGERS_MAX):
-        place.connect()
-        place.loop.until_idle()
-    assert place.ask(peer)["boot"] == BOOT
+def test_idle_connections_do_not_evict_a_peer_during_its_challenge(harness: ProbeHarness) -> None:
+    harness.open()
+    peer = harness.connect()
+    harness.challenges[peer] = harness.exchange(peer, "challenge")
+    for _ in range(2 * UNAUTHENTICATED_MAX):
+        harness.connect()
+        harness.loop.until_idle()
+    assert harness.ask(peer)["boot"] == BOOT
 
 
 @settings(max_examples=200, deadline=None)
 @given(st.lists(st.binary(max_size=300), max_size=5))
-def test_any_bytes_are_lived_with(chunks: list[bytes]) -> None:
-    place = Place()
+def test_random_bytes_do_not_break_the_port(chunks: list[bytes]) -> None:
+    harness = ProbeHarness()
     try:
-        place.open()
-        sock = place.connect()
+        harness.open()
+        sock = harness.connect()
         for chunk in chunks:
             try:
                 sock.send(chunk)
             except (BrokenPipeError, ConnectionResetError):
                 break
-            place.loop.until_idle()
-        assert place.ask(place.connect())["boot"] == BOOT
-        assert not place.guard.failures
+            harness.loop.until_idle()
+        assert harness.ask(harness.connect())["boot"] == BOOT
+        assert not harness.guard.failures
     finally:
-        place.clean()
+        harness.clean()
 
 
-def test_a_silent_stranger_is_cut_and_a_silent_peer_is_not(
-    place: Place, monkeypatch: pytest.MonkeyPatch
+def test_idle_client_is_disconnected_only_if_it_is_unauthenticated(
+    harness: ProbeHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    place.open()
-    stranger = place.connect()
-    peer = place.connect()
-    stranger.send(question(SECRET, "0" * 32)[:-1])
-    place.ask(peer)
-    place.witness.look()
-    assert not place.is_cut(stranger)
-    monkeypatch.setattr(module, "STRANGER_AGE_MAX_S", 0.0)
-    place.witness.look()
-    assert place.is_cut(stranger)
-    assert not place.is_cut(peer)
+    harness.open()
+    unauthenticated = harness.connect()
+    peer = harness.connect()
+    unauthenticated.send(question(SECRET, "0" * 32)[:-1])
+    harness.ask(peer)
+    harness.probe.poll()
+    assert not harness.is_disconnected(unauthenticated)
+    monkeypatch.setattr(module, "AUTHENTICATION_TIMEOUT_S", 0.0)
+    harness.probe.poll()
+    assert harness.is_disconnected(unauthenticated)
+    assert not harness.is_disconnected(peer)
 
 
-def test_a_crowd_of_strangers_keeps_no_peer_out(place: Place) -> None:
-    place.open()
-    peer = place.connect()
-    place.ask(peer)
-    for _ in range(10 * STRANGERS_MAX):
-        place.connect()
-        place.loop.until_idle()
-    assert len(place.loop.socket_map) <= STRANGERS_MAX + 2
-    assert place.ask(place.connect())["boot"] == BOOT
-    assert place.ask(peer)["boot"] == BOOT
+def test_many_unauthenticated_clients_do_not_lock_out_a_peer(harness: ProbeHarness) -> None:
+    harness.open()
+    peer = harness.connect()
+    harness.ask(peer)
+    for _ in range(10 * UNAUTHENTICATED_MAX):
+        harness.connect()
+        harness.loop.until_idle()
+    assert len(harness.loop.socket_map) <= UNAUTHENTICATED_MAX + 2
+    assert harness.ask(harness.connect())["boot"] == BOOT
+    assert harness.ask(peer)["boot"] == BOOT
 
 
-def test_of_too_many_peers_the_most_idle_is_cut(place: Place) -> None:
-    place.open()
-    peers = [place.connect()]
-    place.ask(peers[0])
+def test_longest_idle_peer_is_evicted_at_the_peer_limit(harness: ProbeHarness) -> None:
+    harness.open()
+    peers = [harness.connect()]
+    harness.ask(peers[0])
     for _ in range(PEERS_MAX):
-        peers.append(place.connect())
-        place.ask(peers[-1])
-    assert [place.is_cut(peer) for peer in peers] == [True] + [False] * PEERS_MAX
+        peers.append(harness.connect())
+        harness.ask(peers[-1])
+    assert [harness.is_disconnected(peer) for peer in peers] == [True] + [False] * PEERS_MAX
 
 
-def test_a_peer_that_does_not_read_is_cut(place: Place) -> None:
-    place.open()
-    place.fate = ("refused", "x" * WHY_CHARACTERS_MAX)
-    sock = place.connect()
-    place.ask(sock)
+def test_peer_that_does_not_read_is_disconnected(harness: ProbeHarness) -> None:
+    harness.open()
+    harness.agent_state = ("refused", "x" * WHY_CHARACTERS_MAX)
+    sock = harness.connect()
+    harness.ask(sock)
 
     def ask_and_read_nothing() -> bool:
         try:
-            request = place.next_request(sock, "0" * 32)
+            request = harness.next_request(sock, "0" * 32)
             assert sock.send(request) == len(request)
-            place.sent[sock].append(request)
+            harness.sent[sock].append(request)
         except BlockingIOError:
             return False
         except (BrokenPipeError, ConnectionResetError):
             return True
         return False
 
-    place.loop.until(ask_and_read_nothing)
+    harness.loop.until(ask_and_read_nothing)
 
 
-def test_without_a_descriptor_left_the_loop_does_not_spin(place: Place) -> None:
-    place.open()
+def test_without_a_descriptor_left_the_loop_does_not_spin(harness: ProbeHarness) -> None:
+    harness.open()
     callers = [socket.socket() for _ in range(2)]
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     lowest_free = os.dup(0)
@@ -379,12 +382,12 @@ def test_without_a_descriptor_left_the_loop_does_not_spin(place: Place) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (lowest_free, before[1]))
     try:
         for caller in callers:
-            caller.connect((HOST, place.port))
-        place.loop.until_idle()
+            caller.connect((HOST, harness.port))
+        harness.loop.until_idle()
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, before)
-    place.witness.look()
+    harness.probe.poll()
     callers[0].setblocking(False)
-    assert place.ask(callers[0])["boot"] == BOOT
+    assert harness.ask(callers[0])["boot"] == BOOT
     for caller in callers:
         caller.close()

@@ -1,4 +1,4 @@
-"""The roll names what still runs, and never a stranger."""
+"""The PID table lists the programs that outlive their supervisord, and no unrelated process."""
 
 from __future__ import annotations
 
@@ -47,34 +47,36 @@ def entry(pid: int, name: str = "one") -> PidEntry:
     return PidEntry("group", name, pid, started, int(signal.SIGINT), 3, True, True)
 
 
-def written_by_the_dead(path: Path, *entries: PidEntry, more: str = "") -> None:
-    """Have a process that ends at once write the roll, as a supervisord that was killed did."""
+def write_and_exit(path: Path, *entries: PidEntry, more: str = "") -> None:
+    """Write the table from a process that then exits, like a supervisord that was killed."""
     code = f"""
     from pathlib import Path
-    from supvisors.shared.pid_table import Roll, PidEntry
-    roll = Roll({str(path)!r})
-    roll.rewrite()
+    from supvisors.shared.pid_table import PidEntry, PidTableFile
+    table = PidTableFile({str(path)!r})
+    table.rewrite()
     for entry in [{", ".join(map(repr, entries))}]:
-        roll.add(entry)
+        table.add(entry)
     {more or "pass"}
     """
     subprocess.run([sys.executable, "-c", textwrap.dedent(code)], check=True)
 
 
-def test_what_lives_survives_its_writer(tmp_path: Path, begin: Begin) -> None:
-    path = tmp_path / "roll"
+def test_survivors_lists_the_running_processes_of_a_dead_writer(
+    tmp_path: Path, begin: Begin
+) -> None:
+    path = tmp_path / "table"
     one = entry(begin())
     two = entry(begin(), "two")
     three = entry(begin(), "three")
-    written_by_the_dead(path, one, two, three, more=f"roll.remove({two.pid})")
+    write_and_exit(path, one, two, three, more=f"table.remove({two.pid})")
     assert survivors(str(path)) == (one, three)
     os.kill(one.pid, signal.SIGKILL)
     os.waitid(os.P_PID, one.pid, os.WEXITED | os.WNOWAIT)  # a zombie does not live either
     assert survivors(str(path)) == (three,)
 
 
-def test_nothing_survives_a_writer_that_lives(tmp_path: Path, begin: Begin) -> None:
-    ours = PidTableFile(str(tmp_path / "roll"))
+def test_no_survivors_while_the_writer_is_alive(tmp_path: Path, begin: Begin) -> None:
+    ours = PidTableFile(str(tmp_path / "table"))
     ours.add(entry(begin()))
     assert survivors(ours.path) == ()
     ours.close()
@@ -82,24 +84,26 @@ def test_nothing_survives_a_writer_that_lives(tmp_path: Path, begin: Begin) -> N
     assert survivors(ours.path) == ()
 
 
-def test_a_pid_that_is_used_again_is_no_survivor(tmp_path: Path, begin: Begin) -> None:
-    stranger = entry(begin())
-    gone = PidEntry("group", "gone", stranger.pid, stranger.started - 1)
-    written_by_the_dead(tmp_path / "roll", gone)
-    assert survivors(str(tmp_path / "roll")) == ()
+def test_reused_pid_is_not_a_survivor(tmp_path: Path, begin: Begin) -> None:
+    unrelated = entry(begin())
+    gone = PidEntry("group", "gone", unrelated.pid, unrelated.started - 1)
+    write_and_exit(tmp_path / "table", gone)
+    assert survivors(str(tmp_path / "table")) == ()
 
 
 def test_nothing_survives_a_reboot(tmp_path: Path, begin: Begin) -> None:
-    path = tmp_path / "roll"
-    written_by_the_dead(path, entry(begin()))
+    path = tmp_path / "table"
+    write_and_exit(path, entry(begin()))
     boot = Path(pid_table._BOOT_ID).read_text().strip()
     path.write_text(path.read_text().replace(boot, "another"))
     assert survivors(str(path)) == ()
 
 
-def test_one_that_is_known_to_be_dead_is_not_looked_for(tmp_path: Path, begin: Begin) -> None:
+def test_survivors_skips_the_liveness_check_for_a_writer_known_to_be_dead(
+    tmp_path: Path, begin: Begin
+) -> None:
     """Its agent may be faster than the kernel; and another supervisord may be faster than it."""
-    ours = PidTableFile(str(tmp_path / "roll"))
+    ours = PidTableFile(str(tmp_path / "table"))
     with pytest.raises(FileNotFoundError):
         survivors(ours.path, os.getpid())
     one = entry(begin())
@@ -110,10 +114,10 @@ def test_one_that_is_known_to_be_dead_is_not_looked_for(tmp_path: Path, begin: B
     ours.close()
 
 
-def test_a_line_that_was_being_written_counts_for_nothing(tmp_path: Path, begin: Begin) -> None:
-    path = tmp_path / "roll"
+def test_incomplete_last_line_is_ignored(tmp_path: Path, begin: Begin) -> None:
+    path = tmp_path / "table"
     one = entry(begin())
-    written_by_the_dead(path, one)
+    write_and_exit(path, one)
     with path.open("a") as stream:
         stream.write('{"ended": ' + str(one.pid))
     assert survivors(str(path)) == (one,)
@@ -122,26 +126,26 @@ def test_a_line_that_was_being_written_counts_for_nothing(tmp_path: Path, begin:
 @pytest.mark.parametrize(
     "content", ["", "nonsense\n", "[1]\n", '{"v": 2}\n', '{"v": 1, "boot": "BOOT"}\n']
 )
-def test_what_is_no_roll_is_refused(tmp_path: Path, content: str) -> None:
-    path = tmp_path / "roll"
+def test_file_with_an_invalid_header_is_rejected(tmp_path: Path, content: str) -> None:
+    path = tmp_path / "table"
     path.write_text(content.replace("BOOT", Path(pid_table._BOOT_ID).read_text().strip()))
     with pytest.raises(ValueError, match=r"version|not a valid PID table|Expecting"):
         survivors(str(path))
 
 
 @pytest.mark.parametrize("line", ['{"pid": 1}', '{"what": 1}', "[]"])
-def test_a_line_that_is_no_process_is_refused(tmp_path: Path, line: str) -> None:
-    path = tmp_path / "roll"
-    written_by_the_dead(path)
+def test_file_with_an_invalid_entry_is_rejected(tmp_path: Path, line: str) -> None:
+    path = tmp_path / "table"
+    write_and_exit(path)
     with path.open("a") as stream:
         stream.write(f"{line}\n")
     with pytest.raises(ValueError, match=r"version|not a valid PID table|Expecting"):
         survivors(str(path))
 
 
-def test_what_another_user_may_have_written_is_not_believed(tmp_path: Path, begin: Begin) -> None:
-    path = tmp_path / "roll"
-    written_by_the_dead(path, entry(begin()))
+def test_world_writable_file_or_symlink_is_rejected(tmp_path: Path, begin: Begin) -> None:
+    path = tmp_path / "table"
+    write_and_exit(path, entry(begin()))
     path.chmod(0o666)
     with pytest.raises(OSError, match="another user"):
         survivors(str(path))
@@ -152,8 +156,8 @@ def test_what_another_user_may_have_written_is_not_believed(tmp_path: Path, begi
         survivors(str(link))
 
 
-def test_the_file_does_not_grow_for_ever(tmp_path: Path, begin: Begin) -> None:
-    ours = PidTableFile(str(tmp_path / "roll"))
+def test_file_is_compacted_when_it_has_many_stale_lines(tmp_path: Path, begin: Begin) -> None:
+    ours = PidTableFile(str(tmp_path / "table"))
     ours.rewrite()
     stays = entry(begin())
     comes = entry(begin(), "comes")
@@ -167,7 +171,7 @@ def test_the_file_does_not_grow_for_ever(tmp_path: Path, begin: Begin) -> None:
     ours.close()
 
 
-def test_start_times_are_those_of_the_clock(begin: Begin) -> None:
+def test_start_time_matches_the_boot_clock(begin: Begin) -> None:
     before_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
     started = start_time(begin())
     assert started is not None

@@ -1,4 +1,4 @@
-"""Texts from anywhere: what cannot be seen becomes a sign, and JSON stays what it says."""
+"""The replacement of non-printable characters in text and JSON."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ ANY_TEXT = st.text(st.characters(exclude_categories=()))
         ("\u2028\udc80", "\ufffd\ufffd"),
     ],
 )
-def test_what_cannot_be_seen_becomes_a_sign(text: str, shown: str) -> None:
+def test_non_printable_characters_become_visible_symbols(text: str, shown: str) -> None:
     assert printable(text) == shown
 
 
 @given(ANY_TEXT)
-def test_any_text(text: str) -> None:
+def test_printable_makes_any_text_printable_and_keeps_its_length(text: str) -> None:
     assert printable(text).isprintable()
     assert len(printable(text)) == len(text)
     lines = printable_lines(text)
@@ -40,11 +40,11 @@ def test_any_text(text: str) -> None:
 
 
 @given(st.recursive(ANY_TEXT, lambda value: st.lists(value) | st.dictionaries(ANY_TEXT, value)))
-def test_any_json(value: object) -> None:
+def test_json_text_is_printable_and_preserves_any_value(value: object) -> None:
     assert json.loads(json_text(value)) == value
     assert json_text(value).isprintable()
     assert json.loads(json_text(value, indent=2)) == value
 
 
-def test_json_that_people_can_read_is_left_so() -> None:
+def test_json_text_does_not_escape_printable_unicode() -> None:
     assert json_text({"é": "\n"}) == '{"é": "\\n"}'

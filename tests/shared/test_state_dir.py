@@ -32,7 +32,7 @@ def in_system_directory(directory: Path, identifier: str = "lab1") -> Path:
     return Path(found)
 
 
-def test_it_lies_beside_the_file_and_nothing_is_made(tmp_path: Path) -> None:
+def test_default_is_beside_the_configuration_file_and_is_not_created(tmp_path: Path) -> None:
     assert default(tmp_path) == str(tmp_path / "etc/supervisord.state")
     assert list((tmp_path / "etc").iterdir()) == []
 
@@ -62,7 +62,7 @@ def test_two_files_with_one_identifier_get_different_system_directories(tmp_path
 
 
 @pytest.mark.needs("root")
-def test_it_is_one_that_the_agents_user_can_write() -> None:
+def test_default_is_writable_by_the_agents_user() -> None:
     with common_directory() as directory:
         assert default(directory, uid=NOBODY.pw_uid) is None
         (directory / "lib/supvisors").mkdir(parents=True)

@@ -15,7 +15,7 @@ from random import Random
 from typing import Final
 
 from supvisors.core.inputs import CallReceived, Input, NatsLink
-from supvisors.core.messages import PastWanted
+from supvisors.core.messages import HistoryQuery
 from supvisors.core.outputs import (
     LeaseOutput,
     Output,
@@ -28,12 +28,12 @@ from supvisors.core.outputs import (
 )
 from supvisors.core.records import HostRecord
 from supvisors.model import Topology
-from tests.memory_bus import DeliveryRule, Network, NetworkEnd, Schedule
+from tests.memory_bus import DeliveryRule, Network, NetworkReceiver, Schedule
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Host, Servers
 from tests.sim.invariant import InvariantError
+from tests.sim.liveness import SimulatedProbes
 from tests.sim.scheduler import Scheduler
-from tests.sim.witness import Witnessing
 
 #: Regression tests replay lower seeds, so those must not change.
 FIRST_CLONE_SEED: Final = 2000
@@ -50,7 +50,7 @@ class CloneNetwork(Network):
         super().__init__(schedule, rule)
         self.to_clones = Network(schedule, rule)
 
-    def carry(self, sender: str, receiver: str, deliver: Callable[[NetworkEnd], None]) -> None:
+    def carry(self, sender: str, receiver: str, deliver: Callable[[NetworkReceiver], None]) -> None:
         super().carry(sender, receiver, deliver)
         self.to_clones.carry(sender, receiver, deliver)
 
@@ -69,20 +69,20 @@ class _Uplink(Network):
         self._network = network
         self._is_subscribed = is_subscribed
 
-    def plug(self, address: str, end: NetworkEnd) -> None:
+    def plug(self, address: str, end: NetworkReceiver) -> None:
         self._network.to_clones.plug(address, end)
 
     def detach(self, address: str) -> None:
         self._network.to_clones.detach(address)
 
-    def carry(self, sender: str, receiver: str, deliver: Callable[[NetworkEnd], None]) -> None:
+    def carry(self, sender: str, receiver: str, deliver: Callable[[NetworkReceiver], None]) -> None:
         self._network.carry(sender, receiver, deliver)
 
-    def tell(
+    def broadcast(
         self, sender: str, receivers: Sequence[str], data: bytes, *, is_short: bool = False
     ) -> None:
         if self._is_subscribed:
-            super().tell(sender, receivers, data, is_short=is_short)
+            super().broadcast(sender, receivers, data, is_short=is_short)
 
 
 class Clone:
@@ -157,7 +157,7 @@ class Clone:
     def store(self, agent: Agent, event: Publish) -> None:
         pass
 
-    def read_past(self, agent: Agent, wanted: PastWanted) -> None:
+    def read_past(self, agent: Agent, wanted: HistoryQuery) -> None:
         pass
 
 
@@ -178,14 +178,14 @@ class Clones:
         scheduler: Scheduler,
         network: CloneNetwork,
         hosts: Mapping[str, Host],
-        witnesses: Witnessing,
+        probes: SimulatedProbes,
         plan: Plan,
     ) -> None:
         self._rng = Random(f"clones of {seed}")
         self._scheduler = scheduler
         self._network = network
         self._hosts = hosts
-        self._witnesses = witnesses
+        self._witnesses = probes
         self._plan = plan
         is_wanted = seed >= FIRST_CLONE_SEED and len(hosts) > 1
         is_wanted = is_wanted and self._rng.random() < CLONE_SHARE
@@ -206,7 +206,7 @@ class Clones:
             return
         is_healthy = self._is_healthy()
         if self.random is None and is_healthy:
-            is_subscribed = self._plan.topology is Topology.HUB or self._rng.random() < 0.5
+            is_subscribed = self._plan.topology is Topology.NATS or self._rng.random() < 0.5
             has_disk = self._rng.random() < 0.8
             self.random = self.boot(self._original, has_disk=has_disk, is_subscribed=is_subscribed)
         elif self.random is not None and not is_healthy:

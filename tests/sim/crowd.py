@@ -1,4 +1,4 @@
-"""Many real cores on a network in memory, where taking a message takes time."""
+"""Many real cores on an in-memory network, where handling a message takes time."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ DELAY_S: Final = 0.001
 
 @dataclass
 class Counts:
-    """What all agents did.
+    """Statistics over all agents.
 
     Attributes:
-        list_bytes: of the answers that each agent has sent.
-        longest: the length of the longest answer.
+        list_bytes: the total size of the responses that each agent has sent.
+        longest: the size of the largest response.
         lost: the hosts that were declared lost.
     """
 
@@ -42,10 +42,10 @@ class Counts:
 
 
 class SlowNetwork(Network):
-    """Each agent takes its messages one after the other, and lists take it long.
+    """A network on which each agent handles one message at a time, and snapshots take long.
 
     Attributes:
-        byte_s: how long an agent needs for one byte of an answer, by address.
+        byte_s: how long an agent needs for one byte of a response, by address.
     """
 
     def __init__(self, scheduler: Scheduler, counts: Counts) -> None:
@@ -67,7 +67,7 @@ class SlowNetwork(Network):
 
 
 class CrowdAgent:
-    """One core and its end of the bus."""
+    """One core and its transport."""
 
     def __init__(self, name: str, crowd: Crowd) -> None:
         self.name = name
@@ -130,7 +130,7 @@ class CrowdAgent:
 
 
 class Crowd:
-    """A site whose agents start within one second.
+    """A cluster whose agents all start within one second.
 
     Args:
         quorum: None for the majority.
@@ -147,19 +147,19 @@ class Crowd:
             self.scheduler.schedule(number / size, partial(self.start, name))
 
     def start(self, name: str) -> None:
-        """Start the agent of an address, in the place of the one before."""
+        """Start the agent of an address, replacing the previous one."""
         if name in self.agents:
             self.kill(name)
         self.agents[name] = CrowdAgent(name, self)
 
     def kill(self, name: str) -> None:
-        """End an agent and its host."""
+        """Kill an agent and its host."""
         agent = self.agents.pop(name)
         agent.is_paused = True
         agent.bus.close()
 
     def freeze(self, name: str, for_s: float) -> None:
-        """Stop an agent, as SIGSTOP does, and let it go on later."""
+        """Suspend an agent, as SIGSTOP does, and resume it later."""
         agent = self.agents[name]
         agent.is_paused = True
         agent.bus.freeze()

@@ -54,4 +54,4 @@ class Durability:
 
 
 def _epoch_of(agent: Agent) -> int:
-    return agent.core._coordinator.leadership.highest_epoch_obeyed
+    return agent.core._coordinator.leadership.highest_epoch_followed

@@ -38,7 +38,7 @@ def check_equivalence(agent: Agent) -> None:
 
 def _summary(outcome: Outcome) -> tuple[str, str, str, str, tuple[str, ...]]:
     slot = outcome.slot
-    verbs = tuple(command.verb for command in outcome.commands)
+    verbs = tuple(command.action for command in outcome.commands)
     return (
         slot.namespec,
         slot.replica,

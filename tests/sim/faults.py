@@ -27,12 +27,12 @@ CLOCK_STEPS_S: Final = (3.0, 20.0, 300.0, 3600.0)
 
 @dataclass(frozen=True)
 class Fault:
-    """One thing that goes wrong.
+    """One planned fault.
 
     Attributes:
-        who: the addresses that it concerns.
-        for_s: how long it lasts, or after how long what ended is started again.
-        value: what else it needs.
+        who: the affected addresses.
+        for_s: how long the fault lasts, or the delay until a killed process is started again.
+        value: a further parameter, depending on the kind.
     """
 
     at_s: float
@@ -48,15 +48,15 @@ class Fault:
 
 @dataclass(frozen=True)
 class Plan:
-    """What a seed makes of a simulation.
+    """The cluster layout and the faults that are generated from a seed.
 
     Attributes:
         lists: the address list of each host.
-        starts_s: when each host's supervisord is started first.
+        starts_s: when each host's supervisord is first started.
         heal_s: when all faults end.
         absent: an address that is down at the end, '' for none.
-        hushed: a gentle seed in which hosts may be SILENT, and nothing may be moved for that.
-        directors: none for every address.
+        hushed: a gentle plan in which hosts may become SILENT, but no program may move as a result.
+        directors: empty if every address is a director.
         has_incidents: programs crash and change only by planned faults, and commands are rare.
         final_event: happens after the cluster has settled, to show that it still works.
     """
@@ -76,7 +76,7 @@ class Plan:
 
     @property
     def fences(self) -> bool:
-        """Whether anybody may be isolated, so that an operator must lift fences in the end."""
+        """Whether a host may be isolated, so that an operator must lift fences at the end."""
         return self.limits.auto_fence or any(fault.kind == "fence" for fault in self.faults)
 
 
@@ -132,7 +132,7 @@ _SLOW: Final = _net("slow", 0.05, 0.2)
 _TWICE: Final = _net("twice", 0.1, 0.5)
 _LIFE: Final = _one("reload", 0.0, 0.0)
 
-#: Neither hides five beats in a row, but by a chance that no run of ours will meet.
+#: Neither drops five heartbeats in a row, except with a negligible probability.
 _GENTLE_LOSSY: Final = (_SLOW, _TWICE, _clock, _net("loss", 0.02, 0.05), _LIFE)
 _GENTLE_CALM: Final = (
     _TWICE,
@@ -265,7 +265,7 @@ def storm(rng: Random) -> Plan:
     times += sorted(heal_s - rng.uniform(0.0, 9.0) for _ in range(rng.randrange(4)))
     faults = [rng.choice(kinds)(rng, names, at_s) for at_s in times]
     starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
-    if rng.random() < 0.3:  # a host that is late, past the synchronisation even
+    if rng.random() < 0.3:  # a host that starts late, possibly after the synchronisation
         starts_s[rng.choice(names)] = rng.uniform(2.0, 10.0 if gentle else 30.0)
     if gentle:
         faults = _apart(faults, max(starts_s.values()) + 3.0)
@@ -275,7 +275,7 @@ def storm(rng: Random) -> Plan:
 
 
 def orphans(rng: Random) -> Plan:
-    """Throw the dice for a gentle seed in which nothing but supervisords die, each alone."""
+    """Return a gentle plan in which only supervisords die, one at a time."""
     usual = storm(rng)
     names = tuple(usual.lists)
     one = _one("lose supervisord", 0.1, 12.0)
@@ -294,7 +294,7 @@ def orphans(rng: Random) -> Plan:
 
 
 def maintenance(rng: Random) -> Plan:
-    """Throw the dice for a seed in which nothing but agents is away, each alone, for long."""
+    """Return a plan in which only agents are down, one at a time and for long."""
     usual = orphans(rng)
     names = tuple(usual.lists)
     kinds = (_one("kill agent", 0.5, 60.0), _one("restart agent", 0.5, 60.0))
@@ -341,19 +341,19 @@ def _server(kind: str, low_s: float, high_s: float) -> Dice:
 
 
 def _split(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
-    """Cut a server off, and some hosts with it."""
+    """Partition a NATS server and some hosts from the rest."""
     side = sorted(rng.sample(names, rng.randrange(1, len(names))))
     return Fault(at_s, "split", (rng.choice(SERVERS), *side), rng.uniform(3.0, 30.0))
 
 
-def _hub_down(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+def _all_servers_down(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
     return Fault(at_s, "hub down", (), rng.choice([rng.uniform(0.5, 10.0), rng.uniform(8.0, 40.0)]))
 
 
-#: What servers do by themselves lets no host look dead.
-_GENTLE_HUB: Final = (
-    _hub_down,
-    _hub_down,
+#: Faults of the NATS servers alone must not make a host look dead.
+_GENTLE_NATS: Final = (
+    _all_servers_down,
+    _all_servers_down,
     _server("kill server", 0.5, 20.0),
     _net("new leader", 0.0),
     _net("late bucket", 0.2, 0.6),
@@ -375,17 +375,17 @@ _WILD_HOSTS: Final = (
     _all_agents,
     _net("restart directors", 0.0),
 )
-_WILD_HUB: Final = (*_WILD_HOSTS, *_GENTLE_HUB, _split, _split, _server("lone server", 3.0, 30.0))
+_WILD_NATS: Final = (*_WILD_HOSTS, *_GENTLE_NATS, _split, _split, _server("lone server", 3.0, 30.0))
 _WILD_STAR: Final = (*_WILD_HOSTS, _partition, _partition, _two("cut", 1.0, 25.0), _TWICE)
 
 
-def on_hub(rng: Random) -> Plan:
-    """Throw the dice for three directors and their members on three servers."""
-    return _with_final_event(rng, _with_members(rng, Topology.HUB, _GENTLE_HUB, _WILD_HUB))
+def in_nats_mode(rng: Random) -> Plan:
+    """Return a plan for three directors and their members on three NATS servers."""
+    return _with_final_event(rng, _with_members(rng, Topology.NATS, _GENTLE_NATS, _WILD_NATS))
 
 
 def in_star(rng: Random) -> Plan:
-    """Throw the dice for three directors and their members, without a server."""
+    """Return a plan for three directors and their members in a star."""
     return _with_final_event(rng, _with_members(rng, Topology.STAR, _GENTLE_CALM, _WILD_STAR))
 
 
@@ -399,7 +399,11 @@ def _with_members(
         for name in names
     }
     if rng.random() < 0.5:
-        extra = (_hub_down, _server("kill server", 0.5, 20.0)) if topology is Topology.HUB else ()
+        extra = (
+            (_all_servers_down, _server("kill server", 0.5, 20.0))
+            if topology is Topology.NATS
+            else ()
+        )
         return replace(_incidents(rng, lists, extra), topology=topology, directors=directors)
     gentle = rng.random() < 0.3
     limits = PeerLimits(auto_fence=rng.random() < 0.35)
@@ -415,7 +419,7 @@ def _with_members(
 
 
 def _apart(faults: list[Fault], from_s: float) -> list[Fault]:
-    """Return those that begin well after the end of the one before: together they may kill."""
+    """Return the faults that begin well after the previous one. Overlaps may look like a death."""
     kept: list[Fault] = []
     for fault in faults:
         if fault.at_s >= from_s:

@@ -1,7 +1,7 @@
-"""One host of a simulation: a supervisord, the agent under it, their clocks and their disk.
+"""A simulated host: a supervisord, its agent, their clocks and their disk.
 
-What is frozen loses no time and no message: everything that would have happened to it happens
-when it thaws, late, what came from outside before or after its own timers.
+A frozen process loses no timers and no messages. They are all delivered late when it thaws, with
+the incoming messages either before or after its own timers.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.inputs import (
     AgentLeaving,
-    BusFact,
+    BusInput,
     Input,
     LocalResult,
     LocalTick,
@@ -31,11 +31,11 @@ from supvisors.core.inputs import (
 from supvisors.core.messages import (
     Absence,
     Digests,
+    EventHistory,
     Fence,
     Heartbeat,
+    HistoryQuery,
     HostLost,
-    Past,
-    PastWanted,
     RosterEntry,
     Vote,
 )
@@ -45,7 +45,7 @@ from supvisors.core.outputs import (
     DirectorsChanged,
     EventGap,
     EventsBegin,
-    FetchPast,
+    FetchHistory,
     FetchStream,
     InstructPlugin,
     LeaseOutput,
@@ -83,37 +83,37 @@ from tests.memory_bus import MemoryTransport
 from tests.sim.invariant import InvariantError
 from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action, Scheduler
-from tests.sim.site import PLAIN, Site
 from tests.sim.storage import Disk
 from tests.sim.supervisord import PluginFiles, Supervisord
+from tests.sim.workload import PLAIN, Workload
 
 WALL_BEGIN_S: Final = 1_700_000_000.0
-#: The plugin's watchdog replaces an agent that did not beat for three TICK_5.
+#: The plugin's watchdog replaces an agent that sent no heartbeat for three TICK_5 events.
 WATCHDOG_S: Final = 15.0
 #: How long an agent takes to start, at least and at most.
 AGENT_START_S: Final = (0.1, 0.5)
-#: How long a supervisord may take to hear of an order, and the agent of its answer.
+#: The longest delay of a command to supervisord, and of its response.
 LINK_S: Final = 0.02
 #: How many process events the journal of a host holds.
 JOURNAL_EVENTS: Final = 100_000
-#: How often a core may want to be woken at one and the same time.
+#: The most wake-ups that a core may request for the same instant.
 WAKES_MAX: Final = 20
 #: An agent that shuts down waits for up to a second to leave the voters, in this many steps.
 EXIT_WAITS: Final = 20
 #: As in `agent/agent.py`.
 ROLE_RESTART_DELAY_S: Final = 1.0
 
-TakeFact = Callable[[BusFact], None]
+TakeFact = Callable[[BusInput], None]
 
 
 class Net(Protocol):
-    """What a host wants of the network."""
+    """The interface of the network that a host uses."""
 
     def attach(self, address: str, peers: Sequence[str], agent: LocalAgent) -> MemoryTransport: ...
 
 
 class Servers(Protocol):
-    """What an agent wants of a hub, beside the network."""
+    """The interface of the NATS servers that an agent uses, apart from messaging."""
 
     def connect(self, agent: Agent) -> None: ...
 
@@ -123,11 +123,11 @@ class Servers(Protocol):
 
     def store(self, agent: Agent, event: Publish) -> None: ...
 
-    def read_past(self, agent: Agent, wanted: PastWanted) -> None: ...
+    def read_past(self, agent: Agent, wanted: HistoryQuery) -> None: ...
 
 
 class Listener(Protocol):
-    """Who looks on: the invariants and the trace."""
+    """An observer of the agents, for the invariants and the trace."""
 
     def before(self, agent: Agent, input_: Input) -> None: ...
 
@@ -136,22 +136,22 @@ class Listener(Protocol):
 
 @dataclass
 class Setting:
-    """What a host is made of.
+    """The configuration of a host.
 
     Attributes:
-        addresses: the list as this host's configuration has it.
-        limits: options that judge a peer.
-        site: its programs and its rules.
-        make_core: the core of its agents, which a test of the simulator bends.
-        servers: of its hub, None without one.
-        clock_rate: the seconds that its monotonic clock counts in a true one.
+        addresses: the address list in this host's configuration.
+        limits: the options for failure detection.
+        workload: its programs and rules.
+        make_core: creates the core of its agents. Tests of the simulator pass broken cores.
+        servers: the NATS servers, or None outside NATS mode.
+        clock_rate: the seconds that its monotonic clock counts in one true second.
         ip: the IP address with which it boots first, or '' if it reports no `Machine`.
     """
 
     address: str
     addresses: tuple[str, ...]
     limits: PeerLimits
-    site: Site = PLAIN
+    workload: Workload = PLAIN
     make_core: type[Core] = Core
     topology: Topology = Topology.MESH
     directors: tuple[str, ...] = ()
@@ -161,7 +161,7 @@ class Setting:
 
     @property
     def interest(self) -> Interest:
-        """The broadcasts that its agent hears."""
+        """The broadcasts that its agent subscribes to."""
         if self.topology is Topology.MESH:
             return Interest.ALL
         return Interest.DIRECTOR if self.address in self.directors else Interest.MEMBER
@@ -173,10 +173,10 @@ class Setting:
 
 
 class Pause:
-    """Keeps back what would happen to something that is frozen.
+    """Defers the timers and messages of a process while it is frozen.
 
     Attributes:
-        spans: when it was frozen, from and until, in s.
+        spans: the start and end of each frozen period, in seconds.
     """
 
     def __init__(self, rng: Random, scheduler: Scheduler) -> None:
@@ -200,15 +200,15 @@ class Pause:
 
     @property
     def last(self) -> bool:
-        """Whether one more `thaw` ends it."""
+        """Whether the next `thaw` ends the pause."""
         return self._depth == 1
 
     def timer(self, action: Action) -> None:
-        """Perform what was due by its own time, or keep it."""
+        """Run the action of a timer, or defer it while frozen."""
         self._perform(self._timers, action)
 
     def arrival(self, action: Action) -> None:
-        """Perform what came from outside, or keep it."""
+        """Handle an incoming message, or defer it while frozen."""
         self._perform(self._arrivals, action)
 
     def _perform(self, kept: list[Action], action: Action) -> None:
@@ -218,14 +218,14 @@ class Pause:
             action()
 
     def freeze(self) -> None:
-        """Keep back what happens, until `thaw` was called as often."""
+        """Defer all actions until each call has been matched by a `thaw`."""
         if not self.frozen:
             self._is_frozen = True
             self._since_s = self._scheduler.now_s
         self._depth += 1
 
     def thaw(self) -> None:
-        """Let what was kept happen, before or after what waits in the network."""
+        """Run the deferred actions, before or after the messages that wait in the network."""
         if self._depth:
             self._depth -= 1
         if self._depth or not self.frozen:
@@ -248,13 +248,13 @@ class Pause:
 
 
 class Agent:
-    """One life of an agent: its core, its end of the bus, its timers.
+    """One incarnation of an agent: its core, its transport and its timers.
 
     Attributes:
-        alive: it has neither left nor been killed.
-        connected: it was told its supervisord's list.
-        said: its last beat, None before the first.
-        attended: the supervisords whose witnesses it attends.
+        alive: it has neither exited nor been killed.
+        connected: it has received the process snapshot of its supervisord.
+        last_heartbeat: the last heartbeat that it sent, None before the first.
+        attended: the supervisords that it monitors with liveness probes.
     """
 
     def __init__(self, host: Host, boot: str, net: Net, listener: Listener) -> None:
@@ -268,9 +268,9 @@ class Agent:
             host.address,
             CoreOptions(
                 setting.limits,
-                setting.site.quorum,
+                setting.workload.quorum,
                 setting.directors,
-                setting.site.policy,
+                setting.workload.policy,
                 is_batched=True,
                 topology=setting.topology,
                 consoles=host.cluster
@@ -278,13 +278,13 @@ class Agent:
             ),
             incarnation=boot,
             digests=Digests(addresses=" ".join(setting.addresses), rules=host.rules_file),
-            rules=setting.site.rules,
-            parse_rules=lambda _record: setting.site.rules,  # only the digest ever changes
-            witness=host.secret,
+            rules=setting.workload.rules,
+            parse_rules=lambda _record: setting.workload.rules,  # only the digest ever changes
+            probe_secret=host.secret,
         )
         self.pause = Pause(host.rng, host.scheduler)
         self.connected = False
-        self.said: Heartbeat | None = None
+        self.last_heartbeat: Heartbeat | None = None
         self.attended: tuple[ProbeTarget, ...] = ()
         self.probed_holders: tuple[ProbeTarget, ...] = ()
         self._listener = listener
@@ -313,15 +313,15 @@ class Agent:
 
     @property
     def view(self) -> ClusterView:
-        """What its core shows since its last turn."""
+        """The view of its core after the last loop iteration."""
         if self._view is None:
             self._view = self.core.view()
         return self._view
 
-    # --- the ring --------------------------------------------------------------------------
+    # --- main loop -------------------------------------------------------------------------
 
     def turn(self, input_: Input) -> None:
-        """Hand an input to the core and perform what it answers."""
+        """Pass an input to the core, and execute the outputs."""
         if not self.alive:
             return
         self._waiting.append(input_)
@@ -336,7 +336,7 @@ class Agent:
     def _turn(self, input_: Input) -> None:
         now = self.host.monotonic_s
         if isinstance(input_, Wake) and self._woken_at is not None:
-            now = max(now, self._woken_at)  # a sum of floats may fall just short
+            now = max(now, self._woken_at)  # allow for rounding errors
         self._listener.before(self, input_)
         self._view = None
         outputs = self.core.handle(now, input_)
@@ -347,7 +347,7 @@ class Agent:
     def _perform(self, output: Output) -> None:
         match output:
             case SendHeartbeat(heartbeat):
-                self.said = heartbeat
+                self.last_heartbeat = heartbeat
                 self.bus.tick(heartbeat)
             case AppendRecord(record):
                 self.bus.record(record)
@@ -370,7 +370,7 @@ class Agent:
             case (
                 FetchStream()
                 | SendCall()
-                | FetchPast()
+                | FetchHistory()
                 | SendCallResult()
                 | ReadLease()
                 | WriteLease()
@@ -422,30 +422,30 @@ class Agent:
     def _note(self, output: Publish | EventsBegin | EventGap) -> None:
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
-                self.host.journal.pass_over((address, boot, number))
+                self.host.journal.skip_to((address, boot, number))
             case Publish() if output.source is not None:
-                self.host.journal.take(output)
+                self.host.journal.add(output)
                 if self._servers is not None and output.source[0] == self.host.address:
                     self._servers.store(self, output)
 
-    def _recall(self, wanted: PastWanted, answer: Callable[[Past], None]) -> None:
-        answer(self.host.journal.answer(wanted))
+    def _recall(self, wanted: HistoryQuery, answer: Callable[[EventHistory], None]) -> None:
+        answer(self.host.journal.read(wanted))
 
     def _send(
-        self, output: FetchStream | SendCall | FetchPast | SendCallResult | LeaseOutput
+        self, output: FetchStream | SendCall | FetchHistory | SendCallResult | LeaseOutput
     ) -> None:
         match output:
             case ReadLease() | WriteLease():
                 assert self._servers is not None, "only a hub has a lease"
                 self._servers.lease(self, output)
-            case FetchPast(self.host.address, wanted):
+            case FetchHistory(self.host.address, wanted):
                 assert self._servers is not None, "only a hub has a durable stream"
                 self._servers.read_past(self, wanted)
             case FetchStream(address, boot, whole, via, had):
                 self.bus.fetch(address, boot, whole, via, had)
             case SendCall(address, call):
                 self.bus.call(address, call)
-            case FetchPast(address, wanted):
+            case FetchHistory(address, wanted):
                 self.bus.ask_past(address, wanted)
             case SendCallResult(address, answer):
                 self.bus.answer(address, answer)
@@ -478,7 +478,7 @@ class Agent:
             raise InvariantError("a wake is not wanted again at once", what)
 
     def later(self, delay_s: float, action: Action) -> None:
-        """Perform an action of its own after a delay by its clock, if it lives then."""
+        """Schedule an action by the agent's clock. It is skipped if the agent has exited."""
         true_s = delay_s / self.host.setting.clock_rate
         self.host.scheduler.schedule(true_s, lambda: self._due(action))
 
@@ -488,37 +488,37 @@ class Agent:
 
     @property
     def vote(self) -> Vote | None:
-        """Whom it said that it votes for."""
-        return self.said.vote if self.said is not None else None
+        """The vote in its last heartbeat."""
+        return self.last_heartbeat.vote if self.last_heartbeat is not None else None
 
     # --- its pauses ------------------------------------------------------------------------
 
     def freeze(self) -> None:
-        """Do nothing and hear nothing until `thaw` was called as often."""
+        """Suspend the agent until each call has been matched by a `thaw`."""
         self.pause.freeze()
         self.bus.freeze()
 
     def thaw(self) -> None:
-        """Go on, when nothing else keeps it frozen."""
+        """Undo one `freeze`."""
         if self.pause.last:
             self.bus.thaw()
         self.pause.thaw()
 
-    # --- its life --------------------------------------------------------------------------
+    # --- lifecycle -------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Begin to publish, to beat, and to hear its supervisord."""
+        """Start publishing, sending heartbeats and reading from supervisord."""
         host = self.host
         self.turn(
             Started(
                 host.fences,
                 host.desired,
-                host.journal.lives,
+                host.journal.incarnations,
                 host.absences,
                 table=host.disk.cached,
                 reports=host.reports,
                 rules=host.stored_rules,
-                roster=host.first_roster(),
+                roster=host.initial_roster(),
                 directors=host.directors,
             )
         )
@@ -528,18 +528,18 @@ class Agent:
             self._servers.connect(self)
 
     def tick(self) -> None:
-        """Beat, and again after a period."""
+        """Send a heartbeat, and schedule the next one."""
         ms = self.host.wall_ns // 1_000_000
         self.turn(LocalTick(self.host.address, ms, ms, machine=self.host.machine))
         self.later(self.host.setting.limits.tick_period_s, self.tick)
 
     def leave(self, *, with_supervisord: bool = False) -> None:
-        """End as SIGTERM asks, or with the last program of a dead supervisord."""
+        """Shut down, on SIGTERM or after the last program of a dead supervisord has exited."""
         self.turn(AgentLeaving(with_supervisord))
         self.end()
 
     def end(self) -> None:
-        """End: with `leave` before it politely, else as `kill -9` does."""
+        """Exit: gracefully if `leave` was called first, otherwise as after `kill -9`."""
         if self.alive:
             self.alive = False
             if self.host.agent in (self, None):
@@ -548,28 +548,32 @@ class Agent:
 
 
 class Host:
-    """One host.
+    """One simulated host.
 
     Attributes:
-        supervisord, agent: None while there is none.
-        truth: every record that any supervisord of this host made, in order.
-        fences, desired, absences, reports: what its agent saved.
+        supervisord, agent: None while it is not running.
+        truth: every tap record of all supervisords of this host, in order.
+        fences, desired, absences, reports: the records that its agent saved.
         cluster, roster: all hosts and the saved roster; both are empty unless roles can change.
         directors: the saved record, which replaces those of `setting` when an agent starts.
         plugin_files: the files in `state_dir` that its plugin reads.
-        journal: the process events that its agents told.
+        journal: the process events that its agents published.
         skew_s: how far its wall clock is ahead.
-        known_keys: group and name of every process that it ever knew.
-        abandoned: nobody starts anything on it any more.
-        secret: of the witness of its supervisord, '' where nobody plays witnesses.
-        has_power: it runs, with or without a supervisord.
-        rules_file: what stands in it, the digest of its meaning.
-        stored_rules: what its agent has saved.
+        known_keys: the group and name of every process that it ever had.
+        abandoned: the host is never started again.
+        secret: for the liveness probes of its supervisord; '' if probes are not simulated.
+        has_power: the machine is on, with or without a supervisord.
+        rules_file: the contents of its rules file, represented by their digest.
+        stored_rules: the rules that its agent has saved.
     """
 
     cluster: tuple[str, ...] = ()
     roster: tuple[RosterEntry, ...] = ()
     directors: DirectorRecord | None = None
+    fences: tuple[Fence, ...] = ()
+    desired: tuple[DesiredState, ...] = ()
+    absences: tuple[Absence, ...] = ()
+    reports: tuple[HostLost, ...] = ()
 
     def __init__(
         self,
@@ -592,13 +596,9 @@ class Host:
         self.agent: Agent | None = None
         self._last_agent: Agent | None = None
         self.truth: list[TapRecord] = []
-        self.fences: tuple[Fence, ...] = ()
-        self.desired: tuple[DesiredState, ...] = ()
         self.plugin_files = PluginFiles()
         self._link_free_s = 0.0
         self.journal = EventRing(JOURNAL_EVENTS)
-        self.absences: tuple[Absence, ...] = ()
-        self.reports: tuple[HostLost, ...] = ()
         self.disk = Disk(scheduler)
         self.skew_s = rng.uniform(-2.0, 2.0)
         self.known_keys: set[tuple[str, str]] = set()
@@ -615,7 +615,7 @@ class Host:
 
     @property
     def machine(self) -> Machine | None:
-        """What its agent reports about it."""
+        """The machine identity that its agent reports."""
         return Machine(self.secret, self.ip, 65001, self.hardware) if self.ip else None
 
     @property
@@ -625,7 +625,7 @@ class Host:
 
     @property
     def wall_ns(self) -> int:
-        """What its wall clock shows."""
+        """The time on its wall clock."""
         return round((WALL_BEGIN_S + self.scheduler.now_s + self.skew_s) * 1e9)
 
     def give_roster(self, cluster: tuple[str, ...]) -> None:
@@ -633,7 +633,7 @@ class Host:
         self.cluster = cluster
         self.roster = tuple(RosterEntry(n, slot, n, 65001) for slot, n in enumerate(cluster))
 
-    def first_roster(self) -> tuple[RosterEntry, ...]:
+    def initial_roster(self) -> tuple[RosterEntry, ...]:
         """Return the roster with which an agent starts. A member's has no stamps."""
         if not self.setting.is_member:
             return self.roster
@@ -649,7 +649,7 @@ class Host:
             self.setting = replace(self.setting, directors=names, addresses=tuple(known))
 
     def keep(self, registers: Persist) -> None:
-        """Save what its agent wants saved."""
+        """Save records for its agent."""
         match registers:
             case PersistFences(fences):
                 self.fences = fences
@@ -665,15 +665,15 @@ class Host:
     # --- supervisord -----------------------------------------------------------------------
 
     def start_supervisord(self, known: Iterable[ProcessInfo] | None = None) -> None:
-        """Start it with its agent, unless it runs.
+        """Start supervisord and its agent, unless supervisord is running.
 
         Args:
-            known: its processes; None lets the dice choose them.
+            known: its processes; None for a random choice.
         """
         orphans = {}
         if self.supervisord is not None and self.supervisord.is_dead:
             orphans = self.supervisord.orphans()
-            known = tuple(self.supervisord.tap.known.values())  # it takes over what runs
+            known = tuple(self.supervisord.tap.known.values())  # it adopts the running processes
             self.stop_agent()
             self.supervisord = None
         if self.supervisord is not None or self.abandoned:
@@ -695,7 +695,7 @@ class Host:
             Supervisord(
                 address=self.address,
                 boot=self._identity(),
-                site=self.setting.site,
+                workload=self.setting.workload,
                 files=self.plugin_files,
                 is_connected=lambda: self.agent is not None and self.agent.connected,
                 orphans=orphans,
@@ -715,7 +715,7 @@ class Host:
         schedule(self.rng.uniform(*AGENT_START_S), self.start_agent)
 
     def lose_supervisord(self) -> None:
-        """End supervisord alone; its agent looks after what it leaves running."""
+        """Kill only supervisord. Its agent manages the orphaned processes."""
         supervisord = self.supervisord
         agent = self.agent
         if supervisord is None or supervisord.leaving or supervisord.is_dead:
@@ -729,7 +729,7 @@ class Host:
         self._end_if_idle(supervisord)
 
     def _end_if_idle(self, supervisord: Supervisord) -> None:
-        """Let the agent of a dead supervisord say good-bye when nothing runs any more."""
+        """Shut down the agent of a dead supervisord once no process runs any more."""
         agent = self.agent
         if self.supervisord is supervisord and supervisord.idle and agent is not None:
             agent.pause.arrival(lambda: agent.leave(with_supervisord=True))
@@ -738,7 +738,7 @@ class Host:
             self.recorder.exited(Ending.POWER_LOST)
 
     def kill_supervisord(self, orphan_s: float = 0.0) -> None:
-        """End supervisord at once; its orphaned agent ends when it notices."""
+        """Kill supervisord. Its orphaned agent exits when it notices."""
         self.supervisord = None
         self.recorder.exited(Ending.POWER_LOST)
         agent = self.agent
@@ -747,14 +747,14 @@ class Host:
             self.agent = None
 
     def lose_power(self) -> None:
-        """End everything at once."""
+        """Kill all processes at once."""
         self.has_power = False
         self.disk.lose_power()
         self.kill_agent()
         self.kill_supervisord()
 
     def stop_supervisord(self, mode: Literal["shutdown", "reload"], spare_agent: bool) -> None:
-        """End supervisord, or reload it, politely: all programs, then the agent, then itself.
+        """Stop or reload supervisord gracefully: first the programs, then the agent.
 
         Args:
             spare_agent: a reload leaves the agent alive.
@@ -803,13 +803,13 @@ class Host:
         self._pause.timer(lambda: action(self.supervisord) if self.supervisord else None)
 
     def perform(self, agent: Agent, order: RunLocal | InstructPlugin) -> None:
-        """Have supervisord do what the agent asks, as soon as it hears of it, or the agent."""
+        """Deliver an agent's command to supervisord, or to the agent's orphan keeper."""
         if isinstance(order, InstructPlugin):
             self.plugin_files.instructions = order.instructions
             if (supervisord := self.supervisord) is not None:
                 self._send(partial(supervisord.runs.instruct, order.instructions))
             return
-        if order.verb == "check_director":
+        if order.action == "check_director":
             agent.later(LINK_S, lambda: agent.turn(LocalResult(order.call_id)))
             return
         life = self.supervisord
@@ -831,10 +831,10 @@ class Host:
         self.scheduler.schedule(self._link_free_s - now_s, lambda: self._pause.timer(action))
 
     def _do(self, life: Supervisord, order: RunLocal) -> str:
-        match order.verb:
+        match order.action:
             case "start" | "stop" | "cancel":
                 group, _, name = order.namespec.partition(":")
-                return life.do(order.verb, (group, name), order.cause, order.run)
+                return life.do(order.action, (group, name), order.cause, order.run)
             case "renew":
                 life.renew(float(order.argument))
             case "restart":
@@ -876,7 +876,7 @@ class Host:
         if self.supervisord is None or self.supervisord.is_dead:
             return
         if self.agent is None:
-            if self._last_agent is not None:  # it was told to end, and is frozen
+            if self._last_agent is not None:  # it received SIGTERM while frozen
                 self._last_agent.end()
             self._take_saved_role()
             agent = Agent(self, self._identity(), self._net, self._listener)
@@ -885,7 +885,7 @@ class Host:
             agent.start()
 
     def connect(self, agent: Agent) -> None:
-        """Tell a new agent what supervisord has told since its cursor."""
+        """Send a new agent the tap records after its cursor."""
         if self.supervisord is None or agent is not self.agent:
             return
         loaded, records = self.supervisord.read(self._cursor)
@@ -896,13 +896,13 @@ class Host:
             self.recorder.end(FaultKind.AGENT_DOWN)
 
     def kill_agent(self) -> None:
-        """End the agent at once; nobody starts it yet."""
+        """Kill the agent without restarting it."""
         if self.agent is not None:
             self.agent.end()
             self.agent = None
 
     def stop_agent(self) -> None:
-        """End the agent as SIGTERM asks; nobody starts it yet."""
+        """Stop the agent as SIGTERM does, without restarting it."""
         agent = self.agent
         if agent is not None:
             self.recorder.agent_down()
@@ -920,13 +920,13 @@ class Host:
     # --- pauses ----------------------------------------------------------------------------
 
     def freeze(self) -> None:
-        """Stop everything on this host without ending it."""
+        """Suspend all processes on this host."""
         self._pause.freeze()
         if self.agent is not None:
             self.agent.freeze()
 
     def thaw(self) -> None:
-        """Let it go on."""
+        """Undo one `freeze`."""
         agent = self.agent
         self._pause.thaw()
         if agent is not None:
@@ -937,11 +937,11 @@ class Host:
         self._pause.freeze()
 
     def thaw_supervisord(self) -> None:
-        """Let supervisord go on."""
+        """Undo one `freeze_supervisord`."""
         self._pause.thaw()
 
     def thaw_all(self) -> None:
-        """Let everything go on, however often it was frozen."""
+        """Resume all processes, however often they were frozen."""
         agent = self.agent
         while self._pause.held:
             self._pause.thaw()
@@ -949,7 +949,7 @@ class Host:
             agent.thaw()
 
     def freeze_agent(self, for_s: float) -> None:
-        """Freeze the agent alone; the watchdog of its supervisord replaces it in the end."""
+        """Freeze only the agent. The plugin's watchdog eventually replaces it."""
         agent = self.agent
         if agent is None:
             return

@@ -176,7 +176,7 @@ def dropping(is_dropped: Callable[[Output], bool]) -> type[Core]:
 
 def start_here_too(output: Output) -> list[Output]:
     """Repeat on the master's own host each start that it sends to another host."""
-    if isinstance(output, SendCall) and output.call.verb == "start":
+    if isinstance(output, SendCall) and output.call.action == "start":
         return [output, RunLocal(_CALL_ID, "start", output.call.namespec, "")]
     return [output]
 
@@ -191,7 +191,7 @@ def is_response(output: Output) -> bool:
 
 
 def is_stop_command(output: Output) -> bool:
-    return isinstance(output, RunLocal) and output.verb == "stop"
+    return isinstance(output, RunLocal) and output.action == "stop"
 
 
 def clear_instructions(output: Output) -> list[Output]:

@@ -20,7 +20,7 @@ from tests.memory_bus import DeliveryRule
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 from tests.sim.scheduler import Scheduler
-from tests.sim.site import Site
+from tests.sim.workload import Workload
 
 _WEIGHTS: Final = {
     Action.START: 16,
@@ -88,7 +88,7 @@ class Operators:
         rng: Random,
         scheduler: Scheduler,
         hosts: Mapping[str, Host],
-        site: Site,
+        workload: Workload,
         history: History,
         network: DeliveryRule,
         may_end_cluster: bool,
@@ -96,7 +96,7 @@ class Operators:
         self._rng = rng
         self._scheduler = scheduler
         self._hosts = hosts
-        self._site = site
+        self._workload = workload
         self._history = history
         self._network = network
         self._weights = _WEIGHTS | ({} if may_end_cluster else {Action.END_CLUSTER: 0})
@@ -149,7 +149,9 @@ class Operators:
         """
         group, _, name = target.partition(":")
         names = (
-            [f"{group}:{each}" for each in self._site.groups[group]] if name == "*" else [target]
+            [f"{group}:{each}" for each in self._workload.groups[group]]
+            if name == "*"
+            else [target]
         )
         command = Command(
             action=action,
@@ -214,14 +216,14 @@ class Operators:
             case Action.DRAIN | Action.UNDRAIN:
                 return self._rng.choice(list(self._hosts))
             case Action.START_APPLICATION | Action.STOP_APPLICATION | Action.RESTART_APPLICATION:
-                return self._rng.choice(list(self._site.application_rules))
+                return self._rng.choice(list(self._workload.application_rules))
             case Action.ROLLING_RESTART:
                 return self._rng.choice(["office:*", "office:*", "office:clock", "shop:*", "lab:*"])
             case Action.START | Action.START_HERE | Action.STOP if self._rng.random() < 0.1:
                 return "yard:gate"
             case Action.START if self._rng.random() < 0.4:
                 return self._rng.choice(["batch:report", "lab:probe"])
-        return self._rng.choice(list(self._site.process_rules))
+        return self._rng.choice(list(self._workload.process_rules))
 
     def _method(self, command: Command, target: str) -> tuple[str, *tuple[object, ...]]:
         """Return the name and the parameters of the API method for a command."""
@@ -279,7 +281,7 @@ class Operators:
                 call.command.had_master = call.executor.view.master is not None
             self._history.commands.append(call.command)
             self._history.commands.sort(key=lambda command: command.issued_s)
-        call.executor.turn(deferred.order(request))
+        call.executor.turn(deferred.make_input(request))
 
     def _reply(self, call: _Call, result: Result) -> None:
         if call.caller is call.executor:
@@ -302,7 +304,7 @@ class _RulesFile:
 
     def check(self, text: bytes, file: str) -> CheckedRules:
         record = RulesRecord(digest=text.decode(), file=file)
-        return CheckedRules(record, self.host.setting.site.rules, "", [], [])
+        return CheckedRules(record, self.host.setting.workload.rules, "", [], [])
 
     def check_local_file(self) -> CheckedRules:
         return self.check(self.host.rules_file.encode(), "rules.xml")
@@ -310,14 +312,14 @@ class _RulesFile:
 
 def _context(agent: Agent) -> handlers.CommandContext:
     setting = agent.host.setting
-    policy = setting.site.policy
+    policy = setting.workload.policy
     return handlers.CommandContext(
         make_view=lambda: agent.view,
         addresses=agent.core.addresses(),
         infos=agent.core.infos,
         why=agent.core.why,
         snapshot=agent.core.snapshot,
-        rules=setting.site.rules,
+        rules=setting.workload.rules,
         history=lambda _since_ms: (),
         strategies=handlers.Strategies(
             setting.limits.auto_fence, policy.starting, policy.conciliation

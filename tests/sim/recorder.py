@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from supvisors.model import ProcessState
 from tests.checker.history import Ending, Fault, FaultKind, History, Origin, SupervisordRecorder
 from tests.sim.scheduler import Scheduler
-from tests.sim.site import Key
+from tests.sim.workload import Key
 
 
 class HostRecorder:

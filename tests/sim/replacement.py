@@ -16,8 +16,8 @@ from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.checker.history import Action
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.runs import Outcome, run_world
-from tests.sim.site import Program, Site
 from tests.sim.star_world import StarWorld
+from tests.sim.workload import Program, Workload
 
 Replaced = Literal["master", "all"]
 
@@ -28,7 +28,7 @@ _SERVICE: Final = ProcessRule(
     addresses=("gamma", "beta"),
     running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
 )
-_SITE: Final = Site(
+_SITE: Final = Workload(
     programs={
         ("shop", "migrate"): Program(exits=True, runtime_s=(1.0, 1.0)),
         ("shop", "db"): Program(),
@@ -71,7 +71,7 @@ class ReplacementWorld(StarWorld):
         starts_s = dict.fromkeys(names, 0.5) | {"alpha": 0.0}
         plan = Plan(False, dict.fromkeys(names, names), starts_s, PeerLimits(), (), 0.0)
         plan = replace(plan, topology=topology, directors=directors)
-        super().__init__(1, make_core=make_core, plans=lambda _rng: plan, site=_SITE)
+        super().__init__(1, make_core=make_core, plans=lambda _rng: plan, workload=_SITE)
         self._replaced = replaced
         self._step = step
         self.steps = 0
@@ -108,7 +108,7 @@ class ReplacementWorld(StarWorld):
 
     def _surviving_state(self) -> list[object]:
         return [
-            self.hub.table.table,
+            self.nats.table.table,
             *(command.result for command in self.history.commands),
             *((h.disk.cached, h.desired, len(h.truth)) for h in self.hosts.values()),
         ]

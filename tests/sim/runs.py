@@ -16,19 +16,19 @@ from typing import Final
 from supvisors.core import Core
 from tests.checker.history import NEVER, History
 from tests.checker.report import Exemption, Property
-from tests.sim.faults import in_star, on_hub, storm
+from tests.sim.faults import in_nats_mode, in_star, storm
 from tests.sim.invariant import InvariantError
-from tests.sim.site import PLAIN
 from tests.sim.star_world import StarWorld
 from tests.sim.trace import Trace
+from tests.sim.workload import PLAIN
 from tests.sim.world import World
 
 #: The topologies, and a mesh without rules that only tests membership and events.
 WORLDS: Final[dict[str, Callable[..., World]]] = {
     "mesh": World,
     "star": partial(StarWorld, plans=in_star),
-    "nats": partial(StarWorld, plans=on_hub),
-    "unmanaged": partial(World, plans=storm, site=PLAIN),
+    "nats": partial(StarWorld, plans=in_nats_mode),
+    "unmanaged": partial(World, plans=storm, workload=PLAIN),
 }
 #: Stands in the place of a property for the checks of membership, epochs and events.
 INVARIANT: Final = "invariant"

@@ -15,7 +15,7 @@ from supvisors.core import Core, PeerLimits
 from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.checker.history import Action, application_of
 from tests.sim.faults import NAMES, Fault, Plan
-from tests.sim.site import Program, Site
+from tests.sim.workload import Program, Workload
 from tests.sim.world import World
 
 
@@ -48,7 +48,7 @@ class Scenario:
         starts_s = dict.fromkeys(names, 0.0)
         plan = Plan(False, lists, starts_s, PeerLimits(), self.faults, heal_s, self.absent)
         applications = dict.fromkeys(map(application_of, self.rules))
-        site = Site(
+        workload = Workload(
             programs={
                 (application_of(name), name.partition(":")[2]): self.programs.get(name, Program())
                 for name in self.rules
@@ -56,7 +56,7 @@ class Scenario:
             process_rules=self.rules,
             application_rules={a: ApplicationRule(int(a not in self.manual)) for a in applications},
         )
-        world = World(1, make_core=make_core, plans=lambda _rng: plan, site=site)
+        world = World(1, make_core=make_core, plans=lambda _rng: plan, workload=workload)
         for at_s, host, action, target in self.commands:
             world.scheduler.schedule(at_s, partial(world.operators.issue, host, action, target))
         return world

@@ -1,4 +1,4 @@
-"""The only clock of a simulation: a heap of what will be done, and when."""
+"""The only clock of a simulation: a priority queue of scheduled actions."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ Action = Callable[[], None]
 
 
 class Scheduler:
-    """Actions in the order of their time; those of one time in the order of their scheduling.
+    """Runs actions in the order of their time, and simultaneous ones in the order of scheduling.
 
     Attributes:
-        now_s: time since the beginning.
-        performed: how many actions were performed.
+        now_s: the time since the start of the simulation.
+        performed: how many actions have run.
     """
 
     def __init__(self) -> None:
@@ -23,7 +23,7 @@ class Scheduler:
         self._heap: list[tuple[float, int, Action]] = []
 
     def schedule(self, delay_s: float, action: Action) -> None:
-        """Let `action` be performed after a delay, which may be none."""
+        """Schedule an action after a delay, which may be zero."""
         assert delay_s >= 0, f"an action in the past: {delay_s} s"
         self._number += 1
         heapq.heappush(self._heap, (self.now_s + delay_s, self._number, action))
@@ -39,6 +39,6 @@ class Scheduler:
         return True
 
     def run(self, until_s: float) -> None:
-        """Perform all that is due until then."""
+        """Run all actions that are due up to a time."""
         while self.step(until_s):
             pass

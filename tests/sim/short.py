@@ -1,4 +1,4 @@
-"""Inputs and outputs of the core in short, for the lines of a trace."""
+"""Formats the inputs and outputs of the core briefly, for traces."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from supvisors.core.inputs import (
     GroupAdded,
     GroupsReset,
     HeartbeatReceived,
+    HistoryReceived,
     LocalTick,
-    PastReceived,
     PeerSnapshot,
     ProcessChanged,
     ProcessListLoaded,
@@ -17,11 +17,11 @@ from supvisors.core.inputs import (
     Started,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Fence, Heartbeat, HostLost, Past, Vote
+from supvisors.core.messages import EventHistory, Fence, Heartbeat, HostLost, Vote
 from supvisors.core.outputs import (
     AppendRecord,
     EventGap,
-    FetchPast,
+    FetchHistory,
     LogEntry,
     PersistFences,
     Publish,
@@ -39,7 +39,7 @@ from supvisors.model import (
 
 def short(value: object) -> str:
     """Return an input, an output or a part of one as a few words."""
-    if isinstance(value, PastReceived):
+    if isinstance(value, HistoryReceived):
         return f"{value.address} tells {short(value.past)}"
     return _input(value) or _output(value) or _message(value) or _body(value) or repr(value)
 
@@ -73,7 +73,7 @@ def _output(value: object) -> str:
     match value:
         case Publish(body, source):
             return f"pub {short(body)}{f' #{source[2]}' if source else ''}"
-        case FetchPast(peer, wanted):
+        case FetchHistory(peer, wanted):
             return f"ask {peer} for {wanted.address}.{wanted.boot[-4:]} after {wanted.after}"
         case EventGap():
             return f"gap {value.address}.{value.boot[-4:]} {value.first} to {value.last}"
@@ -91,23 +91,21 @@ def _output(value: object) -> str:
 
 def _message(value: object) -> str:
     match value:
-        case Past():
+        case EventHistory():
             numbers = ",".join(str(event.number) for event in value.events)
-            return f"past of {value.address}: {value.lives} {numbers}"
+            return f"past of {value.address}: {value.incarnations} {numbers}"
         case Heartbeat():
-            said = [f"{value.state.name[:4]}{' leads' * value.leads}{' ready' * value.ready}"]
-            sets = asdict(value.peers) if value.peers else {"heard": _names(value.heard)}
-            said += (f"{name}={text}" for name, text in sets.items() if text)
-            said.append(f"vote={short(value.vote)}{_fences(value.fences)}")
+            parts = [f"{value.state.name[:4]}{' leads' * value.leads}{' ready' * value.ready}"]
+            sets = asdict(value.peers) if value.peers else {"reachable": _names(value.reachable)}
+            parts += (f"{name}={text}" for name, text in sets.items() if text)
+            parts.append(f"vote={short(value.vote)}{_fences(value.fences)}")
             leaving = f" leaving={value.leaving}/{value.grace_s}s" if value.leaving else ""
-            return f"beat{value.number} {' '.join(said)}{leaving}"
+            return f"beat{value.number} {' '.join(parts)}{leaving}"
         case Vote():
             return f"{value.epoch}/{value.address}.{value.boot[-4:]}"
         case HostLost():
             who = f"{value.address}.{value.boot[-4:]}"
-            return (
-                f"lost {who} beat={value.heartbeat} {_infos(value.processes)}{' left' * value.left}"
-            )
+            return f"lost {who} beat={value.beat} {_infos(value.processes)}{' left' * value.left}"
         case PeerSnapshot():
             lost = ", ".join(map(short, value.lost))
             return f"#{value.tap_seq}.{value.tap_boot[-4:]} {_infos(value.processes)} [{lost}]"
@@ -142,5 +140,5 @@ def _infos(infos: tuple[ProcessInfo, ...]) -> str:
 
 
 def _fences(fences: tuple[Fence, ...]) -> str:
-    told = [f"{f.address}@{f.generation}{'!' if f.fenced else '-'}{f.by}" for f in fences]
-    return f" fences={','.join(told)}" if told else ""
+    parts = [f"{f.address}@{f.generation}{'!' if f.fenced else '-'}{f.by}" for f in fences]
+    return f" fences={','.join(parts)}" if parts else ""

@@ -18,24 +18,24 @@ from supvisors.core.outputs import (
 from supvisors.model import AddressState, AddressStatus
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Host
-from tests.sim.hub import Hub
 from tests.sim.invariant import InvariantError
+from tests.sim.nats_servers import NatsServers
+from tests.sim.network_conditions import NetworkConditions
 from tests.sim.operators import Operators
 from tests.sim.scheduler import Scheduler
 from tests.sim.storage import Decision
 from tests.sim.watch import Watch, is_own_decision
-from tests.sim.weather import Weather
 
 
 @dataclass
 class _Seen:
-    """What was seen of one agent.
+    """The observations of one agent.
 
     Attributes:
-        linked_s: since when it knows that it has a server, by its clock; None while it has none.
+        linked_s: since when it has had a NATS connection, by its clock; None while it has none.
         silent_s: since when it shows each address as SILENT.
         left: the addresses that have reported the exit or the death of their supervisord.
-        taken: the mastership of the last order that it took.
+        taken: the mastership of the last command that it accepted.
     """
 
     linked_s: float | None = None
@@ -45,24 +45,24 @@ class _Seen:
 
 
 class StarWatch(Watch):
-    """Looks on at every turn of directors and members.
+    """Checks the invariants after every loop iteration of directors and members.
 
     Attributes:
-        hub: None in a star.
+        nats: the NATS servers, or None in a star.
     """
 
     def __init__(
         self,
         plan: Plan,
         scheduler: Scheduler,
-        weather: Weather,
+        conditions: NetworkConditions,
         hosts: Mapping[str, Host],
         operators: Operators,
-        hub: Hub | None,
+        nats: NatsServers | None,
     ) -> None:
-        super().__init__(plan, scheduler, weather, hosts)
+        super().__init__(plan, scheduler, conditions, hosts)
         self._operators = operators
-        self.hub = hub
+        self.nats = nats
         self._seen: dict[str, _Seen] = {}
         self._losses: set[HostLost] = set()
 
@@ -80,10 +80,11 @@ class StarWatch(Watch):
                 self._takes(agent, seen, input_, output)
             if agent.host.setting.is_member:
                 self._only_follows(agent, output)
-            if self.hub is not None:
-                self._on_hub(self.hub, agent, seen, output)
+            if self.nats is not None:
+                self._check_nats_output(self.nats, agent, seen, output)
         if isinstance(input_, NatsLink) and not input_.is_up:
-            seen.linked_s = None  # not sooner: this turn has also decided what came before it
+            # not earlier, because this iteration has also decided on the preceding inputs
+            seen.linked_s = None
 
     def _takes(self, agent: Agent, seen: _Seen, asked: CallReceived, order: RunLocal) -> None:
         leader = asked.call.leader
@@ -93,7 +94,7 @@ class StarWatch(Watch):
         seen.taken = leader
         if before is None or before == leader:
             return
-        # directors that all begin anew, and do not hear this host, may use a number again
+        # directors that all restart, and cannot reach this host, may reuse a number
         former = self._hosts[before.address].agent
         is_gone = former is None or former.boot != before.boot
         if leader.epoch < before.epoch or (leader.epoch == before.epoch and not is_gone):
@@ -107,28 +108,30 @@ class StarWatch(Watch):
             case AppendRecord(HostLost() as lost):
                 raise InvariantError("a member only follows", f"{member.host.address} said {lost}")
 
-    # --- on a hub --------------------------------------------------------------------------
+    # --- NATS mode -------------------------------------------------------------------------
 
-    def _on_hub(self, hub: Hub, agent: Agent, seen: _Seen, output: Output) -> None:
+    def _check_nats_output(
+        self, nats: NatsServers, agent: Agent, seen: _Seen, output: Output
+    ) -> None:
         match output:
             case SendHeartbeat(heartbeat) if heartbeat.leads:
-                self._holds(hub, agent, "says that it leads")
+                self._holds(nats, agent, "says that it leads")
             case SendCall(call=call) if call.leader is not None:
-                self._holds(hub, agent, f"orders {call.verb} {call.namespec}")
-            case RunLocal(verb="start" | "stop") if agent.boot in output.call_id:
+                self._holds(nats, agent, f"orders {call.action} {call.namespec}")
+            case RunLocal(action="start" | "stop") if agent.boot in output.call_id:
                 if self._needs_master(agent, output):
-                    self._holds(hub, agent, f"orders {output.verb} {output.namespec} of itself")
+                    self._holds(nats, agent, f"orders {output.action} {output.namespec} of itself")
             case Publish(AddressStatus() as status):
                 self._shows(agent, seen, status)
             case AppendRecord(HostLost() as lost) if lost not in self._losses:
                 self._losses.add(lost)  # a new master repeats the declarations of the previous one
-                self._declares(hub, agent, seen, lost)
+                self._declares(nats, agent, seen, lost)
 
     def _needs_master(self, agent: Agent, command: RunLocal) -> bool:
         supervisord = agent.host.supervisord
         is_ending = supervisord is not None and supervisord.is_dead and supervisord.leaving
         return not (
-            (is_ending and command.verb == "stop")  # the agent finishes an interrupted shutdown
+            (is_ending and command.action == "stop")  # the agent finishes an interrupted shutdown
             or is_own_decision(agent, command)
             or (
                 command.run is None
@@ -138,14 +141,14 @@ class StarWatch(Watch):
 
     def _is_durable(self, agent: Agent, decision: Decision) -> bool:
         """With NATS, nothing is decided without a server, because JetStream must store it."""
-        if self.hub is None:
+        if self.nats is None:
             return super()._is_durable(agent, decision)
-        return decision in self.hub.table.decisions
+        return decision in self.nats.table.decisions
 
-    def _holds(self, hub: Hub, agent: Agent, deed: str) -> None:
-        """Only one agent has written the key last, so that no two pass this at one instant."""
-        if hub.bucket.holder != agent.boot:
-            what = f"{agent.host.address} {deed}, and the key is {hub.bucket.value}"
+    def _holds(self, nats: NatsServers, agent: Agent, deed: str) -> None:
+        """Only one agent can be the last writer of the lease, so two never pass at once."""
+        if nats.bucket.holder != agent.boot:
+            what = f"{agent.host.address} {deed}, and the key is {nats.bucket.value}"
             raise InvariantError("one director holds the lease", what)
 
     def _shows(self, agent: Agent, seen: _Seen, status: AddressStatus) -> None:
@@ -163,15 +166,15 @@ class StarWatch(Watch):
             what = f"{agent.host.address} {deed}, and has a server since {seen.linked_s}"
             raise InvariantError("nobody is judged while the hub is away or just back", what)
 
-    def _declares(self, hub: Hub, agent: Agent, seen: _Seen, lost: HostLost) -> None:
+    def _declares(self, nats: NatsServers, agent: Agent, seen: _Seen, lost: HostLost) -> None:
         is_follower = agent.core.statuses().master != agent.host.address  # it testifies
         if is_follower or lost.left or lost.address not in seen.silent_s:
             return
         deed = f"declares {lost.address} lost"
-        self._holds(hub, agent, deed)
+        self._holds(nats, agent, deed)
         self._may_judge(agent, seen, deed)
         verdict_s = seen.silent_s[lost.address]
-        sent_s = hub.bucket.accepted_s[agent.boot]
+        sent_s = nats.bucket.accepted_s[agent.boot]
         if sent_s < verdict_s:
             what = f"{agent.host.address} {deed}: SILENT at {verdict_s:.2f}, renewed {sent_s:.2f}"
             raise InvariantError("a loss needs a renewal after the verdict", what)

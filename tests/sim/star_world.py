@@ -1,4 +1,4 @@
-"""A world of three directors and their members, in a star or on a hub."""
+"""Simulates three directors and their members, in a star or in NATS mode."""
 
 from __future__ import annotations
 
@@ -12,16 +12,15 @@ from tests.memory_bus import DeliveryRule
 from tests.sim.faults import SERVERS, Fault
 from tests.sim.floods import Floods
 from tests.sim.host import Setting
-from tests.sim.hub import LOOK_S, Hub
 from tests.sim.invariant import InvariantError
+from tests.sim.nats_servers import POLL_INTERVAL_S, NatsServers
 from tests.sim.star_watch import StarWatch
 from tests.sim.watch import Watch
 from tests.sim.world import UNFENCE_SPREAD_S, World
 
 #: By how much the monotonic clock of a host may be fast or slow; quartz is far better.
 DRIFT: Final = 0.01
-#: Within this time after the healing, or the last start of an agent, all obey one master.
-#: Servers elect for 9 s, then a key runs out for 10 s.
+#: Within this time after the faults end or an agent last starts, all hosts follow one master.
 MASTER_S: Final = 22.0
 
 
@@ -29,33 +28,36 @@ class StarWorld(World):
     """One run of a seed whose plan has directors.
 
     Attributes:
-        hub: nobody connects to it in a star.
+        nats: the NATS servers, which are unused in a star.
     """
 
-    hub: Hub
+    nats: NatsServers
     _aftermath_s = HOLD_S + 0.5  # a master may hold a lease that it can renew no more
-    _relapse_ticks = 7.0  # a new master starts and stops copies, and a lack is shown seconds later
+    # a new master starts and stops replicas, and a missing one is shown seconds later
+    _relapse_ticks = 7.0
     _healed_s = 0.0
 
     def _make_network(self) -> DeliveryRule:
-        self.hub = Hub(self._rng, self.scheduler, self.weather, self.hosts)
-        if self.plan.topology is not Topology.HUB:
-            self._floods = Floods(self.plan, self.scheduler, self.weather.law, None)
+        self.nats = NatsServers(self._rng, self.scheduler, self.conditions, self.hosts)
+        if self.plan.topology is not Topology.NATS:
+            self._floods = Floods(self.plan, self.scheduler, self.conditions.law, None)
             return self._floods.rule
-        self._every(LOOK_S, self.hub.look)
-        self._floods = Floods(self.plan, self.scheduler, self.hub.law, self.hub.confirm)
+        self._every(POLL_INTERVAL_S, self.nats.look)
+        self._floods = Floods(self.plan, self.scheduler, self.nats.law, self.nats.confirm)
         return self._floods.rule
 
     def _make_watch(self) -> Watch:
-        hub = self.hub if self.plan.topology is Topology.HUB else None
-        return StarWatch(self.plan, self.scheduler, self.weather, self.hosts, self.operators, hub)
+        nats = self.nats if self.plan.topology is Topology.NATS else None
+        return StarWatch(
+            self.plan, self.scheduler, self.conditions, self.hosts, self.operators, nats
+        )
 
     def _placed(self, setting: Setting) -> Setting:
         return replace(
             setting,
             topology=self.plan.topology,
             directors=self.plan.directors,
-            servers=self.hub if self.plan.topology is Topology.HUB else None,
+            servers=self.nats if self.plan.topology is Topology.NATS else None,
             clock_rate=1.0 + self._rng.uniform(-DRIFT, DRIFT),
         )
 
@@ -72,40 +74,40 @@ class StarWorld(World):
         self._floods.start(fault)
 
     def _fault_lone_server(self, fault: Fault) -> None:
-        """Cut the routes of a server; all hosts still reach it."""
+        """Disconnect a server from the other servers. All hosts still reach it."""
         (lone,) = fault.who
         self._cut(fault, [pair for s in SERVERS if s != lone for pair in ((lone, s), (s, lone))])
 
     def _fault_kill_server(self, fault: Fault) -> None:
         for server in fault.who:
-            self.hub.kill(server)
+            self.nats.kill(server)
             delay_s = fault.for_s + self._rng.uniform(0.0, 1.0)
-            self.scheduler.schedule(delay_s, partial(self.hub.start, server))
+            self.scheduler.schedule(delay_s, partial(self.nats.start, server))
 
     def _fault_hub_down(self, fault: Fault) -> None:
         self._fault_kill_server(replace(fault, who=SERVERS))
 
     def _fault_new_leader(self, _fault: Fault) -> None:
-        self.hub.depose()
+        self.nats.depose()
 
     def _fault_late_bucket(self, fault: Fault) -> None:
-        self.hub.lateness = fault.value
-        self.scheduler.schedule(fault.for_s, lambda: setattr(self.hub, "lateness", 0.0))
+        self.nats.lateness = fault.value
+        self.scheduler.schedule(fault.for_s, lambda: setattr(self.nats, "lateness", 0.0))
 
     def _fault_new_bucket(self, _fault: Fault) -> None:
-        self.hub.bucket.make_anew()
+        self.nats.bucket.recreate()
 
     def _fault_restart_directors(self, fault: Fault) -> None:
-        """Kill their agents at once: only members remember the epoch, and a bucket may."""
+        """Kill all directors' agents, so that only members or the bucket remember the epoch."""
         for name in self.director_changes.directors:
             self._fault_kill_agent(replace(fault, who=(name,), for_s=self._rng.uniform(0.2, 3.0)))
         if self._rng.random() < 0.5:
-            self.hub.bucket.make_anew()
+            self.nats.bucket.recreate()
 
     # --- the end ---------------------------------------------------------------------------
 
     def _heal(self) -> None:
-        self.hub.heal()
+        self.nats.heal()
         super()._heal()
 
     def _converge(self) -> None:
@@ -121,7 +123,7 @@ class StarWorld(World):
         return found
 
     def _unfence(self) -> None:
-        """Lift every fence that a director knows; nobody goes to a member for that."""
+        """Lift every fence that a director knows. Operators do not do this at members."""
         for host in (self.hosts[name] for name in self.director_changes.directors):
             fenced = [fence.address for fence in host.fences if fence.fenced]
             for address in dict.fromkeys(

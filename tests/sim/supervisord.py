@@ -1,7 +1,7 @@
-"""A supervisord that exists in memory: programs that start, crash and end, and its tap.
+"""A simulated supervisord with its tap, and programs that start, crash and exit.
 
-The list that its records lead to is kept by the same `Tap` that tells the core of one address
-its stories, so that the truth is not computed by what it judges.
+The resulting process snapshot is maintained by the `Tap` helper of the core's tests, so that the
+expected state is not computed by the code under test.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
 from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action
-from tests.sim.site import Key, Site
+from tests.sim.workload import Key, Workload
 
 S = ProcessState
 
-#: Records that the ring keeps: few, so that an absent agent is outrun now and then.
+#: The ring buffer is small, so that an absent agent sometimes misses records.
 LEASE_POLL_S: Final = 0.1
 RING_LENGTH: Final = 40
 STARTSECS_S: Final = 1.0
@@ -44,10 +44,10 @@ RETRIES: Final = 2
 
 @dataclass
 class Running:
-    """One program.
+    """The state of one program.
 
     Attributes:
-        turn: rises with every change, so that what was due before is void.
+        turn: increases with every change, which cancels the actions scheduled earlier.
         cause, restarts: as in `ProcessInfo`.
         origin, stop: who started it last, and who stopped it last, for the checker.
     """
@@ -70,21 +70,21 @@ class PluginFiles:
 
 
 class Supervisord:
-    """One life of a supervisord.
+    """One incarnation of a supervisord.
 
     Args:
-        address: whose it is.
-        boot: identity of this life.
-        site: what its programs are.
+        address: its host.
+        boot: identifies this incarnation.
+        workload: its programs.
         files: the host's disk.
         is_connected: returns whether an agent is connected.
         orphans: the runs in the PID table of a supervisord that died, by namespec.
-        recorder: receives what really happens.
-        rng: what decides how its programs fare.
-        schedule: performs an action after a delay, unless this supervisord is gone by then.
+        recorder: records what really happens.
+        rng: decides how its programs behave.
+        schedule: runs an action after a delay, unless this supervisord has exited by then.
         wall_ns: the clock of its host.
-        tell: called with each record when it is made.
-        known: its processes; None lets the dice choose some, and start some of them.
+        tell: is called with each new tap record.
+        known: its processes; None to choose some at random, and start some of those.
     """
 
     def __init__(
@@ -92,7 +92,7 @@ class Supervisord:
         *,
         address: str,
         boot: str,
-        site: Site,
+        workload: Workload,
         files: PluginFiles,
         is_connected: Callable[[], bool],
         orphans: dict[str, Run],
@@ -119,7 +119,7 @@ class Supervisord:
         self.is_dead = False
         self._rng = rng
         self._schedule = schedule
-        self._site = site
+        self._workload = workload
         self._files = files
         self._recorder = recorder
         self._wall_ns = wall_ns
@@ -133,24 +133,24 @@ class Supervisord:
                 self.tap.track(info)
             self.runs.take_changes()
             return
-        for group in sorted(site.groups):
-            if rng.random() < site.has_group:
+        for group in sorted(workload.groups):
+            if rng.random() < workload.has_group:
                 self._know(self._new_infos(group))
         for key in list(self._programs):
-            if rng.random() < site.program(key).autostart:
+            if rng.random() < workload.program(key).autostart:
                 schedule(rng.uniform(0.0, 2.0), partial(self._autostart, key))
 
     # --- the tap ---------------------------------------------------------------------------
 
     def read(self, cursor: tuple[str, int] | None) -> tuple[ProcessListLoaded, list[TapRecord]]:
-        """Return what the link tells first: a list as of the cursor, and the records after it.
+        """Return the start of a tap connection: a snapshot at the cursor, and the later records.
 
         Args:
-            cursor: boot and number of the last record that was handled, None for none.
+            cursor: the boot and number of the last record that was handled, or None.
         """
         boot, after = cursor if cursor is not None else ("", 0)
         tap = self.tap
-        after = after if boot == tap.boot else 0  # all that happened in this life
+        after = after if boot == tap.boot else 0  # all records of this incarnation
         if after >= tap.seq:
             return tap.loaded(), []
         kept = [(record, before) for record, before in self._ring if record.seq > after]
@@ -181,19 +181,19 @@ class Supervisord:
     # --- what operators and programs do ----------------------------------------------------
 
     def live(self) -> None:
-        """Let something happen to some program or some group."""
+        """Apply a random event to a program or a group."""
         if self.leaving is not None or self.is_dead:
             return
         draw = self._rng.random()
-        if draw < 0.4 * self._site.updates:
+        if draw < 0.4 * self._workload.updates:
             self._add_group()
-        elif draw < 0.7 * self._site.updates:
+        elif draw < 0.7 * self._workload.updates:
             self._remove_group()
-        elif draw < self._site.updates:
-            self.update(self._rng.choice(sorted(self._site.groups)))
+        elif draw < self._workload.updates:
+            self.update(self._rng.choice(sorted(self._workload.groups)))
         elif self._programs:
             key = self._rng.choice(sorted(self._programs))
-            if self._site.rules.is_managed(key[0]):
+            if self._workload.rules.is_managed(key[0]):
                 self._touch_managed(key)
             else:
                 self._touch(key)
@@ -230,9 +230,9 @@ class Supervisord:
     def _touch_managed(self, key: Key) -> None:
         draw = self._rng.random()
         runs = self.tap.known[key].state is S.RUNNING
-        if draw < self._site.manual_actions:
+        if draw < self._workload.manual_actions:
             self._touch(key)
-        elif runs and draw < self._site.manual_actions + self._site.crashes:
+        elif runs and draw < self._workload.manual_actions + self._workload.crashes:
             self._end(key, expected=self._rng.random() < 0.1)
 
     def do(self, verb: str, key: Key, cause: str, run: RunCommand | None = None) -> str:
@@ -310,7 +310,7 @@ class Supervisord:
     def _spawn(self, key: Key) -> None:
         self._next_pid += 1
         self.change(key, S.STARTING, pid=self._next_pid)
-        if self._rng.random() >= self._site.program(key).start_failures:
+        if self._rng.random() >= self._workload.program(key).start_failures:
             self._later(key, STARTSECS_S, lambda: self._runs(key))
         else:
             self._later(key, self._rng.uniform(0.05, 0.9), lambda: self._back_off(key))
@@ -321,7 +321,7 @@ class Supervisord:
         self._schedule_exit(key)
 
     def _schedule_exit(self, key: Key) -> None:
-        program = self._site.program(key)
+        program = self._workload.program(key)
         if program.exits:
             expected = self._rng.random() < program.success
             runtime_s = self._rng.uniform(*program.runtime_s)
@@ -348,7 +348,7 @@ class Supervisord:
     def _starts_again(self, key: Key, expected: bool) -> bool:
         if self.is_dead:
             return False
-        match self._site.program(key).autorestart:
+        match self._workload.program(key).autorestart:
             case "random":
                 return not expected and self._rng.random() < 0.5
             case "unexpected":
@@ -374,7 +374,7 @@ class Supervisord:
             self._schedule_stopped(key)
 
     def _schedule_stopped(self, key: Key) -> None:
-        delay_s = self._rng.uniform(*self._site.program(key).stop_time_s)
+        delay_s = self._rng.uniform(*self._workload.program(key).stop_time_s)
         self._later(key, delay_s, partial(self._stopped, key))
 
     def _stopped(self, key: Key) -> None:
@@ -382,7 +382,7 @@ class Supervisord:
 
     def _add_group(self) -> None:
         known = {group for group, _ in self._programs}
-        absent = [group for group in sorted(self._site.groups) if group not in known]
+        absent = [group for group in sorted(self._workload.groups) if group not in known]
         if absent:
             group = self._rng.choice(absent)
             before = self._infos()
@@ -391,7 +391,7 @@ class Supervisord:
             self._know(infos)
 
     def _remove_group(self) -> None:
-        """Remove a group of which nothing runs, as Supervisor asks for."""
+        """Remove a group in which nothing runs, as Supervisor requires."""
         groups = {group for group, _ in self._programs}
         idle = (S.STOPPED, S.EXITED, S.FATAL)
         for key, info in self.tap.known.items():
@@ -457,7 +457,7 @@ class Supervisord:
         return {each.namespec: each.run for each in reports if each.run and each.run.is_alive}
 
     def die(self) -> None:
-        """Die alone: what runs goes on, and its agent tells what does not."""
+        """Die without stopping the programs. The agent reports those that no longer run."""
         self.is_dead = True
         if self.runs.fence_due_s is not None:
             reports = self.runs.reports()  # the orphan keeper's tracker has no lease
@@ -483,29 +483,31 @@ class Supervisord:
 
     @property
     def idle(self) -> bool:
-        """Whether nothing of it is alive any more."""
+        """Whether none of its processes is alive."""
         alive = (S.STARTING, S.RUNNING, S.BACKOFF, S.STOPPING)
         return not any(info.state in alive for info in self.tap.known.values())
 
     def reset(self) -> None:
-        """Begin anew after a reload, with groups that may be others."""
+        """Start again after a reload, possibly with different groups."""
         before = self._infos()
         self._recorder.removed(self._programs)
-        site = self._site
-        groups = [group for group in sorted(site.groups) if self._rng.random() < site.has_group]
+        workload = self._workload
+        groups = [
+            group for group in sorted(workload.groups) if self._rng.random() < workload.has_group
+        ]
         infos = [info for group in groups for info in self._new_infos(group)]
         self.leaving = None
         self._programs = {(info.group, info.name): Running() for info in infos}
         self._recorder.installed(self._programs)
         self._append(self.tap.reset(infos), before)
         for key in sorted(self._programs):
-            if site.program(key).autostart:
+            if workload.program(key).autostart:
                 self._later(key, self._rng.uniform(0.0, 1.0), partial(self._autostart, key))
 
     # --- small things ----------------------------------------------------------------------
 
     def _new_infos(self, group: str) -> tuple[ProcessInfo, ...]:
-        return tuple(ProcessInfo(group, name, S.STOPPED) for name in self._site.groups[group])
+        return tuple(ProcessInfo(group, name, S.STOPPED) for name in self._workload.groups[group])
 
     def _know(self, infos: Iterable[ProcessInfo]) -> None:
         for info in infos:
@@ -514,7 +516,7 @@ class Supervisord:
         self._recorder.installed(self._programs)
 
     def _later(self, key: Key, delay_s: float, action: Action) -> None:
-        """Perform an action, unless something else happens to the program before."""
+        """Schedule an action, which any earlier change of the program cancels."""
         program = self._programs[key]
         turn = program.turn
 
@@ -534,7 +536,7 @@ class Supervisord:
         exit_facts: ExitFacts | None = None,
         again: bool = False,
     ) -> None:
-        """Let a program be in a state, and tell it."""
+        """Set the state of a program, and emit a tap record."""
         before = self._infos()
         program = self._programs[key]
         program.turn += 1

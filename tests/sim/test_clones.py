@@ -22,14 +22,14 @@ from supvisors.model import (
 from tests.sim.clones import Clone
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.host import Agent, Host
+from tests.sim.liveness import POLL_INTERVAL_S
 from tests.sim.runs import WORLDS, run_world
-from tests.sim.site import Program, Site
 from tests.sim.star_world import StarWorld
-from tests.sim.witness import LOOK_S
+from tests.sim.workload import Program, Workload
 
 MESH: Final = Topology.MESH
 STAR: Final = Topology.STAR
-NATS: Final = Topology.HUB
+NATS: Final = Topology.NATS
 DIRECTORS: Final = NAMES[:3]
 CLONE_IP: Final = "10.0.0.99"
 LONG: Final = pytest.mark.long("soak")
@@ -39,7 +39,7 @@ class Cluster(StarWorld):
     """A running cluster with `shop:db` on one host. Outside a mesh, delta is a member.
 
     With `has_roster`, omega is a member too, and hosts can be removed, promoted and demoted.
-    Tests judge it by what the supervisords run. The usual checks assume one machine for each host.
+    Tests check it by what the supervisords run. The usual checks assume one machine for each host.
     """
 
     def __init__(self, topology: Topology, host: str, *, has_roster: bool = False) -> None:
@@ -50,12 +50,12 @@ class Cluster(StarWorld):
         plan = replace(plan, topology=topology, directors=DIRECTORS)
         strategy = RunningFailureStrategy.RESTART_PROCESS
         rule = ProcessRule(start_sequence=1, addresses=(host,), running_failure_strategy=strategy)
-        site = Site(
+        workload = Workload(
             programs={("shop", "db"): Program()},
             process_rules={"shop:db": rule},
             application_rules={"shop": ApplicationRule(1)},
         )
-        super().__init__(1, plans=lambda _rng: plan, site=site, has_machines=True)
+        super().__init__(1, plans=lambda _rng: plan, workload=workload, has_machines=True)
         self.original = self.hosts[host]
         self._responses: list[CompleteRequest] = []
         for each in self.hosts.values():
@@ -63,7 +63,7 @@ class Cluster(StarWorld):
             if has_roster:
                 each.give_roster(names)
             each.start_supervisord()
-        self._every(LOOK_S, self.witnesses.look)
+        self._every(POLL_INTERVAL_S, self.probes.look)
         self.wait(6.0)
         assert runs_db(self.original)
 

@@ -1,7 +1,7 @@
-"""Agents that are slow, frozen or bereaved do not make more work for each other.
+"""Slow, frozen or lost agents do not create more work for the other agents.
 
-The loop that has to stay cut: a list is late, so its host is SILENT and is asked again; more lists
-make beats late, and the lost make the lists longer.
+This guards against a feedback loop: a process snapshot is late, so its host becomes SILENT and is
+asked again. The extra snapshots delay heartbeats, and lost hosts make the snapshots larger.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ SLOW_BYTE_S = 10.0 / 40 / LIST_BYTES
 
 
 @pytest.mark.long("soak")
-def test_a_start_on_busy_machines_sends_each_list_three_times_at_most() -> None:
+def test_start_on_busy_machines_sends_each_snapshot_at_most_three_times() -> None:
     crowd = Crowd(SIZE)
     crowd.network.byte_s = dict.fromkeys(crowd.names, SLOW_BYTE_S)
     crowd.run_until_all_run(limit_s=120 * SIZE / 40)
@@ -32,7 +32,7 @@ def test_a_start_on_busy_machines_sends_each_list_three_times_at_most() -> None:
 
 
 @pytest.mark.long("soak")
-def test_three_that_were_frozen_come_back_slowly_and_take_nobody_with_them() -> None:
+def test_slow_return_of_three_frozen_agents_loses_no_other_host() -> None:
     crowd = Crowd(SIZE)
     crowd.run_until_all_run(limit_s=10)
     crowd.run(6)
@@ -48,7 +48,7 @@ def test_three_that_were_frozen_come_back_slowly_and_take_nobody_with_them() -> 
 
 
 @pytest.mark.parametrize("returns", [0, 1], ids=["the master", "a follower"])
-def test_an_agent_that_starts_learns_of_all_the_lost_from_short_messages(returns: int) -> None:
+def test_new_agent_learns_of_all_lost_hosts_from_short_messages(returns: int) -> None:
     crowd = Crowd(SIZE, quorum=2)
     crowd.run_until_all_run(limit_s=10)
     crowd.run(6)

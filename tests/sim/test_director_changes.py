@@ -16,15 +16,15 @@ from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.checker.history import NEVER
 from tests.sim.faults import NAMES, Plan
 from tests.sim.host import Agent
-from tests.sim.site import Program, Site
+from tests.sim.liveness import POLL_INTERVAL_S
 from tests.sim.star_world import StarWorld
 from tests.sim.test_storage import FIRST, Cluster, has
-from tests.sim.witness import LOOK_S
+from tests.sim.workload import Program, Workload
 
 pytestmark = pytest.mark.slow
 
 DIRECTORS = NAMES[:3]
-SITE = Site(
+SITE = Workload(
     programs={("shop", "db"): Program()},
     process_rules={
         "shop:db": ProcessRule(
@@ -48,13 +48,13 @@ class ChangingCluster(Cluster):
             for name in NAMES
         }
         plan = Plan(False, lists, {}, PeerLimits(), (), 1e6, topology=topology, directors=directors)
-        StarWorld.__init__(self, 1, plans=lambda _: plan, site=SITE)
+        StarWorld.__init__(self, 1, plans=lambda _: plan, workload=SITE)
         self.outputs = []
         self.responses: dict[object, CompleteRequest] = {}
         self._request = FIRST_REQUEST
         for host in self.hosts.values():
             host.give_roster(NAMES)
-        self._every(LOOK_S, self.witnesses.look)
+        self._every(POLL_INTERVAL_S, self.probes.look)
         self.start(*NAMES)
         self.wait(lambda: self.history.runs != [] and self.masters() != [])
         self.pass_time(2.0)
@@ -96,7 +96,7 @@ class ChangingCluster(Cluster):
         assert [(run.host, run.end_s) for run in self.history.runs] == [("delta", NEVER)]
 
 
-both = pytest.mark.parametrize("topology", [Topology.STAR, Topology.HUB])
+both = pytest.mark.parametrize("topology", [Topology.STAR, Topology.NATS])
 
 
 @both
@@ -200,7 +200,7 @@ def test_director_that_missed_two_changes_learns_them(topology: Topology) -> Non
 
 
 def test_director_learns_from_hosts_that_only_the_lease_names() -> None:
-    cluster = ChangingCluster(Topology.HUB, ("alpha", "beta"))
+    cluster = ChangingCluster(Topology.NATS, ("alpha", "beta"))
     cluster.hosts["beta"].kill_agent()
     cluster.pass_time(15.0)
     assert cluster.change("alpha", "promote", "omega") == ""
@@ -238,7 +238,7 @@ def test_host_that_only_its_own_option_names_never_leads(topology: Topology) -> 
 
 
 def test_recover_makes_a_member_the_director_when_all_are_lost() -> None:
-    cluster = ChangingCluster(Topology.HUB, ("alpha",))
+    cluster = ChangingCluster(Topology.NATS, ("alpha",))
     assert cluster.change("alpha", "promote", "beta") == ""
     cluster.cut_power("alpha", "beta")
     _name_itself_a_director(cluster, "omega")

@@ -16,18 +16,18 @@ from supvisors.core.view import Statuses
 from supvisors.model import AddressState, ProcessEvent, ProcessState, ProcessStatus, SupvisorsStatus
 from tests.sim.faults import storm
 from tests.sim.invariant import InvariantError
-from tests.sim.site import PLAIN
+from tests.sim.workload import PLAIN
 from tests.sim.world import World
 
 
-class Mute(Core):
+class DropsProcessChanges(Core):
     """Changes of processes are not published."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
         return [o for o in super().handle(now, input_) if not _is_of(o, ProcessStatus)]
 
 
-class Echo(Core):
+class RepeatsEvents(Core):
     """Events are published twice."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
@@ -35,7 +35,7 @@ class Echo(Core):
         return [again for o in outputs for again in [o] * (1 + _is_of(o, ProcessEvent))]
 
 
-class Parrot(Core):
+class RepeatsState(Core):
     """The Supvisors state is published twice."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
@@ -43,23 +43,23 @@ class Parrot(Core):
         return [again for o in outputs for again in [o] * (1 + _is_of(o, SupvisorsStatus))]
 
 
-class Impatient(Core):
-    """A peer is dead after two beats."""
+class TimesOutEarly(Core):
+    """Declares a peer dead after two heartbeats."""
 
     def __init__(self, names: Sequence[str], local: str, options: CoreOptions, **rest: Any) -> None:
         limits = replace(options.limits, inactivity_ticks=2)
         super().__init__(names, local, replace(options, limits=limits), **rest)
 
 
-class Deaf(Core):
-    """No list of a peer is heard."""
+class IgnoresSnapshots(Core):
+    """Ignores the process snapshots of its peers."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
         return [] if isinstance(input_, SnapshotReceived) else super().handle(now, input_)
 
 
-class Vain(Core):
-    """Whatever the others think, it is the master."""
+class ClaimsMastership(Core):
+    """Claims to be the master regardless of the votes."""
 
     def __init__(self, names: Sequence[str], local: str, options: CoreOptions, **rest: Any) -> None:
         super().__init__(names, local, options, **rest)
@@ -73,31 +73,31 @@ class Vain(Core):
         return super().statuses()._replace(master=self._mine.address)
 
 
-class Fickle(Core):
-    """Its epochs fall."""
+class LowersEpoch(Core):
+    """Its epochs decrease."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
         outputs = super().handle(now, input_)
         return [_falling(o) for o in outputs]
 
 
-class Disloyal(Core):
-    """It obeys another one than it votes for."""
+class FollowsWrongMaster(Core):
+    """Follows a different master than it votes for."""
 
     def statuses(self) -> Statuses:
         statuses = super().statuses()
         return statuses._replace(master="omega") if statuses.master is not None else statuses
 
 
-class Belated(Core):
-    """It follows its master in an epoch that the master has not."""
+class FollowsWrongEpoch(Core):
+    """Follows its master in an epoch that the master does not have."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
         return [_belated(o) for o in super().handle(now, input_)]
 
 
-class Credulous(Core):
-    """A beat of an isolated address stops every process of the system."""
+class TrustsIsolatedPeer(Core):
+    """Stops every process in the cluster on a heartbeat from an isolated address."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
         states = {a.address_name: a.state for a in self.addresses()}
@@ -142,28 +142,28 @@ def _belated(output: Output) -> Output:
 @pytest.mark.parametrize(
     ("make_core", "rule"),
     [
-        (Mute, "publications fold to the view"),
-        (Echo, "events come in order and once"),
-        (Parrot, "nothing is repeated"),
-        (Impatient, "no false death"),
-        (Deaf, "convergence"),
-        (Vain, "a settled view has one master"),
-        (Belated, "a settled view has one master"),
-        (Fickle, "epochs only rise"),
-        (Disloyal, "an agent obeys only whom it votes for"),
-        (Credulous, "an isolated address changes nothing"),
+        (DropsProcessChanges, "publications fold to the view"),
+        (RepeatsEvents, "events come in order and once"),
+        (RepeatsState, "nothing is repeated"),
+        (TimesOutEarly, "no false death"),
+        (IgnoresSnapshots, "convergence"),
+        (ClaimsMastership, "a settled view has one master"),
+        (FollowsWrongEpoch, "a settled view has one master"),
+        (LowersEpoch, "epochs only rise"),
+        (FollowsWrongMaster, "an agent obeys only whom it votes for"),
+        (TrustsIsolatedPeer, "an isolated address changes nothing"),
     ],
 )
-def test_a_bent_core_breaks_its_rule(make_core: type[Core], rule: str) -> None:
+def test_a_broken_core_violates_its_invariant(make_core: type[Core], rule: str) -> None:
     assert rule in broken_rules(make_core)  # up to the first seed that finds it
 
 
 def broken_rules(make_core: type[Core]) -> Iterator[str]:
-    """Yield the rules that the first seeds find broken, two different ones at most."""
+    """Yield up to two different invariants that the first seeds violate."""
     rules = set()
     for seed in range(1, 25):
         try:
-            World(seed, make_core=make_core, plans=storm, site=PLAIN).run()
+            World(seed, make_core=make_core, plans=storm, workload=PLAIN).run()
         except InvariantError as broken:
             yield broken.rule
             rules.add(broken.rule)

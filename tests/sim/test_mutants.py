@@ -19,7 +19,7 @@ from tests.sim.baseline import TEST_SEEDS
 from tests.sim.faults import Fault
 from tests.sim.runs import run_seed, run_world
 from tests.sim.scenarios import Scenario
-from tests.sim.site import Program
+from tests.sim.workload import Program
 
 TOPOLOGIES: Final = ("mesh", "star", "nats")
 

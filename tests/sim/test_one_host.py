@@ -15,10 +15,10 @@ from supvisors.core.outputs import CompleteRequest, Output
 from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Setting
+from tests.sim.liveness import POLL_INTERVAL_S
 from tests.sim.operators import _context
-from tests.sim.site import Program, Site
 from tests.sim.supervisord import Supervisord
-from tests.sim.witness import LOOK_S
+from tests.sim.workload import Program, Workload
 from tests.sim.world import World
 
 HOSTS: Final[tuple[str, ...]] = ("alpha", "beta", "gamma")
@@ -56,17 +56,17 @@ class Cluster(World):
         programs = {_key(name): Program(stop_time_s=(1.0, 1.0)) for name in RULES}
         programs[_key(PLAIN)] = Program(autostart=1.0)
         applications = {group: ApplicationRule(1) for group in ("shop", "rare", "big")}
-        site = Site(
+        workload = Workload(
             programs=programs,
             process_rules=RULES,
             application_rules=applications | {"batch": ApplicationRule(0)},
         )
         lists = dict.fromkeys(HOSTS, HOSTS)
         plan = Plan(False, lists, dict.fromkeys(HOSTS, 0.0), PeerLimits(), (), 0.0)
-        super().__init__(1, plans=lambda _rng: plan, site=site)
+        super().__init__(1, plans=lambda _rng: plan, workload=workload)
         self._responses: dict[object, CompleteRequest] = {}
         self._requests = 0
-        self._every(LOOK_S, self.witnesses.look)
+        self._every(POLL_INTERVAL_S, self.probes.look)
         for host in self.hosts.values():
             host.start_supervisord()
         self.until(lambda: len(self.pids(WEB)) == 3 and bool(self.pids("big:two")))
@@ -76,9 +76,9 @@ class Cluster(World):
         """Leave `rare` out of gamma, and let `shop:broken` fail to start there."""
         if setting.address != "gamma":
             return setting
-        programs = {key: each for key, each in self.site.programs.items() if key[0] != "rare"}
+        programs = {key: each for key, each in self.workload.programs.items() if key[0] != "rare"}
         programs["shop", "broken"] = Program(start_failures=1.0)
-        return replace(setting, site=replace(self.site, programs=programs))
+        return replace(setting, workload=replace(self.workload, programs=programs))
 
     def before(self, agent: Agent, input_: Input) -> None:
         """Check nothing, because the checker does not know these commands."""
@@ -112,7 +112,7 @@ class Cluster(World):
         deferred = handlers.perform(_context(self.agent()), method, params)
         assert isinstance(deferred, handlers.Deferred)
         self._requests += 1
-        self.agent().turn(deferred.order(self._requests))
+        self.agent().turn(deferred.make_input(self._requests))
         return self._requests
 
     def result(self, request: int) -> str:
@@ -349,7 +349,7 @@ def test_keep_fails_if_the_copy_ends_before_the_master_decides(cluster: Cluster)
     assert isinstance(deferred, handlers.Deferred)
     cluster.supervisord("gamma").crash(_key(DB))
     cluster.pass_time(1.0)
-    cluster.agent().turn(deferred.order(99))
+    cluster.agent().turn(deferred.make_input(99))
     assert "not in conflict" in cluster.result(99)
     assert cluster.pids(DB) == {"alpha": before}
 

@@ -47,7 +47,7 @@ class RuleEditors:
 
 
 def _leads(agent: Agent | None) -> bool:
-    return agent is not None and agent.said is not None and agent.said.leads
+    return agent is not None and agent.last_heartbeat is not None and agent.last_heartbeat.leads
 
 
 @pytest.mark.parametrize(

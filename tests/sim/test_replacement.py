@@ -20,7 +20,7 @@ pytestmark = pytest.mark.slow
 #: `make test` replaces agents after this many steps, for each topology and kind of replacement.
 SAMPLE_SIZE: Final = 3
 #: One for each store. A star uses that of the mesh, and has members as NATS mode does.
-TOPOLOGIES: Final = (Topology.MESH, Topology.HUB)
+TOPOLOGIES: Final = (Topology.MESH, Topology.NATS)
 CASES: Final = [(topology, replaced) for topology in TOPOLOGIES for replaced in get_args(Replaced)]
 
 
@@ -48,7 +48,9 @@ def test_scenario_contains_every_kind_of_change(topology: Topology) -> None:
 
 
 @pytest.mark.parametrize(("topology", "replaced"), CASES)
-def test_replacement_after_some_steps(topology: Topology, replaced: Replaced) -> None:
+def test_scenario_survives_agent_replacement_after_sampled_steps(
+    topology: Topology, replaced: Replaced
+) -> None:
     stride = undisturbed(topology).steps // SAMPLE_SIZE
     # Each case begins elsewhere, so that together they cover the whole scenario evenly.
     first = stride * (1 + CASES.index((topology, replaced))) // len(CASES)
@@ -60,7 +62,9 @@ def test_replacement_after_some_steps(topology: Topology, replaced: Replaced) ->
 @pytest.mark.long("soak")
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize(("topology", "replaced"), CASES)
-def test_replacement_after_every_step(topology: Topology, replaced: Replaced) -> None:
+def test_scenario_survives_agent_replacement_after_every_step(
+    topology: Topology, replaced: Replaced
+) -> None:
     steps = range(1, undisturbed(topology).steps + 1)
     with ProcessPoolExecutor() as pool:
         outcomes = pool.map(partial(run_replacement, topology, replaced), steps)

@@ -15,13 +15,13 @@ from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.checker.history import Ending, Run
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.runs import run_world
-from tests.sim.site import Program, Site
 from tests.sim.star_world import StarWorld
+from tests.sim.workload import Program, Workload
 from tests.sim.world import World
 
 MESH: Final = Topology.MESH
 STAR: Final = Topology.STAR
-NATS: Final = Topology.HUB
+NATS: Final = Topology.NATS
 LONG: Final = pytest.mark.long("soak")
 #: The shortest time that `supvisors check` accepts with the default options.
 SELF_FENCE_S: Final = {MESH: 16, STAR: 16, NATS: 26}
@@ -45,15 +45,15 @@ def cluster(
         running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
         self_fence=SELF_FENCE_S[topology] if is_fenced else 0,
     )
-    site = Site(
+    workload = Workload(
         programs={("shop", "db"): Program(autorestart="always", stop_time_s=(9.0, 9.0))},
         process_rules={"shop:db": rule},
         application_rules={"shop": ApplicationRule(1)},
     )
     if topology is MESH:
-        return World(seed, plans=lambda _rng: plan, site=site)
+        return World(seed, plans=lambda _rng: plan, workload=workload)
     plan = replace(plan, topology=topology, directors=directors)
-    return StarWorld(seed, plans=lambda _rng: plan, site=site)
+    return StarWorld(seed, plans=lambda _rng: plan, workload=workload)
 
 
 def endings(world: World) -> list[tuple[str, Ending | None]]:

@@ -27,15 +27,15 @@ from supvisors.core.records import ApplicationRecord
 from supvisors.core.replication.quorum import Quorum
 from supvisors.model import Topology
 from supvisors.system.log import Log
-from tests.live.hub import servers
+from tests.live.nats_setup import servers
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.host import Agent
 from tests.sim.invariant import InvariantError
-from tests.sim.site import Program, Site
 from tests.sim.star_world import StarWorld
 from tests.sim.storage import Stream
+from tests.sim.workload import Program, Workload
 
-SITE = Site(programs={("shop", "web"): Program(autostart=1.0)})
+SITE = Workload(programs={("shop", "web"): Program(autostart=1.0)})
 FIRST = ApplicationRecord("first")
 SECOND = ApplicationRecord("second")
 
@@ -76,14 +76,14 @@ class Cluster(StarWorld):
         quorum: int | None = None,
         *,
         names: tuple[str, ...] = (),
-        site: Site = SITE,
+        workload: Workload = SITE,
     ) -> None:
         names = names or NAMES[:count]
         plan = Plan(False, dict.fromkeys(names, names), {}, PeerLimits(), (), 1e6)
         if stream is not None:
-            plan = replace(plan, topology=Topology.HUB, directors=names)
-        super().__init__(1, plans=lambda _: plan, site=replace(site, quorum=quorum))
-        self.hub.table = stream or self.hub.table
+            plan = replace(plan, topology=Topology.NATS, directors=names)
+        super().__init__(1, plans=lambda _: plan, workload=replace(workload, quorum=quorum))
+        self.nats.table = stream or self.nats.table
         self.outputs: list[Output] = []
         self.start(*names)
         self.wait(lambda: self.masters() != [])
@@ -220,7 +220,7 @@ def test_large_batch_is_committed_and_fetched_whole(
     late = next(name for name in cluster.hosts if name != old.host.address)
     cluster.cut_power(late)
     for host in cluster.hosts.values():
-        host.disk.is_full = cluster.plan.topology is Topology.HUB  # only JetStream has the batch
+        host.disk.is_full = cluster.plan.topology is Topology.NATS  # only JetStream has the batch
     cluster.commit(*records)
     cluster.cut_power(*cluster.hosts)
     cluster.start(*(name for name in cluster.hosts if name != old.host.address))
@@ -290,13 +290,13 @@ def test_master_that_briefly_lost_its_quorum_commits_again() -> None:
     name = master.host.address
     inbound = [(other, name) for other in cluster.hosts if other != name]
     outbound = [(name, other) for other, _ in inbound]
-    cluster.weather.cut(inbound)
+    cluster.conditions.cut(inbound)
     cluster.pass_time(3.5)
-    cluster.weather.cut(outbound)  # the followers do not learn that it steps down
+    cluster.conditions.cut(outbound)  # the followers do not learn that it steps down
     cluster.wait(lambda: not master.core.table.is_writable)
-    cluster.weather.mend(inbound)
+    cluster.conditions.restore(inbound)
     cluster.pass_time(1.5)
-    cluster.weather.mend(outbound)
+    cluster.conditions.restore(outbound)
     cluster.commit(FIRST)
 
 
@@ -410,7 +410,7 @@ def test_two_hosts_commit_alone_and_the_remaining_masters_table_wins() -> None:
 def test_simulator_detects_a_commit_without_a_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster()
     with monkeypatch.context() as patch:
-        patch.setattr(Quorum, "is_reached", lambda _self, hosts: hosts != 0)
+        patch.setattr(Quorum, "is_reached", lambda _self, hosts: bool(hosts))
         cluster.inject(Fault(cluster.scheduler.now_s, "partition", ("alpha",), 30.0))
         cluster.durability.write()
         cluster.wait(lambda: bool(cluster.durability.committed))

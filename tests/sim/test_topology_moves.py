@@ -21,16 +21,16 @@ from supvisors.model import (
 from tests.checker.history import NEVER, Action
 from tests.memory_bus import DeliveryRule
 from tests.sim.faults import NAMES
-from tests.sim.hub import LOOK_S
-from tests.sim.site import Program, Site
+from tests.sim.nats_servers import POLL_INTERVAL_S
 from tests.sim.star_watch import StarWatch
 from tests.sim.test_storage import FIRST, SECOND, Cluster, has
+from tests.sim.workload import Program, Workload
 
 pytestmark = pytest.mark.slow
 
 MESH = Topology.MESH
 STAR = Topology.STAR
-NATS = Topology.HUB
+NATS = Topology.NATS
 #: The members are a majority, so that they could form a mesh without any director.
 HOSTS = (*NAMES, "kappa", "sigma")
 DIRECTORS = HOSTS[:3]
@@ -49,7 +49,7 @@ RULES = {
     "shop:web": rule("alpha", "delta"),
     "shop:mail": rule("delta", "beta"),
 }
-SITE = Site(
+SITE = Workload(
     programs={
         **{("shop", name.partition(":")[2]): Program() for name in RULES},
         ("yard", "gate"): Program(autostart=1.0),
@@ -65,16 +65,16 @@ class MovingCluster(Cluster):
     topology = MESH
 
     def __init__(self) -> None:
-        super().__init__(names=HOSTS, site=SITE)
+        super().__init__(names=HOSTS, workload=SITE)
         for host in self.hosts.values():
             host.skew_s = 0.0
-        self._every(LOOK_S, self.hub.look)
-        self._every(LOOK_S, self.witnesses.look)
+        self._every(POLL_INTERVAL_S, self.nats.look)
+        self._every(POLL_INTERVAL_S, self.probes.look)
         self.wait_operation()
 
     def _make_network(self) -> DeliveryRule:
         direct = super()._make_network()
-        return lambda *ends: (self.hub.law if self.topology is NATS else direct)(*ends)
+        return lambda *ends: (self.nats.law if self.topology is NATS else direct)(*ends)
 
     def wait_operation(self) -> None:
         def operates() -> bool:
@@ -99,7 +99,7 @@ class MovingCluster(Cluster):
         self.stop_agents(*reversed(HOSTS))
         self.topology = topology
         assert isinstance(self.watch, StarWatch)
-        self.watch.hub = self.hub if topology is NATS else None
+        self.watch.nats = self.nats if topology is NATS else None
         for name, host in self.hosts.items():
             is_member = topology is not MESH and name not in directors
             host.setting = replace(
@@ -107,7 +107,7 @@ class MovingCluster(Cluster):
                 addresses=(*directors, name) if is_member else HOSTS,
                 topology=topology,
                 directors=() if topology is MESH else tuple(directors),
-                servers=self.watch.hub,
+                servers=self.watch.nats,
             )
 
     def move(self, topology: Topology, first: Sequence[str] = ()) -> None:

@@ -14,7 +14,7 @@ from tests.checker.history import Ending
 from tests.sim import faults
 from tests.sim.baseline import TEST_SEEDS
 from tests.sim.runs import WORLDS, run_world
-from tests.sim.site import Program, Site, random_site
+from tests.sim.workload import Program, Workload, random_workload
 from tests.sim.world import World
 
 pytestmark = pytest.mark.slow
@@ -25,7 +25,7 @@ _SERVER: Final = ProcessRule(
     required=True, start_sequence=2, running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS
 )
 _SLOW_JOB: Final = Program(exits=True, runtime_s=(1.0, 25.0))
-INIT_JOBS: Final = Site(
+INIT_JOBS: Final = Workload(
     programs={
         ("shop", "load"): _SLOW_JOB,
         ("shop", "db"): Program(),
@@ -58,16 +58,16 @@ def test_nothing_moves_when_only_agents_are_down(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_programs_wait_for_init_jobs_when_masters_and_hosts_are_lost(seed: int) -> None:
-    outcome = run_world(World(seed, plans=faults.successive_losses, site=INIT_JOBS))
+    outcome = run_world(World(seed, plans=faults.successive_losses, workload=INIT_JOBS))
     assert not outcome.failures, outcome
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_disconnected_host_takes_over_nothing(seed: int) -> None:
     plan = faults.unplugged(Random(seed))
-    site = random_site(Random(seed), tuple(plan.lists), is_busy=False)
-    site = replace(site, quorum=None, command_interval_s=0.0)
-    world = World(seed, plans=lambda _rng: plan, site=site)
+    workload = random_workload(Random(seed), tuple(plan.lists), is_busy=False)
+    workload = replace(workload, quorum=None, command_interval_s=0.0)
+    world = World(seed, plans=lambda _rng: plan, workload=workload)
     outcome = run_world(world)
     assert not outcome.failures, outcome
     assert {loss.host for loss in world.history.losses} <= set(plan.faults[0].who)
@@ -78,8 +78,8 @@ def test_seeds_of_the_test_suite_contain_every_required_workload() -> None:
     worlds = [WORLDS[name](seed) for name in ("mesh", "star", "nats") for seed in TEST_SEEDS]
     planned = [fault for world in worlds for fault in world.plan.faults]
     steps_s = {fault.value for fault in planned if fault.kind == "clock"}
-    rules = [rule for world in worlds for rule in world.site.process_rules.values()]
-    assert all(world.site.has_rules for world in worlds)
+    rules = [rule for world in worlds for rule in world.workload.process_rules.values()]
+    assert all(world.workload.has_rules for world in worlds)
     assert any(len(world.hosts) == 1 for world in worlds)
     assert {"restart all agents", "reboot"} <= {fault.kind for fault in planned}
     assert {abs(step_s) for step_s in steps_s} == set(faults.CLOCK_STEPS_S)
@@ -97,7 +97,7 @@ def test_members_relay_commands_and_jobs_complete() -> None:
     world = next(
         world
         for world in map(WORLDS["star"], TEST_SEEDS)
-        if 0 < world.site.command_interval_s < 1  # many commands
+        if 0 < world.workload.command_interval_s < 1  # many commands
     )
     run_world(world)
     history = world.history

@@ -1,4 +1,4 @@
-"""What happened in a run, line by line: time, host, input, and what the core made of it."""
+"""The trace of a run. Each line has the time, the host, an input and the core's outputs."""
 
 from __future__ import annotations
 
@@ -20,21 +20,21 @@ class Trace:
         self.lines: list[str] = []
 
     def remark(self, text: str) -> None:
-        """Write what holds for the whole run."""
+        """Add a line that applies to the whole run."""
         self.lines.append(f"# {text}")
 
     def happened(self, now_s: float, text: str) -> None:
-        """Write what no core was told."""
+        """Add an event that is not an input of any core."""
         self.lines.append(f"{now_s:10.4f} --- {text}")
 
     def turn(
         self, now_s: float, address: str, boot: str, input_: Input, outputs: Sequence[Output]
     ) -> None:
-        """Write one turn of an agent's ring; a debug note is left out."""
-        told = [
+        """Add one loop iteration of an agent, without its debug messages."""
+        parts = [
             short(output)
             for output in outputs
             if not (isinstance(output, LogEntry) and output.level == "debug")
         ]
         line = f"{now_s:10.4f} {address}.{boot[-4:]} {short(input_)}"
-        self.lines.append(f"{line} -> {'; '.join(told)}" if told else line)
+        self.lines.append(f"{line} -> {'; '.join(parts)}" if parts else line)

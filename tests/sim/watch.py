@@ -1,9 +1,8 @@
-"""What must hold after every turn of every agent.
+"""The invariants that must hold after every loop iteration of every agent.
 
-*Settled*: two hosts have been settled for a time when for that time both had one living agent,
-neither was frozen or published the other as dead, and no message between them could be lost.
-Whoever is settled for `SETTLED_S` has had the time to hear of the other, to judge who is gone,
-and to vote.
+Two hosts are *settled* while each has one live agent, neither is frozen or publishes the other as
+dead, and no message between them can be lost. Hosts that have been settled for `SETTLED_S` have had
+enough time to discover each other, to detect failed hosts, and to vote.
 """
 
 from __future__ import annotations
@@ -42,20 +41,20 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsStatus,
 )
-from tests.core.twin import Folded
-from tests.sim.deaths import DEAD, SHUT_OUT, Deaths
+from tests.core.reference_model import Folded
 from tests.sim.equivalence import check_equivalence, is_reconciled
+from tests.sim.event_numbers import EventNumberCheck
+from tests.sim.failure_detection import DEAD, ISOLATED_STATES, FailureDetectionCheck
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
-from tests.sim.numbers import Numbers
+from tests.sim.network_conditions import NetworkConditions
 from tests.sim.scheduler import Scheduler
 from tests.sim.storage import Decision
-from tests.sim.weather import Weather
 
 #: How long hosts must be settled before two masters among them are one too many.
 SETTLED_S: Final = 20.0
-#: Ticks in which all who obey a master have said that they follow it into its new epoch.
+#: The number of ticks within which all followers must confirm their master's new epoch.
 FOLLOWED_TICKS: Final = 1.5
 #: The statuses are compared after every iteration that publishes, and after every so many others.
 STATUSES_EVERY: Final = 25
@@ -64,44 +63,44 @@ EVENTFUL_WEIGHT: Final = 10
 
 
 @dataclass
-class Heard:
-    """What the clients of one agent know, and what it was told.
+class AgentObservations:
+    """The state that one agent has published to its clients, and the inputs that it received.
 
     Attributes:
-        next_event: by address, where in its truth the next event is looked for.
-        gone: applications that had no process left since they were published last.
-        obeys: the vote by which it obeys a master, None without one.
-        obeyed: the highest mastership that it ever obeyed.
+        next_event: by address, the position in its tap records where the next event is expected.
+        gone: applications that have had no process since they were last published.
+        follows: the vote by which it follows a master, or None.
+        followed: the highest mastership that it has ever followed.
         unexamined: the weight of the iterations since the last full evaluation.
     """
 
     folded: Folded = field(default_factory=Folded)
     next_event: dict[str, int] = field(default_factory=dict)
     gone: set[str] = field(default_factory=set)
-    obeys: Vote | None = None
-    obeyed: Vote | None = None
+    follows: Vote | None = None
+    followed: Vote | None = None
     turns: int = 0
     unexamined: int = 0
     was: AddressState | None = None
 
 
 class Watch:
-    """Looks on at every turn of every agent; see the card."""
+    """Checks the invariants after every loop iteration of every agent."""
 
     def __init__(
         self,
         plan: Plan,
         scheduler: Scheduler,
-        weather: Weather,
+        conditions: NetworkConditions,
         hosts: Mapping[str, Host],
     ) -> None:
         self._plan = plan
         self._scheduler = scheduler
-        self._weather = weather
+        self._conditions = conditions
         self._hosts = hosts
-        self._deaths = Deaths(plan, scheduler)
-        self.numbers = Numbers(hosts)
-        self._heard: dict[str, Heard] = {}
+        self._failure_detection = FailureDetectionCheck(plan, scheduler)
+        self.numbers = EventNumberCheck(hosts)
+        self._observations: dict[str, AgentObservations] = {}
         self._restless: dict[tuple[str, str], float] = {}
         self._boots: dict[str, str] = {}
         #: A full evaluation costs as much as ten turns, so only some tests do it after each.
@@ -118,53 +117,53 @@ class Watch:
 
     def shut_out(self, agent: Agent) -> list[str]:
         """Return the addresses that an agent publishes as isolated."""
-        return [a for a in self._hosts if self.state_of(agent, a) in SHUT_OUT]
+        return [a for a in self._hosts if self.state_of(agent, a) in ISOLATED_STATES]
 
-    # --- every turn ------------------------------------------------------------------------
+    # --- iterations ------------------------------------------------------------------------
 
     def before(self, agent: Agent, input_: Input) -> None:
-        """Take note of an input before the core hears it."""
+        """Record an input before the core handles it."""
         address = getattr(input_, "address", None)
-        heard = self._of(agent)
-        heard.was = None
+        observed = self._of(agent)
+        observed.was = None
         if (
             isinstance(
                 input_, HeartbeatReceived | StreamRecordReceived | SnapshotReceived | StreamGap
             )
             and address is not None
         ):
-            heard.was = self.state_of(agent, address)
-        self._deaths.heard(agent, input_, heard.was)
-        if agent.core._batch:  # this turn also decides what other peers have said
-            heard.was = None
+            observed.was = self.state_of(agent, address)
+        self._failure_detection.record_input(agent, input_, observed.was)
+        if agent.core._batch:  # this iteration also decides on the reports of other peers
+            observed.was = None
 
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
-        """Judge what the core made of it."""
-        heard = self._of(agent)
+        """Check the outputs of a loop iteration."""
+        observed = self._of(agent)
         bodies = [output.body for output in outputs if isinstance(output, Publish)]
-        if heard.was in SHUT_OUT:
+        if observed.was in ISOLATED_STATES:
             self._isolated_changes_nothing(agent, input_, bodies)
         for body in bodies:
-            self._told(agent, heard, body)
+            self._check_published(agent, observed, body)
         for output in outputs:
             if isinstance(output, SendHeartbeat):
-                self._said(agent, heard)
+                self._check_heartbeat(agent, observed)
             elif isinstance(output, DirectorsChanged) and agent.host.setting.is_member:
                 # Clients get the state of a former director through the relay, like any member's.
                 known = {*output.record.names, agent.host.address}
-                for name in heard.folded.addresses.keys() - known:
-                    del heard.folded.addresses[name]
+                for name in observed.folded.addresses.keys() - known:
+                    del observed.folded.addresses[name]
             elif isinstance(output, SendCall | RunLocal):
                 self._is_committed(agent, output)
-        heard.turns += 1
-        if bodies or heard.turns % STATUSES_EVERY == 0:
-            self._folds_to_view(agent, heard)
+        observed.turns += 1
+        if bodies or observed.turns % STATUSES_EVERY == 0:
+            self._folds_to_view(agent, observed)
         is_eventful = isinstance(input_, TableSaved) or any(
             isinstance(body, ProcessEvent) for body in bodies
         )
-        heard.unexamined += EVENTFUL_WEIGHT if is_eventful else 1
-        if heard.unexamined >= self.equivalence_every and is_reconciled(agent):
-            heard.unexamined = 0
+        observed.unexamined += EVENTFUL_WEIGHT if is_eventful else 1
+        if observed.unexamined >= self.equivalence_every and is_reconciled(agent):
+            observed.unexamined = 0
             check_equivalence(agent)
             agent.view  # noqa: B018 - an operator may ask at any moment, which must not raise
         self.numbers.after(agent, outputs)
@@ -177,10 +176,10 @@ class Watch:
             host = output.address
         elif agent.boot not in output.call_id or is_own_decision(agent, output):
             return
-        if command.run is None or command.verb not in ("start", "stop"):
+        if command.run is None or command.action not in ("start", "stop"):
             return
         run = command.run
-        decision = Decision(command.verb, command.namespec, host, run.incarnation, run.run_id)
+        decision = Decision(command.action, command.namespec, host, run.incarnation, run.run_id)
         if not self._is_durable(agent, decision):
             raise InvariantError("a command follows its commit", f"{agent.host.address} {decision}")
 
@@ -191,46 +190,48 @@ class Watch:
     def _isolated_changes_nothing(self, agent: Agent, input_: Input, bodies: list[Body]) -> None:
         address = getattr(input_, "address", "")
         states = {b.address_name: b.state for b in bodies if isinstance(b, AddressStatus)}
-        if states.get(address, AddressState.ISOLATED) not in SHUT_OUT:
+        if states.get(address, AddressState.ISOLATED) not in ISOLATED_STATES:
             return  # it is isolated no longer
         changed = [b for b in bodies if not isinstance(b, SupvisorsStatus | AddressStatus)]
-        if self._hosts[agent.host.address].setting.site.has_rules:  # a plan may have been due
+        if self._hosts[agent.host.address].setting.workload.has_rules:  # a plan may have been due
             changed = [b for b in changed if isinstance(b, ProcessEvent)]
         if changed:
             what = f"{agent.host.address} published {changed[0]} because of {input_}"
             raise InvariantError("an isolated address changes nothing", what)
 
-    def _told(self, agent: Agent, heard: Heard, body: Body) -> None:
-        before = heard.folded.last(body)
+    def _check_published(self, agent: Agent, observed: AgentObservations, body: Body) -> None:
+        before = observed.folded.last(body)
         if isinstance(body, ProcessEvent):
-            self._event_is_next(agent, heard, body)
+            self._event_is_next(agent, observed, body)
             return
-        if before == body and not _may_be_repeated(heard, body):
+        if before == body and not _may_be_repeated(observed, body):
             raise InvariantError("nothing is repeated", f"{agent.host.address} repeated {body}")
-        heard.folded.fold(body)
-        if isinstance(body, ProcessStatus) and not _has_members(heard, body.application_name):
-            heard.gone.add(body.application_name)
+        observed.folded.fold(body)
+        if isinstance(body, ProcessStatus) and not _has_members(observed, body.application_name):
+            observed.gone.add(body.application_name)
         if isinstance(body, AddressStatus):
             was = before.state if isinstance(before, AddressStatus) else AddressState.UNKNOWN
-            self._deaths.told(agent, body.address_name, was, body.state)
+            self._failure_detection.check_state(agent, body.address_name, was, body.state)
             if body.state in DEAD:
                 for pair in permutations((agent.host.address, body.address_name)):
                     self._restless[pair[0], pair[1]] = self._scheduler.now_s
 
-    def _event_is_next(self, agent: Agent, heard: Heard, event: ProcessEvent) -> None:
-        """Find an event in what its supervisords told, after the one that was told before it."""
+    def _event_is_next(
+        self, agent: Agent, observed: AgentObservations, event: ProcessEvent
+    ) -> None:
+        """Find an event in the tap records of its host, after the previously published one."""
         truth = self._hosts[event.address].truth
-        at = heard.next_event.get(event.address, 0)
+        at = observed.next_event.get(event.address, 0)
         while at < len(truth) and not _is_told_by(truth[at], event):
             at += 1
         if at == len(truth):
             what = f"{agent.host.address} published {event} again, out of order or of its own"
             raise InvariantError("events come in order and once", what)
-        heard.next_event[event.address] = at + 1
+        observed.next_event[event.address] = at + 1
 
-    def _folds_to_view(self, agent: Agent, heard: Heard) -> None:
+    def _folds_to_view(self, agent: Agent, observed: AgentObservations) -> None:
         view = agent.core.statuses()
-        folded = heard.folded
+        folded = observed.folded
         processes = [
             status
             for _, status in sorted(folded.processes.items())
@@ -245,43 +246,49 @@ class Watch:
             (processes, known),
             (applications, list(view.applications)),
         ]
-        for told, shown in pairs:
-            if told != shown:
-                what = f"{agent.host.address} told {told}, shows {shown}"
+        for published, shown in pairs:
+            if published != shown:
+                what = f"{agent.host.address} told {published}, shows {shown}"
                 raise InvariantError("publications fold to the view", what)
 
     # --- masters ---------------------------------------------------------------------------
 
-    def _said(self, agent: Agent, heard: Heard) -> None:
-        """Judge whom an agent obeys, at each of its beats."""
+    def _check_heartbeat(self, agent: Agent, observed: AgentObservations) -> None:
+        """Check which master an agent follows, at each of its heartbeats."""
         vote = agent.vote
         master = agent.core.statuses().master
         if master is not None and (vote is None or vote.address != master):
             what = f"{agent.host.address} obeys {master} and votes for {vote}"
             raise InvariantError("an agent obeys only whom it votes for", what)
-        heard.obeys = vote if master is not None else None
-        if heard.obeys is None:
+        observed.follows = vote if master is not None else None
+        if observed.follows is None:
             return
-        self._epoch_does_not_fall(agent, heard, heard.obeys)
-        before = heard.obeyed
-        heard.obeyed = heard.obeys
-        if before is not None and before != heard.obeys and before.address == agent.host.address:
+        self._epoch_does_not_fall(agent, observed, observed.follows)
+        before = observed.followed
+        observed.followed = observed.follows
+        if (
+            before is not None
+            and before != observed.follows
+            and before.address == agent.host.address
+        ):
             self._left_s[before] = self._scheduler.now_s
-        first = self.masters.setdefault(heard.obeys.epoch, heard.obeys)
-        if self._plan.gentle and first != heard.obeys:
-            raise InvariantError("an epoch has one master", f"{first} and {heard.obeys}")
+        first = self.masters.setdefault(observed.follows.epoch, observed.follows)
+        if self._plan.gentle and first != observed.follows:
+            raise InvariantError("an epoch has one master", f"{first} and {observed.follows}")
 
-    def _epoch_does_not_fall(self, agent: Agent, heard: Heard, obeys: Vote) -> None:
-        before = heard.obeyed
-        if before is None or before == obeys:
+    def _epoch_does_not_fall(
+        self, agent: Agent, observed: AgentObservations, follows: Vote
+    ) -> None:
+        before = observed.followed
+        if before is None or before == follows:
             return
-        same = (before.address, before.boot) == (obeys.address, obeys.boot)
-        if obeys.epoch < before.epoch or (same and obeys.epoch == before.epoch):
-            what = f"{agent.host.address} obeyed {before}, and now {obeys}"
+        same = (before.address, before.boot) == (follows.address, follows.boot)
+        if follows.epoch < before.epoch or (same and follows.epoch == before.epoch):
+            what = f"{agent.host.address} obeyed {before}, and now {follows}"
             raise InvariantError("epochs only rise", what)
 
     def sample(self) -> None:
-        """Look at the whole, at regular times."""
+        """Check the invariants of the whole cluster. This is called at regular intervals."""
         self._note_restless()
         masters = dict(self._masters_obeyed())
         for (one, first), (other, second) in permutations(masters.items(), 2):
@@ -295,11 +302,11 @@ class Watch:
                 raise InvariantError("a settled view has one master", what)
 
     def _is_followed_soon(self, first: Vote, second: Vote) -> bool:
-        """Whether both are one master, which has just begun a new epoch.
+        """Return whether both masterships belong to one master that has just begun a new epoch.
 
-        A master that meets another one and stays takes an epoch above both (`Leadership`). Its
-        followers hear of that with its next beat, and say so with theirs. An epoch that the
-        master never had, or left longer ago, is another mastership.
+        A master that meets another one and wins takes an epoch above both (`Leadership`). Its
+        followers learn that from its next heartbeat, and confirm it in theirs. An epoch that the
+        master never had, or left longer ago, is a different mastership.
         """
         if (first.address, first.boot) != (second.address, second.boot):
             return False
@@ -309,15 +316,15 @@ class Watch:
 
     def _masters_obeyed(self) -> Iterator[tuple[str, Vote]]:
         for name, host in self._hosts.items():
-            obeys = self._of(host.agent).obeys if host.agent is not None else None
-            if obeys is not None:
-                yield name, obeys
+            follows = self._of(host.agent).follows if host.agent is not None else None
+            if follows is not None:
+                yield name, follows
 
     def _note_restless(self) -> None:
         now_s = self._scheduler.now_s
         bad = {name for name, host in self._hosts.items() if self._is_restless(name, host)}
         for pair in permutations(self._hosts, 2):
-            if pair[0] in bad or pair[1] in bad or self._weather.is_bad(*pair):
+            if pair[0] in bad or pair[1] in bad or self._conditions.is_bad(*pair):
                 self._restless[pair] = now_s
             elif self._is_apart(*pair):
                 self._restless[pair] = now_s
@@ -342,14 +349,16 @@ class Watch:
         since_s = self._restless.get((one, other), 0.0)
         return self._scheduler.now_s - since_s >= SETTLED_S
 
-    def _of(self, agent: Agent) -> Heard:
-        return self._heard.get(agent.boot) or self._heard.setdefault(agent.boot, Heard())
+    def _of(self, agent: Agent) -> AgentObservations:
+        return self._observations.get(agent.boot) or self._observations.setdefault(
+            agent.boot, AgentObservations()
+        )
 
 
 def is_own_decision(agent: Agent, command: RunLocal) -> bool:
     """Return whether an agent stops a program because it knows of its stop, as any host may."""
     desired = agent.core._orchestrator.desired
-    return command.verb == "stop" and any(
+    return command.action == "stop" and any(
         desired.get(command.namespec, replica).is_stopped for replica in ("", agent.host.address)
     )
 
@@ -371,22 +380,22 @@ def _name(status: AddressStatus) -> str:
     return status.address_name
 
 
-def _has_members(heard: Heard, application: str) -> bool:
+def _has_members(observed: AgentObservations, application: str) -> bool:
     return any(
         status.state is not ProcessState.UNKNOWN or status.addresses
-        for (group, _), status in heard.folded.processes.items()
+        for (group, _), status in observed.folded.processes.items()
         if group == application
     )
 
 
-def _may_be_repeated(heard: Heard, body: Body) -> bool:
-    """Whether a message may say what was said before: a date, or an application that is new."""
+def _may_be_repeated(observed: AgentObservations, body: Body) -> bool:
+    """Return whether a message may be a repetition: it has a timestamp or a new application."""
     match body:
         case AddressStatus():
             return True
         case ApplicationStatus(name):
-            was_gone = name in heard.gone
-            if _has_members(heard, name):
-                heard.gone.discard(name)
+            was_gone = name in observed.gone
+            if _has_members(observed, name):
+                observed.gone.discard(name)
             return was_gone
     return False

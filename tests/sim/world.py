@@ -23,40 +23,40 @@ from tests.checker.check import check
 from tests.checker.report import Report
 from tests.memory_bus import DeliveryRule
 from tests.sim.clones import FIRST_CLONE_SEED, CloneNetwork, Clones
-from tests.sim.deaths import SHUT_OUT
 from tests.sim.director_changes import DirectorChanges
 from tests.sim.durability import Durability
 from tests.sim.equivalence import check_equivalence, is_reconciled
+from tests.sim.expected_state import conflicts, differences, unexplained, unfinished
+from tests.sim.failure_detection import ISOLATED_STATES
 from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh
 from tests.sim.floods import with_flood
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.invariant import InvariantError
+from tests.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
+from tests.sim.network_conditions import NetworkConditions
 from tests.sim.operators import Operators
 from tests.sim.scheduler import Action, Scheduler
-from tests.sim.site import Key, Site, random_site
 from tests.sim.supervisord import Supervisord
 from tests.sim.trace import Trace
-from tests.sim.truth import conflicts, differences, unexplained, unfinished
 from tests.sim.watch import Watch
-from tests.sim.weather import Weather
-from tests.sim.witness import LOOK_S, Witnessing
+from tests.sim.workload import Key, Workload, random_workload
 
 DEADLINES: Final = recorded.Deadlines(stop_s=20.0, settle_s=90.0)
 #: A run ends only when no managed program has started or ended for this long.
 UNCHANGED_S: Final = 15.0
-#: Within this time after the last fault (or the last `unfence`) all must tell the same.
+#: All agents must agree within this time after the last fault or the last `unfence`.
 CONVERGENCE_S: Final = 30.0
-#: How much longer that may take when a host stays away: it is waited for first.
+#: The extra time if a host stays down, because the others first wait for it.
 ABSENCE_S: Final = 20.0
 #: How much longer it may take where plans and repair are under way.
 PLANS_S: Final = 150.0
-#: How long they must go on telling it.
+#: How long the agents must continue to agree.
 STEADY_S: Final = 8.0
-#: How long after the healing an operator lifts the fences, and how far apart his orders are.
+#: The delay from the end of the faults until an operator lifts fences, and between the commands.
 UNFENCE_DELAY_S: Final = 10.0
 UNFENCE_SPREAD_S: Final = 3.0
 SAMPLE_S: Final = 0.25
-#: How far apart the directions of a network are back that was cut.
+#: The time between the recovery of the two directions of a broken link.
 SPREAD_S: Final = 0.5
 LIFE_S: Final = 0.4
 #: The time between two test records in the table.
@@ -73,7 +73,7 @@ class World:
         only: the indexes of the planned faults that are injected; None for all.
         make_core: the class of the cores, which mutation tests replace.
         plans: generates the faults.
-        site: the programs and rules; None for random ones.
+        workload: the programs and rules; None for random ones.
         has_machines: hosts report their machines, so that a test can start clones. From seed
             `FIRST_CLONE_SEED` on they always do, and a clone may start at random.
 
@@ -96,22 +96,22 @@ class World:
         only: Collection[int] | None = None,
         make_core: type[Core] = Core,
         plans: Callable[[Random], Plan] = in_mesh,
-        site: Site | None = None,
+        workload: Workload | None = None,
         *,
         has_machines: bool = False,
     ) -> None:
         self._rng = Random(seed)
         self.plan: Plan = with_flood(plans(self._rng), seed)
         names = tuple(self.plan.lists)
-        self.site = site or random_site(
+        self.workload = workload or random_workload(
             Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents
         )
-        if self.plan.hushed:  # nobody leads where too few agents are
-            self.site = replace(self.site, quorum=None)
+        if self.plan.hushed:  # there is no master without enough agents
+            self.workload = replace(self.workload, quorum=None)
         self._only = only
         self._trace = trace
         self.scheduler = Scheduler()
-        self.weather = Weather(self._rng)
+        self.conditions = NetworkConditions(self._rng)
         self.hosts: dict[str, Host] = {}
         self.history = recorded.History(self._configuration())
         self.reports: list[Report] = []
@@ -122,7 +122,7 @@ class World:
             rng=self._rng,
             scheduler=self.scheduler,
             hosts=self.hosts,
-            site=self.site,
+            workload=self.workload,
             history=self.history,
             network=law,
             may_end_cluster=not self.plan.gentle,
@@ -140,32 +140,34 @@ class World:
         network = CloneNetwork(self.scheduler.schedule, law)
         network.wall_ms = lambda address: self.hosts[address].wall_ns // 1_000_000
         for name, addresses in self.plan.lists.items():
-            setting = self._placed(Setting(name, addresses, self.plan.limits, self.site, make_core))
+            setting = self._placed(
+                Setting(name, addresses, self.plan.limits, self.workload, make_core)
+            )
             if has_machines or seed >= FIRST_CLONE_SEED:
                 setting = replace(setting, ip=f"10.0.0.{len(self.hosts) + 1}")
             self.hosts[name] = Host(setting, self.scheduler, self._rng, network, self, self.history)
             self.hosts[name].secret = "secret"
             self.history.clock_offsets.append((0.0, self.hosts[name].skew_s))
-        self.witnesses = Witnessing(self._rng, self.scheduler, self.weather.is_cut, self.hosts)
-        self.clones = Clones(seed, self.scheduler, network, self.hosts, self.witnesses, self.plan)
+        self.probes = SimulatedProbes(self._rng, self.scheduler, self.conditions.is_cut, self.hosts)
+        self.clones = Clones(seed, self.scheduler, network, self.hosts, self.probes, self.plan)
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(
             hosts=tuple(self.plan.lists),
-            programs=self.site.process_rules,
-            applications=self.site.application_rules,
+            programs=self.workload.process_rules,
+            applications=self.workload.application_rules,
             directors=self.plan.directors,
-            quorum=self.site.quorum,
-            conciliation=self.site.policy.conciliation,
+            quorum=self.workload.quorum,
+            conciliation=self.workload.policy.conciliation,
             deadlines=DEADLINES,
         )
 
     def _make_network(self) -> DeliveryRule:
         """Return the function that delays or drops each message."""
-        return self.weather.law
+        return self.conditions.law
 
     def _make_watch(self) -> Watch:
-        return Watch(self.plan, self.scheduler, self.weather, self.hosts)
+        return Watch(self.plan, self.scheduler, self.conditions, self.hosts)
 
     def _placed(self, setting: Setting) -> Setting:
         """Return the setting of a host with its place in this world."""
@@ -191,15 +193,15 @@ class World:
         self._every(SAMPLE_S, self.operators.notice_disconnections)
         self._every(LIFE_S, self._live)
         self._every(PROBE_S, self._probe)
-        self._every(LOOK_S, self.witnesses.look)
-        if self.site.command_interval_s:
+        self._every(POLL_INTERVAL_S, self.probes.look)
+        if self.workload.command_interval_s:
             self.scheduler.schedule(self._pause_s, self._operate)
         self._every(SAMPLE_S, self.clones.sample)
         self._play()
         self._heal()
         self._converge()
         self.settle()
-        if conflicts(self.hosts, self.site):
+        if conflicts(self.hosts, self.workload):
             self.operators.issue(self._rng.choice(self._live_hosts()), recorded.Action.CONCILIATE)
             self._converge()
             self.settle()
@@ -210,7 +212,7 @@ class World:
         for host in self.hosts.values():
             if host.agent is not None and is_reconciled(host.agent):
                 check_equivalence(host.agent)
-        if names := unexplained(self.hosts, self.site, self.history):
+        if names := unexplained(self.hosts, self.workload, self.history):
             raise InvariantError("a warning names each program that is down", ", ".join(names))
 
     def _play(self) -> None:
@@ -235,7 +237,7 @@ class World:
     def settle(self) -> None:
         """Run until nothing changes and nothing is left to do, or the checker's time is up."""
         limit_s = self.scheduler.now_s + 2 * DEADLINES.settle_s
-        while self.site.has_rules:
+        while self.workload.has_rules:
             self.scheduler.run(max(self.scheduler.now_s, self._unchanged_until_s()))
             is_late = self.scheduler.now_s >= limit_s
             if self.scheduler.now_s < self._unchanged_until_s() and not is_late:
@@ -251,9 +253,9 @@ class World:
         calm_s = DEADLINES.recovery_s + 2 * DEADLINES.message_s
         times_s = [at_s + calm_s for f in self.history.faults for at_s in (f.start_s, f.end_s)]
         for run in self.history.runs:
-            if run.program in self.site.process_rules:
+            if run.program in self.workload.process_rules:
                 group, _, name = run.program.partition(":")
-                is_working = self.site.program((group, name)).exits and run.ending is None
+                is_working = self.workload.program((group, name)).exits and run.ending is None
                 changed_s = self.scheduler.now_s if is_working else run.start_s
                 times_s += [changed_s + UNCHANGED_S, run.end_s + UNCHANGED_S]
         times_s += [command.issued_s + UNCHANGED_S for command in self.history.commands]
@@ -278,7 +280,7 @@ class World:
                 case AppendRecord(HostLost(left=False) as lost) if lost not in self._declared:
                     self._declared.add(lost)
                     self.history.losses.append(recorded.HostLoss(lost.address, now_s))
-                case Publish(AddressStatus(state=state)) if state in SHUT_OUT:
+                case Publish(AddressStatus(state=state)) if state in ISOLATED_STATES:
                     self._note_fence()
 
     def _note_fence(self) -> None:
@@ -320,7 +322,7 @@ class World:
 
     @property
     def _pause_s(self) -> float:
-        return self._rng.expovariate(1 / self.site.command_interval_s)
+        return self._rng.expovariate(1 / self.workload.command_interval_s)
 
     def _operate(self) -> None:
         if not self.is_healed:
@@ -358,10 +360,10 @@ class World:
         self.scheduler.schedule(fault.for_s, lambda: action(host))
 
     def _cut(self, fault: Fault, links: list[tuple[str, str]]) -> None:
-        self.weather.cut(links)
+        self.conditions.cut(links)
         for link in links:  # they are not all back at the same moment
             delay_s = fault.for_s + self._rng.uniform(0.0, SPREAD_S)
-            self.scheduler.schedule(delay_s, partial(self.weather.mend, [link]))
+            self.scheduler.schedule(delay_s, partial(self.conditions.restore, [link]))
 
     def _fault_cut_one_way(self, fault: Fault) -> None:
         sender, receiver = fault.who
@@ -377,20 +379,20 @@ class World:
 
     _fault_cut_off = _fault_partition
 
-    def _weather(self, fault: Fault, name: str, fair: float) -> None:
-        setattr(self.weather, name, fault.value)
-        self.scheduler.schedule(fault.for_s, lambda: setattr(self.weather, name, fair))
+    def _conditions(self, fault: Fault, name: str, fair: float) -> None:
+        setattr(self.conditions, name, fault.value)
+        self.scheduler.schedule(fault.for_s, lambda: setattr(self.conditions, name, fair))
 
     def _fault_loss(self, fault: Fault) -> None:
-        self._weather(fault, "loss", 0.0)
+        self._conditions(fault, "loss", 0.0)
 
     def _fault_twice(self, fault: Fault) -> None:
-        self._weather(fault, "twice", 0.0)
+        self._conditions(fault, "twice", 0.0)
 
     def _fault_slow(self, fault: Fault) -> None:
-        self._weather(fault, "delay_s", 0.001)
-        self.weather.spread_s = fault.value
-        self.scheduler.schedule(fault.for_s, lambda: setattr(self.weather, "spread_s", 0.01))
+        self._conditions(fault, "delay_s", 0.001)
+        self.conditions.spread_s = fault.value
+        self.scheduler.schedule(fault.for_s, lambda: setattr(self.conditions, "spread_s", 0.01))
 
     def _fault_clock(self, fault: Fault) -> None:
         host = self.hosts[fault.who[0]]
@@ -404,14 +406,14 @@ class World:
     def _programs_on(self, host: str) -> list[str]:
         """Return the managed programs that are alive on a host."""
         alive = [r for r in self.history.runs if r.host == host and r.end_s == recorded.NEVER]
-        return [run.program for run in alive if run.program in self.site.process_rules]
+        return [run.program for run in alive if run.program in self.workload.process_rules]
 
     def _on_program(self, fault: Fault, act: Callable[[Supervisord, Key], None]) -> None:
         """Act on the program that a fault names, or else on one that runs on its host."""
         host, *names = fault.who
         managed = self._programs_on(host)
         if fault.kind == "start manually" or not managed:
-            managed = list(self.site.process_rules)
+            managed = list(self.workload.process_rules)
         group, _, name = self._rng.choice(names or managed).partition(":")
         self.hosts[host].when_awake(lambda supervisord: act(supervisord, (group, name)))
 
@@ -495,7 +497,7 @@ class World:
     def _heal(self) -> None:
         if self._trace is not None:
             self._trace.happened(self.scheduler.now_s, "HEALED")
-        self.weather.clear()
+        self.conditions.clear()
         self.is_healed = True
         for host in self.hosts.values():
             host.thaw_all()
@@ -507,8 +509,8 @@ class World:
             self.scheduler.run(self.scheduler.now_s + UNFENCE_DELAY_S)
             self._await_agents()
             self._unfence()
-            self._unfence()  # who looks again may find a fence that came between the others
-            self._note_fence()  # a host that stays away may still be fenced, which hinders nobody
+            self._unfence()  # a second check may find a fence that was set in the meantime
+            self._note_fence()  # a host that stays down may still be fenced, which is harmless
             assert self._fences is not None
             self._fences.end_s = self.scheduler.now_s
 
@@ -531,21 +533,21 @@ class World:
         self.scheduler.schedule(RECOVER_S, self._recover)
 
     def _revive(self, host: Host) -> None:
-        """See to it that a host runs: start what is missing, once it has ended what it ends."""
+        """Start whatever is missing on a host, once any shutdown in progress has finished."""
         host.start_supervisord()
         host.start_agent()
         if host.supervisord is None or host.supervisord.leaving is not None or not host.agent:
             self.scheduler.schedule(0.5, lambda: self._revive(host))
 
     def _unfence(self) -> None:
-        """Lift each fence once on each side: at one agent of all those that do not fence others."""
+        """Lift each fence once on each side, at one of the agents that do not fence each other."""
         asked: set[str] = set()
         for host in self.hosts.values():
             if host.agent is None or host.address in asked:
                 continue
             shut_out = self.watch.shut_out(host.agent)
             if not shut_out:
-                continue  # one that hears both sides may see no fence between them
+                continue  # a host that reaches both sides may see no fence between them
             asked |= self._side_of(host)
             for address in shut_out:
                 delay_s = self._rng.uniform(0.0, UNFENCE_SPREAD_S)
@@ -568,10 +570,10 @@ class World:
 
     def _converge(self) -> None:
         healed_s = self.scheduler.now_s
-        # what the host that stays away said last, perhaps after a pause, has to arrive first
+        # wait for the last messages of the absent host, which a pause may have delayed
         self.scheduler.run(healed_s + self._aftermath_s)
         limit_s = CONVERGENCE_S + (ABSENCE_S if self.plan.absent else 0.0)
-        limit_s += PLANS_S if self.site.has_rules else 0.0
+        limit_s += PLANS_S if self.workload.has_rules else 0.0
         while faults := self._differences() or self._unfinished():
             if self.scheduler.now_s - healed_s > limit_s:
                 rule = "convergence" if self._differences() else "all that is begun ends"
@@ -589,10 +591,10 @@ class World:
 
     def _differences(self) -> list[str]:
         found = self.director_changes.differences(self.plan.absent)
-        return found or differences(self.hosts, self.plan.absent, self.site, self.history)
+        return found or differences(self.hosts, self.plan.absent, self.workload, self.history)
 
     def _lasting_differences(self) -> list[str]:
-        """Return what differs even after a beat of everybody: then they look whose copies lack."""
+        """Return the differences that persist after a heartbeat, when agents check for replicas."""
         until_s = self.scheduler.now_s + self._relapse_ticks * self.plan.limits.tick_period_s
         while (faults := self._differences()) and self.scheduler.now_s < until_s:
             self.scheduler.run(self.scheduler.now_s + 0.1)

@@ -54,13 +54,13 @@ class Child:
 
 
 @dataclass
-class Told:
-    """What a reader has saved until now.
+class Saved:
+    """The events and gaps that a reader has saved so far.
 
     Attributes:
-        ids: of the events, in their order.
-        gaps: first and last number, of process events only.
-        joined: how many times it has joined.
+        ids: the IDs of the events, in order.
+        gaps: the first and last number of each gap in the process events.
+        joined: how many times the reader has synchronised.
     """
 
     ids: list[Id] = field(default_factory=list)
@@ -99,7 +99,7 @@ class Reader:
         self._words = (reader.__file__, kind, port, path, buffers)
         self._path = path
         self._position = 0
-        self.told = Told()
+        self.told = Saved()
         self._child: Child | None = None
 
     def start(self) -> None:
@@ -189,7 +189,7 @@ class Source:
             cursor.close()
 
     def lives(self) -> list[int]:
-        """The number of changes before each life."""
+        """Return the number of changes published before each start of the publisher."""
         return [int(line) for line in (self._directory / source.LIVES).read_text().split()]
 
     def states(self) -> Mapping[str, str]:

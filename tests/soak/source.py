@@ -1,9 +1,11 @@
-"""Publisher, journal and loop of an agent, told of changes by a synthetic tap.
+"""Runs an agent's publisher and journal on synthetic process changes.
 
 Usage: source.py PORT DIRECTORY JOURNAL_BYTES BUFFERS PROCESSES
-    JOURNAL_BYTES  size of the journal, 0 for none
-    BUFFERS        messages that wait for one client, 0 for as many as an agent lets wait
-Lines on stdin: `change COUNT [PER_S]`, answered with the number of the last change.
+
+    JOURNAL_BYTES  the size of the journal, or 0 for none
+    BUFFERS        the queue length per client, or 0 for the default
+
+It reads `change COUNT [PER_S]` from stdin and responds with the number of the last change.
 """
 
 from __future__ import annotations

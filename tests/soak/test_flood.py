@@ -1,8 +1,8 @@
-"""A flood at a reader that sleeps, with small buffers, and everybody killed in the middle of it.
+"""A flood of events with small buffers, while readers pause and both sides are killed.
 
-The tap is synthetic: supervisords cannot start processes so fast. Publisher and journal are
-those of an agent and the readers those that users have, each in a process of its own.
-Held and reported make what was published, by source id, exactly; the final state is right.
+The publisher and journal are the agent's, and the readers use the real client library. The events
+are synthetic, because supervisord cannot start processes fast enough. Each event must be either
+received or reported as a gap, and the final state must be correct.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ def check_events(source: Source, reader: Reader) -> None:
         pytest.param(LARGE, "stream", id="large-stream", marks=pytest.mark.long("soak")),
     ],
 )
-def test_who_sleeps_while_everybody_is_killed(
+def test_paused_reader_accounts_for_every_event_after_both_sides_are_killed(
     kind: str, journal_bytes: int, make_source: MakeSource, make_reader: MakeReader
 ) -> None:
     source = make_source(journal_bytes)
@@ -119,7 +119,7 @@ def test_who_sleeps_while_everybody_is_killed(
     assert bool(reader.told.gaps) is (journal_bytes == SMALL), "it lets go of what is asked for"
 
 
-def test_without_a_journal_all_that_was_missed_is_told(
+def test_missed_events_are_reported_as_gaps_without_a_journal(
     make_source: MakeSource, make_reader: MakeReader
 ) -> None:
     """With a kill of the publisher, whose last number nobody knows then."""
@@ -146,7 +146,7 @@ def missed(source: Source, reader: Reader) -> set[int]:
 
 
 def reported(source: Source, reader: Reader) -> set[int]:
-    """The changes that gaps stand for: numbers count anew in each life of the publisher."""
+    """Return the changes that the gaps cover. Numbering restarts with the publisher."""
     lives = [*source.lives(), source.number()]
     found: set[int] = set()
     life = 0
@@ -160,7 +160,9 @@ def reported(source: Source, reader: Reader) -> set[int]:
 
 
 @pytest.mark.parametrize("run", range(RUNS))
-def test_kills_at_any_moment(run: int, make_source: MakeSource, make_reader: MakeReader) -> None:
+def test_every_event_is_received_or_reported_after_random_kills(
+    run: int, make_source: MakeSource, make_reader: MakeReader
+) -> None:
     chance = random.Random(run)
     source = make_source(chance.choice([LARGE, LARGE, SMALL]))
     reader = make_reader(chance.choice(["stream", "thread"]), source)

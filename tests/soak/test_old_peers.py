@@ -1,6 +1,6 @@
-"""Subscribers of ZMTP 3.0 hear all that is published, and nothing else, for as long as they like.
+"""ZMTP 3.0 subscribers receive all published messages and nothing else, over a long connection.
 
-They answer no heartbeats, and hand them to their users.
+They do not answer ZMTP heartbeats, and would pass them to the application as messages.
 """
 
 from __future__ import annotations
@@ -113,7 +113,7 @@ def is_built(name: str) -> bool:
         pytest.param("go-zeromq", marks=pytest.mark.needs("go-zeromq")),
     ],
 )
-def test_a_peer_of_zmtp_30_hears_everything_and_nothing_else(
+def test_zmtp_30_subscriber_receives_every_event_and_no_other_frames(
     flow: Flow, name: str, topic: str
 ) -> None:
     peer = flow.peers[name, topic]

@@ -1,4 +1,4 @@
-"""What the agent keeps is on disk at once; a disk that hangs neither holds it up nor is hidden."""
+"""Tests that records are saved at once, and that a hanging disk warns instead of blocking."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ import pytest
 
 from supvisors.core.messages import Fence
 from supvisors.storage import background_save as module
-from supvisors.storage.background_save import RegisterSaver
+from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import FENCES, StateFile
 from supvisors.system.log import Log
-from tests.journal.harness import Heard
+from tests.journal.harness import RecordingLog
 from tests.live.harness import wait_for
 
 FIRST = (Fence("beta", 1, True, "alpha"),)
@@ -24,13 +24,13 @@ THIRD = (Fence("beta", 3, True, "alpha"),)
 
 @pytest.fixture(autouse=True)
 def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The disk of a busy machine is not to be taken for one that hangs."""
+    """Raise the timeout, so that a slow disk on a busy machine does not count as hanging."""
     monkeypatch.setattr(module, "PATIENCE_S", 3600.0)
 
 
 @pytest.fixture
 def disk(monkeypatch: pytest.MonkeyPatch) -> Iterator[threading.Event]:
-    """Whether the disk answers: while it is not set, what is to be written through waits."""
+    """Yield an event that blocks `os.fsync` while it is clear."""
     answers = threading.Event()
     answers.set()
     fsync = os.fsync
@@ -48,55 +48,57 @@ def on_disk(directory: Path) -> tuple[Fence, ...]:
     return StateFile(str(directory), FENCES).load()
 
 
-def test_what_was_saved_is_on_disk_and_another_agent_has_it(tmp_path: Path) -> None:
-    kept = RegisterSaver(str(tmp_path), FENCES, Log())
+def test_saved_records_are_on_disk_immediately_and_can_be_loaded(tmp_path: Path) -> None:
+    saver = BackgroundSaver(str(tmp_path), FENCES, Log())
     for fences in (FIRST, SECOND):
-        kept.save(fences)
+        saver.save(fences)
         assert on_disk(tmp_path) == fences
-    assert kept.warnings() == []
-    assert RegisterSaver(str(tmp_path), FENCES, Log()).load() == SECOND
+    assert saver.warnings() == []
+    assert BackgroundSaver(str(tmp_path), FENCES, Log()).load() == SECOND
 
 
-def test_a_disk_that_hangs_is_said_and_gets_the_last_in_the_end(
+def test_hanging_disk_causes_a_warning_and_later_gets_the_latest_records(
     tmp_path: Path,
     disk: threading.Event,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    log = Heard()
-    kept = RegisterSaver(str(tmp_path), FENCES, log)
-    kept.save(FIRST)
+    log = RecordingLog()
+    saver = BackgroundSaver(str(tmp_path), FENCES, log)
+    saver.save(FIRST)
     disk.clear()
     monkeypatch.setattr(module, "PATIENCE_S", 0.01)
-    kept.save(SECOND)
+    saver.save(SECOND)
     monkeypatch.setattr(module, "PATIENCE_S", 3600.0)
-    kept.save(THIRD)  # does not wait again
-    assert kept.warnings() == [
+    saver.save(THIRD)  # does not wait again
+    assert saver.warnings() == [
         f"The disk of {tmp_path} does not respond. Hint: check the disk; until the disk recovers, "
         "changes to fences are lost if the agent restarts."
     ]
     assert on_disk(tmp_path) == FIRST
     disk.set()
     wait_for(lambda: on_disk(tmp_path) == THIRD, "the disk has the last ones")
-    wait_for(lambda: kept.warnings() == [], "nothing more is to be said")
+    wait_for(lambda: saver.warnings() == [], "the warning is cleared")
     wait_for(lambda: len(log.lines) > 1, "the end of it is in the log")
-    said = " ".join(log.lines)
-    assert "changes to fences.json are applied, but the disk has not finished saving them" in said
-    assert "the disk responds again" in said
+    log_text = " ".join(log.lines)
+    assert (
+        "changes to fences.json are applied, but the disk has not finished saving them" in log_text
+    )
+    assert "the disk responds again" in log_text
 
 
-def test_what_the_disk_refuses_is_said(tmp_path: Path) -> None:
-    kept = RegisterSaver(str(tmp_path / "file" / "state"), FENCES, Log())
+def test_write_error_causes_a_warning_until_a_save_succeeds(tmp_path: Path) -> None:
+    saver = BackgroundSaver(str(tmp_path / "file" / "state"), FENCES, Log())
     (tmp_path / "file").write_text("")
-    kept.save(FIRST)
-    (warning,) = kept.warnings()
+    saver.save(FIRST)
+    (warning,) = saver.warnings()
     assert ("cannot be written (Not a directory). Make sure that the disk is not full") in warning
     (tmp_path / "file").unlink()
-    kept.save(SECOND)
-    assert kept.warnings() == []
+    saver.save(SECOND)
+    assert saver.warnings() == []
     assert on_disk(tmp_path / "file" / "state") == SECOND
 
 
-def test_without_a_directory_nothing_is_kept() -> None:
-    kept = RegisterSaver(None, FENCES, Log())
-    kept.save(FIRST)
-    assert (kept.load(), kept.warnings()) == ((), [])
+def test_nothing_is_saved_without_a_state_directory() -> None:
+    saver = BackgroundSaver(None, FENCES, Log())
+    saver.save(FIRST)
+    assert (saver.load(), saver.warnings()) == ((), [])

@@ -1,4 +1,4 @@
-"""An agent refuses a hub that it could not use safely, and says the cure."""
+"""Tests that unsafe NATS settings are rejected with a hint."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def faults(server: str = "nats://n1", **options: str) -> list[str]:
     return [str(fault) for fault in nats_problems(settings, lambda _option: ("my.conf", 7))]
 
 
-def test_servers_elsewhere_need_a_credential() -> None:
+def test_remote_nats_server_requires_credentials() -> None:
     assert faults("nats://127.0.0.1") == []
     (fault,) = faults()
     assert fault.startswith("my.conf:7: [supvisors] cluster = 'nats://n1:4222': without a")
@@ -35,7 +35,7 @@ def test_servers_elsewhere_need_a_credential() -> None:
         (None, 0, "No such file or directory). Run 'supvisors keys nats --init'"),
     ],
 )
-def test_a_credential_is_a_seed_that_only_its_owner_reads(
+def test_credentials_file_must_hold_a_seed_and_be_private(
     tmp_path: Path, text: str | None, mode: int, words: str
 ) -> None:
     path = tmp_path / "nats.nk"
@@ -57,11 +57,11 @@ def test_a_missing_credential_is_temporary_and_an_invalid_one_is_not(tmp_path: P
     assert [fault.is_temporary for fault in nats_problems(settings, lambda _: ("", 1))] == [False]
 
 
-def test_without_the_extra_the_cure_is_to_install_it() -> None:
+def test_missing_nats_package_gives_an_installation_hint() -> None:
     program = (
         "import sys; sys.modules['nats'] = None\n"
         "from tests.storage.test_credentials import faults; print(faults('nats://127.0.0.1'))"
     )
-    said = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=120)
-    assert "not installed: nats. " in said
-    assert f"{sys.executable} -m pip install \\'nats-py" in said
+    output = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=120)
+    assert "not installed: nats. " in output
+    assert f"{sys.executable} -m pip install \\'nats-py" in output

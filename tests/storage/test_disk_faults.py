@@ -26,7 +26,7 @@ from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from supvisors.publisher.service import EventService
 from supvisors.storage import background_save
-from supvisors.storage.background_save import RegisterSaver
+from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import FENCES, StateFile
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
@@ -34,7 +34,7 @@ from supvisors.system.position_file import PositionFile
 from supvisors.web.hooks import store as store_module
 from supvisors.web.hooks.store import HookStore
 from tests.disks import Disk, mounted_disk
-from tests.journal.harness import LARGE, ControlSocket, Heard, now_ms, sources
+from tests.journal.harness import LARGE, JournalHarness, RecordingLog, now_ms, sources
 from tests.live.harness import TIMEOUT_S, wait_for
 from tests.ports import internal_port
 from tests.publisher.test_events import Source
@@ -67,9 +67,9 @@ async def _until(condition: Callable[[], object]) -> None:
             await asyncio.sleep(0.01)
 
 
-def test_the_latest_registers_are_saved_without_another_change(bad_disk: Disk) -> None:
-    log = Heard()
-    saver = RegisterSaver(str(bad_disk.path), FENCES, log)
+def test_latest_records_are_saved_when_the_disk_recovers(bad_disk: Disk) -> None:
+    log = RecordingLog()
+    saver = BackgroundSaver(str(bad_disk.path), FENCES, log)
     saver.save(FENCED)
     saver.save(UNFENCED)
     assert "cannot be written" in saver.warnings()[0]
@@ -79,12 +79,12 @@ def test_the_latest_registers_are_saved_without_another_change(bad_disk: Disk) -
     assert sum("cannot be written" in line for line in log.lines) == 1
 
 
-def test_registers_are_saved_at_exit_if_space_was_just_freed(
+def test_records_are_saved_at_exit_if_space_was_just_freed(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(background_save, "RETRY_S", 3600.0)
     disk.fill()
-    saver = RegisterSaver(str(disk.path), FENCES, Log())
+    saver = BackgroundSaver(str(disk.path), FENCES, Log())
     saver.save(FENCED)
     disk.repair()
     saver.close()
@@ -111,18 +111,18 @@ def test_a_mapped_position_on_a_full_disk_does_not_cause_sigbus(disk: Disk) -> N
 
 
 def test_the_journal_takes_its_first_event_on_a_full_disk(disk: Disk) -> None:
-    with closing(ControlSocket(disk.path)) as it:
+    with closing(JournalHarness(disk.path)) as it:
         disk.fill()
-        it.take(1)
+        it.add(1)
         it.until(it.journal.warnings)
         disk.repair()
         it.settle()
 
 
 def test_the_journals_warning_ends_if_only_history_was_waiting(disk: Disk) -> None:
-    with closing(ControlSocket(disk.path)) as it:
+    with closing(JournalHarness(disk.path)) as it:
         disk.fill()
-        it.journal.keep(HistoryEntry(now_ms(), "master", "alpha", "leads", ""))
+        it.journal.add_history(HistoryEntry(now_ms(), "master", "alpha", "leads", ""))
         it.until(it.journal.warnings)
         disk.repair()
         it.until(lambda: not it.journal.warnings())
@@ -134,7 +134,7 @@ def test_a_journal_that_fails_to_open_leaks_no_descriptor(
     # The database opens, and the second spool file does not.
     monkeypatch.setattr("supvisors.journal.spool.NAMES", ("spool.0", "missing/spool.1"))
     with pytest.raises(FileNotFoundError) as caught:
-        ControlSocket(disk.path)
+        JournalHarness(disk.path)
     assert caught.traceback  # it keeps the objects alive
     links = [path.resolve() for path in Path("/proc/self/fd").iterdir()]
     assert [link for link in links if link.is_relative_to(disk.path)] == []
@@ -144,20 +144,20 @@ def _events_without_a_journal_yet(directory: Path) -> EventService:
     deliver = asyncio.get_running_loop().call_soon_threadsafe
 
     def open_journal() -> Journal:
-        return Journal(str(directory), LARGE, Heard(), deliver)
+        return Journal(str(directory), LARGE, RecordingLog(), deliver)
 
     with pytest.raises(OPEN_ERRORS) as caught:
         open_journal()
-    pending = PendingJournal(str(directory), open_journal, caught.value, Heard(), deliver)
-    return EventService([], pending, None, Heard())
+    pending = PendingJournal(str(directory), open_journal, caught.value, RecordingLog(), deliver)
+    return EventService([], pending, None, RecordingLog())
 
 
 def test_a_late_journal_continues_the_old_one_and_has_a_gap_for_what_overflowed(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(write_buffer, "COUNT_MAX", 3)
-    with closing(ControlSocket(disk.path)) as before:
-        before.take(1)
+    with closing(JournalHarness(disk.path)) as before:
+        before.add(1)
         identity = before.journal.safe[0]
     disk.fill()
 
@@ -174,7 +174,7 @@ def test_a_late_journal_continues_the_old_one_and_has_a_gap_for_what_overflowed(
             assert "2 events are missing" in warning
 
     asyncio.run(scenario())
-    with closing(ControlSocket(disk.path)) as after:
+    with closing(JournalHarness(disk.path)) as after:
         assert sources(after.read()) == [(n, "alpha", "b1", n) for n in (1, 2, 3, 4, 7)]
 
 
@@ -190,11 +190,11 @@ def test_buffered_events_are_saved_at_exit_if_space_was_just_freed(
             bad_disk.repair()
 
     asyncio.run(scenario())
-    with closing(ControlSocket(bad_disk.path)) as after:
+    with closing(JournalHarness(bad_disk.path)) as after:
         assert sources(after.read()) == [(1, "alpha", "b1", 1)]
 
 
-def test_the_state_of_hooks_is_saved_without_another_change(
+def test_hook_state_is_saved_when_the_disk_recovers(
     bad_disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(store_module, "SAVE_PERIOD_S", 0.01)
@@ -219,7 +219,9 @@ async def _engine(store: KeyStore) -> AsyncIterator[ZmqEngine]:
     own = Endpoint("alpha", "127.0.0.1", internal_port())
     agent = LocalAgent("one", lambda *_: None, lambda _: None)
     try:
-        with closing(ZmqEngine(context, own, [], (store.load(), store), agent, Heard())) as engine:
+        with closing(
+            ZmqEngine(context, own, [], (store.load(), store), agent, RecordingLog())
+        ) as engine:
             yield engine
     finally:
         context.destroy(linger=0)
@@ -230,7 +232,7 @@ def test_the_key_of_an_added_or_removed_host_is_updated_on_retry(
     disk: Disk, monkeypatch: pytest.MonkeyPatch, is_removed: bool
 ) -> None:
     monkeypatch.setattr(engine_module, "FAREWELL_S", 0)
-    monkeypatch.setattr(engine_module, "AFTER_BEAT_S", 0)
+    monkeypatch.setattr(engine_module, "KEY_RELOAD_DELAY_S", 0)
     store = KeyStore(str(disk.path))
     store.init()
     key, _ = new_pair()
@@ -244,14 +246,14 @@ def test_the_key_of_an_added_or_removed_host_is_updated_on_retry(
     async def scenario() -> None:
         async with _engine(store) as engine:
 
-            def troubles() -> str:
-                engine.look()
-                return " ".join(engine.troubles())
+            def warning_text() -> str:
+                engine.poll()
+                return " ".join(engine.shared_warnings())
 
-            engine.change([entry])
-            await _until(lambda: os.strerror(errno.EROFS) in troubles())
+            engine.update_roster([entry])
+            await _until(lambda: os.strerror(errno.EROFS) in warning_text())
             disk.repair()
-            await _until(lambda: not troubles())
+            await _until(lambda: not warning_text())
 
     asyncio.run(scenario())
     assert store.peers() == ({} if is_removed else {"beta": key})

@@ -29,7 +29,7 @@ def load(directory: Path) -> tuple[DesiredState, ...]:
     return SavedRecords(str(directory), Log()).load({}).desired
 
 
-def test_the_file_is_imported_once(tmp_path: Path) -> None:
+def test_intents_file_is_imported_once(tmp_path: Path) -> None:
     write_intents(tmp_path)
     records = load(tmp_path)
     assert [
@@ -47,7 +47,7 @@ def test_the_file_is_imported_once(tmp_path: Path) -> None:
     assert load(tmp_path) == records
 
 
-def test_the_file_stays_until_its_content_is_saved(tmp_path: Path) -> None:
+def test_intents_file_is_kept_until_its_content_is_saved(tmp_path: Path) -> None:
     write_intents(tmp_path)
     blocked = tmp_path / "desired.json"
     (blocked / "entry").mkdir(parents=True)
@@ -58,8 +58,8 @@ def test_the_file_stays_until_its_content_is_saved(tmp_path: Path) -> None:
 
 def test_a_damaged_file_is_set_aside_with_a_warning(tmp_path: Path) -> None:
     (tmp_path / "intents.json").write_text('{"v": 1, "intents": [{')
-    registers = SavedRecords(str(tmp_path), Log())
-    assert registers.load({}).desired == ()
-    (warning,) = registers.warnings()
+    saved = SavedRecords(str(tmp_path), Log())
+    assert saved.load({}).desired == ()
+    (warning,) = saved.warnings()
     assert "renamed to intents.json.damaged" in warning
     assert [path.name for path in tmp_path.iterdir()] == ["intents.json.damaged"]

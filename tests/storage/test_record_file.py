@@ -1,4 +1,4 @@
-"""The fences on a real disk: whole or not at all, also when it is full or the writer is killed."""
+"""Tests that the fences file is written atomically, even on a full disk or after a kill."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from supvisors.storage.record_file import FILE_BYTES_MAX, StateError, StateFile
 FENCES = (Fence("beta", 1, True, "alpha"), Fence("gamma", 2, False, "beta"))
 OTHERS = (Fence("beta", 2, False, "alpha"),)
 
-#: Writes as far as the last step and is killed there.
+#: A script that saves fences and is killed when it calls the given `os` function.
 KILLED = """
 import os, signal, sys
 from supvisors.core.messages import Fence
@@ -35,7 +35,7 @@ StateFile(sys.argv[1], KIND).save((Fence("beta", 2, False, "alpha"),))
 
 @pytest.fixture
 def full_disk(tmp_path: Path) -> Iterator[Path]:
-    """A file system with room for next to nothing."""
+    """Mount a 16 KiB file system."""
     directory = tmp_path / "disk"
     directory.mkdir()
     mount = ["mount", "-t", "tmpfs", "-o", "size=16k", "none", str(directory)]
@@ -59,7 +59,7 @@ def test_without_a_file_there_are_no_fences(tmp_path: Path) -> None:
     assert StateFile(str(tmp_path / "nowhere"), KIND).load() == ()
 
 
-def test_what_is_saved_is_loaded(tmp_path: Path) -> None:
+def test_saved_fences_are_loaded_from_a_private_file(tmp_path: Path) -> None:
     directory = tmp_path / "a" / "state"
     StateFile(str(directory), KIND).save(FENCES)
     assert StateFile(str(directory), KIND).load() == FENCES
@@ -77,7 +77,7 @@ def test_the_file_is_plain_json(tmp_path: Path) -> None:
     )
 
 
-def test_what_a_later_release_adds_is_passed_over(tmp_path: Path) -> None:
+def test_unknown_fields_from_a_later_version_are_ignored(tmp_path: Path) -> None:
     (tmp_path / "fences.json").write_text(
         '{"v": 2, "colour": 1, "fences": '
         '[{"address": "b", "generation": 3, "fenced": true, "x": 0}]}'
@@ -101,7 +101,7 @@ def test_what_a_later_release_adds_is_passed_over(tmp_path: Path) -> None:
     ],
     ids=range(10),
 )
-def test_a_damaged_file_is_set_aside_and_told(content: bytes, tmp_path: Path) -> None:
+def test_damaged_file_is_renamed_and_reported(content: bytes, tmp_path: Path) -> None:
     file = tmp_path / "fences.json"
     file.write_bytes(content)
     state = StateFile(str(tmp_path), KIND)
@@ -117,7 +117,7 @@ def test_a_damaged_file_is_set_aside_and_told(content: bytes, tmp_path: Path) ->
 
 
 @given(st.binary(max_size=200))
-def test_any_bytes_give_fences_or_the_one_error(
+def test_arbitrary_bytes_load_or_raise_a_one_line_state_error(
     tmp_path_factory: pytest.TempPathFactory, content: bytes
 ) -> None:
     directory = tmp_path_factory.mktemp("state")
@@ -132,7 +132,7 @@ def test_any_bytes_give_fences_or_the_one_error(
 
 
 @pytest.mark.parametrize("make", [os.mkfifo, os.mkdir, functools.partial(os.symlink, "/dev/zero")])
-def test_what_is_no_file_is_set_aside_without_waiting(
+def test_special_file_is_set_aside_without_blocking(
     make: Callable[[Path], None], tmp_path: Path
 ) -> None:
     make(tmp_path / "fences.json")
@@ -147,20 +147,20 @@ def test_what_is_no_file_is_set_aside_without_waiting(
     assert state.load() == FENCES
 
 
-def test_a_directory_in_its_place_is_told(tmp_path: Path) -> None:
+def test_save_fails_if_the_path_is_a_directory(tmp_path: Path) -> None:
     (tmp_path / "fences.json").mkdir()
     with pytest.raises(StateError, match=r"cannot be written .Is a directory."):
         StateFile(str(tmp_path), KIND).save(FENCES)
 
 
-def test_a_file_in_the_place_of_the_directory_is_told(tmp_path: Path) -> None:
+def test_save_fails_if_state_dir_is_a_file(tmp_path: Path) -> None:
     (tmp_path / "state").write_text("")
     with pytest.raises(StateError, match="cannot be written"):
         StateFile(str(tmp_path / "state"), KIND).save(FENCES)
 
 
 @pytest.mark.needs("mount")
-def test_a_full_disk_is_told_and_the_last_save_holds(full_disk: Path) -> None:
+def test_save_fails_on_a_full_disk_and_keeps_the_previous_content(full_disk: Path) -> None:
     state = StateFile(str(full_disk), KIND)
     state.save(FENCES)
     fill(full_disk)
@@ -176,7 +176,7 @@ def test_a_full_disk_is_told_and_the_last_save_holds(full_disk: Path) -> None:
 
 
 @pytest.mark.needs("mount")
-def test_a_disk_that_may_only_be_read_is_told(full_disk: Path) -> None:
+def test_save_fails_on_a_read_only_disk_and_keeps_the_previous_content(full_disk: Path) -> None:
     state = StateFile(str(full_disk), KIND)
     state.save(FENCES)
     subprocess.run(["mount", "-o", "remount,ro", str(full_disk)], check=True)
@@ -186,7 +186,7 @@ def test_a_disk_that_may_only_be_read_is_told(full_disk: Path) -> None:
 
 
 @pytest.mark.parametrize("step", ["fsync", "replace"])
-def test_a_kill_between_the_writes_leaves_the_last_save(step: str, tmp_path: Path) -> None:
+def test_kill_during_a_save_keeps_the_previous_content(step: str, tmp_path: Path) -> None:
     state = StateFile(str(tmp_path), KIND)
     state.save(FENCES)
     done = subprocess.run([sys.executable, "-c", KILLED, tmp_path, step], check=False)

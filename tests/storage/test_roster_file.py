@@ -1,4 +1,4 @@
-"""The roster on disk wins over `address_list`, once it has changed."""
+"""Tests that a roster that has changed takes precedence over `address_list`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,12 @@ from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.core.messages import RosterEntry
 from supvisors.model import ExtraArgs
 from supvisors.storage.record_file import ROSTER, StateFile
-from supvisors.storage.roster_file import first_roster, overruled, saved_roster, with_roster
+from supvisors.storage.roster_file import (
+    ignored_address_warnings,
+    initial_roster,
+    saved_roster,
+    with_roster,
+)
 
 #: Beta was removed, and delta added.
 CHANGED = (
@@ -33,33 +38,33 @@ def names(found: Settings) -> list[str]:
     return [entry.name for entry in found.addresses]
 
 
-def test_without_a_file_the_site_is_address_list(tmp_path: Path) -> None:
+def test_roster_defaults_to_address_list_without_a_file(tmp_path: Path) -> None:
     begun = settings(state_dir=str(tmp_path))
-    roster = first_roster(begun, saved_roster(begun))
+    roster = initial_roster(begun, saved_roster(begun))
     assert [(e.name, e.slot, e.stamp) for e in roster] == [
         (name, slot, 0) for slot, name in enumerate(names(begun))
     ]
     assert with_roster(begun, roster) is begun
-    assert list(overruled(begun, roster, where)) == []
+    assert list(ignored_address_warnings(begun, roster, where)) == []
 
 
-def test_the_file_says_who_belongs_to_the_site_and_in_which_order(tmp_path: Path) -> None:
+def test_roster_file_determines_the_hosts_and_their_order(tmp_path: Path) -> None:
     StateFile(str(tmp_path), ROSTER).save(CHANGED[::-1])
     begun = settings(state_dir=str(tmp_path))
-    roster = first_roster(begun, saved_roster(begun))
+    roster = initial_roster(begun, saved_roster(begun))
     assert roster == CHANGED
     found = with_roster(begun, roster)
     assert [str(entry) for entry in found.addresses[1:]] == ["gamma:65001", "<delta>192.0.2.4:7001"]
     assert found.rule_names == ["alpha", "gamma", "delta", "beta"]
-    assert list(overruled(begun, roster, where)) == []
+    assert list(ignored_address_warnings(begun, roster, where)) == []
 
 
 def test_nats_mode_keeps_the_hosts_and_endpoints_of_an_earlier_address_list() -> None:
-    saved = first_roster(settings("<alpha>192.0.2.1, <beta>192.0.2.2:7001, gamma"), ())
+    saved = initial_roster(settings("<alpha>192.0.2.1, <beta>192.0.2.2:7001, gamma"), ())
     options = {"cluster": "nats://n1", "directors": "alpha, beta, omega"}
     facts = HostFacts(("alpha",), ())
     moved, _ = parse_settings(options, {}, where=where, identifier="alpha", host=facts)
-    found = with_roster(moved, first_roster(moved, saved))
+    found = with_roster(moved, initial_roster(moved, saved))
     assert [str(entry) for entry in found.addresses[1:]] == [
         "<beta>192.0.2.2:7001",
         "gamma:65001",
@@ -69,7 +74,7 @@ def test_nats_mode_keeps_the_hosts_and_endpoints_of_an_earlier_address_list() ->
 
 def test_an_edited_address_list_applies_while_the_roster_has_never_changed() -> None:
     edited = settings("alpha, gamma, omega")
-    assert with_roster(edited, first_roster(edited, first_roster(settings(), ()))) is edited
+    assert with_roster(edited, initial_roster(edited, initial_roster(settings(), ()))) is edited
 
 
 def test_a_reader_leaves_a_damaged_file_to_the_agent(tmp_path: Path) -> None:
@@ -78,39 +83,39 @@ def test_a_reader_leaves_a_damaged_file_to_the_agent(tmp_path: Path) -> None:
     assert (tmp_path / "roster.json").exists()
 
 
-def test_a_removed_host_still_knows_itself() -> None:
+def test_removed_host_keeps_its_own_address_in_the_settings() -> None:
     begun = settings(at="beta")
-    found = with_roster(begun, first_roster(begun, CHANGED))
+    found = with_roster(begun, initial_roster(begun, CHANGED))
     assert (found.local in found.addresses, found.removed) == (True, ("beta",))
 
 
-def test_an_entry_that_only_address_list_has_does_not_count_but_rules_may_name_it() -> None:
+def test_host_only_in_address_list_is_not_a_member_but_is_valid_in_rules() -> None:
     begun = settings("alpha, beta, gamma, omega")
-    roster = first_roster(begun, CHANGED)
+    roster = initial_roster(begun, CHANGED)
     found = with_roster(with_roster(begun, roster), roster)
     assert "omega" not in names(found)
     assert "omega" in (found.rule_names or ())
-    (warning,) = overruled(begun, roster, where)
+    (warning,) = ignored_address_warnings(begun, roster, where)
     assert "'supvisors cluster add omega omega:65001 KEY'" in str(warning)
 
 
-def test_an_address_that_is_back_is_removed_no_more() -> None:
+def test_readded_host_is_no_longer_listed_as_removed() -> None:
     back = tuple(replace(entry, removed=False) for entry in CHANGED)
     assert with_roster(with_roster(settings(), CHANGED), back).removed == ()
 
 
 def test_this_host_and_the_directors_are_always_known() -> None:
     begun = settings("alpha, omega, psi, chi", at="omega", directors="psi")
-    added = first_roster(begun, CHANGED)[len(CHANGED) :]
+    added = initial_roster(begun, CHANGED)[len(CHANGED) :]
     assert [(entry.name, entry.slot) for entry in added] == [("omega", 4), ("psi", 5)]
 
 
-def test_a_member_knows_the_directors_whatever_the_file_says() -> None:
+def test_member_roster_has_only_the_directors_and_the_member_itself() -> None:
     member = settings(at="gamma", cluster="star", directors="alpha")
-    assert [entry.name for entry in first_roster(member, CHANGED)] == ["alpha", "gamma"]
+    assert [entry.name for entry in initial_roster(member, CHANGED)] == ["alpha", "gamma"]
 
 
-def test_a_site_that_grows_from_one_machine_limits_arguments() -> None:
+def test_extra_arguments_are_restricted_when_a_single_host_cluster_grows() -> None:
     alone = settings("alpha")
     assert alone.extra_args is ExtraArgs.ALL
     assert with_roster(alone, CHANGED).extra_args is ExtraArgs.LOCAL

@@ -1,4 +1,4 @@
-"""Saved registers count after a restart, but for those that no newer one could follow."""
+"""Tests that saved records are loaded unless their numbers are too high to be superseded."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log
 
 
-def test_a_number_that_is_too_far_ahead_is_not_loaded(tmp_path: Path) -> None:
+def test_records_with_a_number_too_far_ahead_are_not_loaded(tmp_path: Path) -> None:
     numbers = (("beta", 1), ("gamma", NUMBER_MAX))
     fences = tuple(Fence(name, number, True, "alpha") for name, number in numbers)
     drains = tuple(DesiredState("", name, stop=Cause(number)) for name, number in numbers)

@@ -1,9 +1,8 @@
-"""Performs a story of several hosts: real cores, and a network that loses only what is cut.
+"""Runs a story on several real cores, connected by a network whose links can be broken.
 
-Each answer is a line: the time in s, the host whose agent it is, what it says. Of `address` and
-`supvisors` the changes are told, with their reason, and not the refreshed dates; beats, records
-and fetches between agents are left out. The commands, with an example each, are the methods
-whose names begin with `do_`. A message takes a millisecond.
+Each output line has the time in seconds, the host and the output. For `address` and `supvisors`,
+only state changes are shown, with their reason. Messages between agents are omitted, and take one
+millisecond. The commands are the `do_` methods, each documented with an example.
 """
 
 from __future__ import annotations
@@ -19,26 +18,26 @@ from supvisors.core.outputs import LogEntry, Output, Publish
 from supvisors.model import AddressStatus, ProcessInfo, ProcessState, SupvisorsStatus
 from tests.memory_bus import Network
 from tests.sim.host import Agent, Host, Setting
+from tests.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
 from tests.sim.scheduler import Scheduler
 from tests.sim.short import short
-from tests.sim.site import PLAIN
-from tests.sim.witness import LOOK_S, Witnessing
+from tests.sim.workload import PLAIN
 
 DELAY_S: Final = 0.001
-#: Said in other words, or of no interest where several hosts are concerned.
-UNTOLD: Final = {"process list loaded", "agent ready"}
+#: Log entries that are redundant or irrelevant in a story about several hosts.
+OMITTED_LOG_ENTRIES: Final = {"process list loaded", "agent ready"}
 STATES: Final = {"host state changed": "address ", "Supvisors state changed": "supvisors "}
 
 
 class Steady(Random):
-    """Dice that always show the middle."""
+    """A random number generator that always returns 0.5."""
 
     def random(self) -> float:
         return 0.5
 
 
-class ClusterTeller:
-    """Some hosts, and what their agents say."""
+class ClusterStoryRunner:
+    """Runs a story on simulated hosts and collects the outputs of their agents."""
 
     def __init__(self) -> None:
         self._scheduler = Scheduler()
@@ -47,7 +46,7 @@ class ClusterTeller:
         self._hosts: dict[str, Host] = {}
         self._cut: set[tuple[str, str]] = set()
         self._lines: list[str] = []
-        self._witnessing = Witnessing(
+        self._witnessing = SimulatedProbes(
             Steady(), self._scheduler, lambda *link: link in self._cut, self._hosts
         )
 
@@ -80,7 +79,7 @@ class ClusterTeller:
 
     def _look(self) -> None:
         self._witnessing.look()
-        self._scheduler.schedule(LOOK_S, self._look)
+        self._scheduler.schedule(POLL_INTERVAL_S, self._look)
 
     def do_start(self, name: str, **states: str) -> None:
         """`start alpha shop:web=RUNNING`: supervisord starts, with these processes."""
@@ -135,7 +134,7 @@ class ClusterTeller:
         self._cut.add((sender, receiver))
 
     def do_part(self, *names: str) -> None:
-        """`part alpha beta`: they hear nobody else, and nobody else hears them."""
+        """`part alpha beta`: these hosts are partitioned from all others."""
         others = [name for name in self._hosts if name not in names]
         self._cut |= {pair for a in names for b in others for pair in ((a, b), (b, a))}
 
@@ -175,11 +174,11 @@ class ClusterTeller:
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
         """Write down what an agent says."""
         for output in outputs:
-            for line in _tell(output):
+            for line in _format_output(output):
                 self._lines.append(f"{self._scheduler.now_s:.3f} {agent.host.address}: {line}")
 
 
-def _tell(output: Output) -> Iterator[str]:
+def _format_output(output: Output) -> Iterator[str]:
     match output:
         case LogEntry(level="debug"):
             return
@@ -188,7 +187,7 @@ def _tell(output: Output) -> Iterator[str]:
             name = f"{facts['address']} " if "address" in facts else ""
             because = facts["because"]
             yield f"{STATES[reason]}{name}{facts['from']} → {facts['to']}: {because}"
-        case LogEntry(reason, facts, level) if reason not in UNTOLD:
+        case LogEntry(reason, facts, level) if reason not in OMITTED_LOG_ENTRIES:
             told = " ".join(f"{name}={value}" for name, value in facts if name != "boot")
             yield f"{'warn' if level == 'warn' else 'note'}: {reason} | {told}"
         case Publish(AddressStatus() | SupvisorsStatus()):

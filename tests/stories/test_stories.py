@@ -1,4 +1,4 @@
-"""Each story is told again, and says the same; `--rewrite` records it as it is now."""
+"""Replays each story file and compares the output; `--rewrite` records the current output."""
 
 from __future__ import annotations
 
@@ -6,26 +6,26 @@ from pathlib import Path
 
 import pytest
 
-from tests.stories.clusters import ClusterTeller
-from tests.stories.teller import retell
+from tests.stories.clusters import ClusterStoryRunner
+from tests.stories.runner import replay
 
 STORIES = sorted(Path(__file__).parent.rglob("*.txt"))
 
 
-def test_there_are_stories() -> None:
+def test_story_files_are_found() -> None:
     assert STORIES
 
 
 @pytest.mark.parametrize("story", STORIES, ids=lambda path: path.stem)
-def test_story(story: Path, pytestconfig: pytest.Config) -> None:
+def test_story_produces_its_recorded_output(story: Path, pytestconfig: pytest.Config) -> None:
     written = story.read_text(encoding="utf-8")
-    told = retell(written, ClusterTeller() if story.parent.name == "clusters" else None)
+    told = replay(written, ClusterStoryRunner() if story.parent.name == "clusters" else None)
     if pytestconfig.getoption("rewrite", default=False):
         story.write_text(told, encoding="utf-8")
     else:
         assert told.splitlines() == written.splitlines()
 
 
-def test_a_line_that_no_command_gave_is_a_mistake() -> None:
+def test_output_line_without_a_command_is_an_error() -> None:
     with pytest.raises(ValueError, match="neither a command"):
-        retell("supvisors OPERATION\n")
+        replay("supvisors OPERATION\n")

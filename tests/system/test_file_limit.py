@@ -1,4 +1,4 @@
-"""A process of its own is near its limit of files, and then no more."""
+"""The warning about the limit on open files, tested in a subprocess."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ print(near_limits())
 """
 
 
-def test_files() -> None:
+def test_warns_only_while_near_the_open_file_limit() -> None:
     done = subprocess.run(
         [sys.executable, "-c", FULL], capture_output=True, text=True, timeout=120, check=True
     )

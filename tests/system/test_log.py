@@ -1,6 +1,4 @@
-"""The log: each happening is one line whatever its values hold, with its time, level, reason and
-facts; lines below the level are left out, whenever the level was set; the file stays within its
-bounds."""
+"""The log: one line per entry, filtering by level, and rotation of the log file."""
 
 from __future__ import annotations
 
@@ -48,13 +46,15 @@ STAMP = re.compile(r"^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3})Z ")
         ([("pair", (1, "a"))], "tap lost pair=\"(1, 'a')\""),
     ],
 )
-def test_a_line_reads_reason_and_facts(facts: list[tuple[str, object]], expected: str) -> None:
+def test_a_line_has_the_message_and_key_value_pairs(
+    facts: list[tuple[str, object]], expected: str
+) -> None:
     assert line("tap lost", facts) == expected
 
 
 @given(st.lists(st.tuples(st.sampled_from(["name", "why"]), ANY_TEXT), max_size=4))
 @example([("name", "caf\udce9 \x85"), ("why", "")])
-def test_whatever_the_values_a_line_is_one_line_and_tells_them(
+def test_any_values_give_one_printable_line_that_can_be_parsed_back(
     facts: list[tuple[str, object]],
 ) -> None:
     written = line("reason", facts)
@@ -101,7 +101,7 @@ def test_lines_below_the_level_are_left_out(level: str, capsys: pytest.CaptureFi
     assert reasons(capsys) == [name for name in LEVELS if LEVELS[name] >= LEVELS[level]]
 
 
-def test_a_level_holds_from_when_it_is_set(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_level_applies_from_the_moment_it_is_set(capsys: pytest.CaptureFixture[str]) -> None:
     log = Log()
     log.write("debug", "first")  # nothing is left out before the level is known
     log.set_level("error")
@@ -111,7 +111,7 @@ def test_a_level_holds_from_when_it_is_set(capsys: pytest.CaptureFixture[str]) -
     assert reasons(capsys) == ["first", "third"]
 
 
-def test_an_unknown_level_is_our_own_mistake() -> None:
+def test_an_unknown_level_raises_key_error() -> None:
     with pytest.raises(KeyError):
         Log().set_level("warning")
 
@@ -141,7 +141,9 @@ def log_to(path: Path, max_bytes: int = 1000, backups: int = 1) -> Iterator[Log]
         log.close()
 
 
-def test_lines_go_to_the_file_as_well(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_lines_go_to_both_stdout_and_the_file(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     path = tmp_path / "agent.log"
     with log_to(path) as log:
         log.write("info", "after", [("name", "café \udc80")])
@@ -150,7 +152,7 @@ def test_lines_go_to_the_file_as_well(tmp_path: Path, capsys: pytest.CaptureFixt
     assert printed[1].endswith(r'info after name="caf\u00e9 \udc80"')
 
 
-def test_a_file_that_exists_is_continued(tmp_path: Path) -> None:
+def test_an_existing_log_file_is_appended_to(tmp_path: Path) -> None:
     path = tmp_path / "agent.log"
     path.write_text("older\n")
     with log_to(path) as log:
@@ -159,7 +161,7 @@ def test_a_file_that_exists_is_continued(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("backups", [0, 1, 3])
-def test_the_files_stay_within_their_bounds(tmp_path: Path, backups: int) -> None:
+def test_rotation_limits_the_size_and_number_of_log_files(tmp_path: Path, backups: int) -> None:
     path = tmp_path / "agent.log"
     with log_to(path, 1000, backups) as log:
         for number in range(200):
@@ -170,7 +172,7 @@ def test_the_files_stay_within_their_bounds(tmp_path: Path, backups: int) -> Non
     assert path.read_text().splitlines()[-1].endswith("number=199")
 
 
-def test_a_file_without_bounds_grows(tmp_path: Path) -> None:
+def test_the_log_file_is_not_rotated_when_max_bytes_is_0(tmp_path: Path) -> None:
     path = tmp_path / "agent.log"
     with log_to(path, 0, 3) as log:
         for _ in range(200):
@@ -186,7 +188,9 @@ def test_a_file_that_cannot_be_written_is_an_error(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("umask", [0, 0o027, 0o077])
 @pytest.mark.parametrize("backups", [0, 1])
-def test_its_group_may_read_it_and_nobody_else(tmp_path: Path, umask: int, backups: int) -> None:
+def test_log_files_have_mode_0640_whatever_the_umask(
+    tmp_path: Path, umask: int, backups: int
+) -> None:
     before = os.umask(umask)
     try:
         with log_to(tmp_path / "agent.log", 1000, backups) as log:
@@ -197,7 +201,7 @@ def test_its_group_may_read_it_and_nobody_else(tmp_path: Path, umask: int, backu
     assert {path.stat().st_mode & 0o777 for path in tmp_path.iterdir()} == {0o640}
 
 
-def test_a_mode_that_an_operator_chose_stays(tmp_path: Path) -> None:
+def test_an_existing_log_file_keeps_its_mode(tmp_path: Path) -> None:
     path = tmp_path / "agent.log"
     path.touch()
     path.chmod(0o644)
@@ -206,7 +210,7 @@ def test_a_mode_that_an_operator_chose_stays(tmp_path: Path) -> None:
     assert path.stat().st_mode & 0o777 == 0o644
 
 
-def test_a_pipe_that_nobody_reads_is_an_error_and_no_wait(tmp_path: Path) -> None:
+def test_a_fifo_without_a_reader_fails_instead_of_blocking(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "agent.log")
     with pytest.raises(OSError, match="No such device or address"), log_to(tmp_path / "agent.log"):
         pass

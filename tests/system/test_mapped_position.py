@@ -1,5 +1,7 @@
-"""The cursor: its successor reads what an agent wrote last, whatever ended that agent and at
-whatever instant; a file that is empty, cut or somebody else's is no cursor, and no error."""
+"""The memory-mapped position file survives a kill of its writer at any instant.
+
+An empty, truncated or unrelated file is read as no position, without an error.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ from supvisors.system.mapped_position import MappedPosition
 
 BOOT = "0123456789abcdef"
 
-#: Writes one number after another, without end, and says when it has begun.
+#: A program that writes increasing numbers forever, and prints a line once it has started.
 WRITE = """
 import itertools, sys
 from supvisors.system.mapped_position import MappedPosition
@@ -34,13 +36,13 @@ def path(tmp_path: Path) -> str:
     return str(tmp_path / "cursor")
 
 
-def test_before_anything_was_written_there_is_none(path: str) -> None:
+def test_a_new_file_has_no_position(path: str) -> None:
     assert MappedPosition(path).read() is None
     assert MappedPosition(path).read() is None, "nor for the next one"
 
 
 @pytest.mark.parametrize("seq", [0, 1, 2**32, 2**64 - 1])
-def test_what_was_written_is_read(path: str, seq: int) -> None:
+def test_a_written_position_is_read_back_after_reopening(path: str, seq: int) -> None:
     cursor = MappedPosition(path)
     cursor.write(BOOT, seq)
     assert cursor.read() == (BOOT, seq)
@@ -48,7 +50,7 @@ def test_what_was_written_is_read(path: str, seq: int) -> None:
     assert MappedPosition(path).read() == (BOOT, seq)
 
 
-def test_another_boot_replaces_the_one_before(path: str) -> None:
+def test_a_new_boot_id_replaces_the_previous_one(path: str) -> None:
     cursor = MappedPosition(path)
     cursor.write(BOOT, 700)
     cursor.write("f" * 16, 1)
@@ -58,7 +60,7 @@ def test_another_boot_replaces_the_one_before(path: str) -> None:
 @pytest.mark.parametrize(
     "content", [b"", b"short", b"\0" * 24, b"\xff" * 24, b"\xc3\xa9" * 40, b"\x80" + b"a" * 23]
 )
-def test_a_file_that_is_no_cursor_is_none_and_can_become_one(path: str, content: bytes) -> None:
+def test_an_invalid_file_has_no_position_and_can_be_overwritten(path: str, content: bytes) -> None:
     Path(path).write_bytes(content)
     cursor = MappedPosition(path)
     assert cursor.read() is None
@@ -66,7 +68,7 @@ def test_a_file_that_is_no_cursor_is_none_and_can_become_one(path: str, content:
     assert MappedPosition(path).read() == (BOOT, 5)
 
 
-def test_the_file_is_its_owners_alone(path: str) -> None:
+def test_the_position_file_has_mode_0600(path: str) -> None:
     MappedPosition(path)
     assert os.stat(path).st_mode & 0o777 == 0o600
 
@@ -89,7 +91,7 @@ def writer(path: str) -> Iterator[subprocess.Popen[bytes]]:
             process.kill()
 
 
-def test_it_survives_a_kill_of_its_writer(path: str) -> None:
+def test_the_position_survives_a_kill_of_its_writer(path: str) -> None:
     with writer(path) as process:
         process.kill()
         assert process.wait() == -signal.SIGKILL
@@ -100,8 +102,8 @@ def test_it_survives_a_kill_of_its_writer(path: str) -> None:
     assert seq >= 1000
 
 
-def test_it_is_whole_at_every_instant(path: str) -> None:
-    """What is in the file while the writer stands still is what a kill would leave."""
+def test_the_position_is_consistent_at_every_instant(path: str) -> None:
+    """The file of a suspended writer is in the state that a kill would leave."""
     cursor = MappedPosition(path)
     seen = [0]
     with writer(path) as process:

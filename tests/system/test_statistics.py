@@ -25,7 +25,7 @@ signal.pause()
 """
 
 
-def test_a_program_counts_with_its_children(tmp_path: Path) -> None:
+def test_usage_of_a_program_includes_its_children(tmp_path: Path) -> None:
     meter = UsageMeter()
     with running(
         ["sh", "-c", '"$0" -c "$1" & wait', sys.executable, HUNGRY], tmp_path / "o"
@@ -65,7 +65,7 @@ def write_files(directory: Path, files: dict[str, object]) -> None:
         path.write_text(f"{content}\n")
 
 
-def test_the_host(proc: Path) -> None:
+def test_host_statistics_include_memory_cpu_and_disks(proc: Path) -> None:
     host = UsageMeter().host()
     assert f" {host['memory_total_bytes'] // 1024} kB" in (proc / "meminfo").read_text()
     assert 0 <= host["cpu_percent"] <= 100
@@ -124,7 +124,7 @@ def test_earlier_sizes_are_used_when_the_time_budget_is_spent(
         ("filesystems", set()),
     ],
 )
-def test_a_masked_proc_file_costs_only_its_own_figures(
+def test_a_masked_proc_file_affects_only_its_own_figures(
     proc: Path, name: str, lost: set[str], is_empty: bool
 ) -> None:
     before = set(UsageMeter().host()["unavailable"])

@@ -1,4 +1,4 @@
-"""The short time slice, as the kernel shows it."""
+"""The short scheduler time slice, as the kernel reports it."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ def run(policy: str) -> tuple[list[str], int]:
     return first.split(), slice_ns
 
 
-def test_later_threads_have_it_and_the_priority_stays() -> None:
+def test_new_threads_inherit_the_short_slice_at_the_same_priority() -> None:
     assert run("usual") == (["True", "0", str(os.SCHED_OTHER)], 400_000)
 
 
-def test_a_policy_that_an_operator_chose_is_left_alone() -> None:
-    said, slice_ns = run("batch")
-    assert said == ["False", "0", str(os.SCHED_BATCH)]
+def test_a_custom_scheduling_policy_is_not_changed() -> None:
+    output, slice_ns = run("batch")
+    assert output == ["False", "0", str(os.SCHED_BATCH)]
     assert slice_ns > 400_000

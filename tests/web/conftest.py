@@ -1,4 +1,4 @@
-"""Fixtures of the tests of the door."""
+"""Fixtures for the tests of the HTTP server."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def host(
     with hosted(tmp_path_factory.mktemp("door")) as host:
         host.write(PROGRAMS + getattr(request.module, "SECTIONS", ""))
         host.start()
-        host.site.wait_output("camera", "hello")
+        host.supervisord.wait_output("camera", "hello")
         yield host
 
 

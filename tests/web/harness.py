@@ -1,4 +1,4 @@
-"""A real host with a door, and callers that know nothing of our code."""
+"""A real host with an HTTP server, and HTTP clients that do not use our client library."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from supvisors.api.roles import Role
 from supvisors.storage.tokens import TokenStore, new_token
-from tests.live.harness import TIMEOUT_S, Site, wait_for
+from tests.live.harness import TIMEOUT_S, LiveHost, wait_for
 from tests.ports import free_port
 from tests.runner.requirements import find_program
 
 ROOT = Path(__file__).parents[2]
-DOOR = "supvisors_http"
+HTTP_PROGRAM = "supvisors_http"
 #: `stopsignal`: a SIGTERM that comes before a program is executed would be lost.
 PROGRAMS = """
 [program:camera]
@@ -60,7 +60,7 @@ class Answer:
         return json.loads(self.body)
 
     def refuses(self, status: int, *words: str) -> None:
-        """Check that it is a problem of RFC 9457 with these words."""
+        """Assert that this is an RFC 9457 problem with the given status and words."""
         assert self.status == status, self.body
         assert self.headers["content-type"] == "application/problem+json"
         assert self.json["status"] == status
@@ -71,7 +71,7 @@ class Answer:
 
 @dataclass(frozen=True)
 class Caller:
-    """A path without a slash at its beginning is below /api/v1/."""
+    """An HTTP client. Paths without a leading slash are relative to /api/v1/."""
 
     port: int
     token: str | None = None
@@ -121,7 +121,7 @@ class Caller:
             yield map(json.loads, response)
 
     def status_of(self, path: str) -> int:
-        """Return the status of a GET, 0 when nobody answers."""
+        """Return the status code of a GET request, or 0 if the connection fails."""
         with suppress(OSError, http.client.HTTPException):
             return self.get(path).status
         return 0
@@ -140,13 +140,13 @@ class Caller:
 
 
 class Host:
-    """A site with a door."""
+    """A live host that runs the HTTP server."""
 
-    def __init__(self, site: Site) -> None:
-        self.site = site
+    def __init__(self, supervisord: LiveHost) -> None:
+        self.supervisord = supervisord
         self.port = free_port()
         self.anonymous = Caller(self.port)
-        self.tokens = TokenStore(str(site.directory / "state"))
+        self.tokens = TokenStore(str(supervisord.directory / "state"))
         self.alice = self.caller("alice", Role.OPERATE)
 
     def caller(self, name: str, role: Role, expires_s: int = 0) -> Caller:
@@ -155,54 +155,56 @@ class Host:
         return replace(self.anonymous, token=token)
 
     def write(self, sections: str = PROGRAMS, options: str = "") -> None:
-        self.site.write(
+        self.supervisord.write(
             sections,
-            f"address_list = alpha\nevent_port = {self.site.event_port}\n"
+            f"address_list = alpha\nevent_port = {self.supervisord.event_port}\n"
             f"state_dir = %(here)s/state\nhttp_port = {self.port}\n{options}",
         )
 
     def start(self) -> None:
-        self.site.start()
+        self.supervisord.start()
         self.anonymous.wait_ready()
 
-    def pid(self, program: str = DOOR) -> int:
-        return int(wait_for(lambda: self.site.info(program)["pid"], f"{program} runs"))
+    def pid(self, program: str = HTTP_PROGRAM) -> int:
+        return int(wait_for(lambda: self.supervisord.info(program)["pid"], f"{program} runs"))
 
-    def kill(self, program: str = DOOR) -> None:
+    def kill(self, program: str = HTTP_PROGRAM) -> None:
         """Kill one of our programs, and wait until all serve again."""
         pid = self.pid(program)
         os.kill(pid, 9)
         wait_for(lambda: self.pid(program) != pid)
-        self.site.wait_ready()
+        self.supervisord.wait_ready()
         self.anonymous.wait_ready()
 
     def spawn(self, program: str) -> None:
         """Have supervisord start a program, which may end before the call does."""
         try:
-            self.site.rpc().supervisor.startProcess(program, False)
+            self.supervisord.rpc().supervisor.startProcess(program, False)
         except Fault as fault:
             if "SPAWN_ERROR" not in fault.faultString:
                 raise
 
     def poke(self) -> None:
         """Cause four events: STARTING, RUNNING, STOPPING, STOPPED."""
-        self.site.rpc().supvisors.start_process("", "radio")
-        self.site.rpc().supvisors.stop_process("radio")
+        self.supervisord.rpc().supvisors.start_process("", "radio")
+        self.supervisord.rpc().supvisors.stop_process("radio")
 
     def log(self) -> str:
-        return "".join(path.read_text() for path in self.site.directory.glob(f"{DOOR}-stdout*"))
+        return "".join(
+            path.read_text() for path in self.supervisord.directory.glob(f"{HTTP_PROGRAM}-stdout*")
+        )
 
 
 @contextmanager
 def hosted(directory: Path) -> Iterator[Host]:
-    """Give a host to write and start. It may leave nothing, and its door may log no traceback."""
-    host = Host(Site(directory))
+    """Yield an unstarted host. Afterwards, check for leftover processes and logged tracebacks."""
+    host = Host(LiveHost(directory))
     try:
         yield host
     finally:
-        left = host.site.clean()
+        left = host.supervisord.clean()
     assert not left
-    for log in (host.log(), host.site.agent_log()):
+    for log in (host.log(), host.supervisord.agent_log()):
         assert "Traceback" not in log, log
 
 
@@ -240,7 +242,7 @@ def succeed(*words: str | Path, **options: Any) -> str:
 
 @contextmanager
 def running(words: Sequence[str | Path], output: Path, **variables: str) -> Iterator[int]:
-    """Run a program with its children for a while; give its pid."""
+    """Run a program and yield its PID. Afterwards, kill it and its children."""
     with output.open("ab") as out, output.with_suffix(".err").open("ab") as err:
         process = subprocess.Popen(
             words, stdout=out, stderr=err, env=os.environ | variables, process_group=0
@@ -264,12 +266,11 @@ def make_certificate(directory: Path, name: str = "door") -> ssl.SSLContext:
 
 
 class Receiver(ThreadingHTTPServer):
-    """The server behind hooks.
+    """An HTTP server that receives the requests of hooks.
 
-    Attributes:
-        script: by path, the statuses of its next answers; 0 hangs, and 1 trickles.
-        responses: complete raw responses, which are sent before those of `script`.
-        posts: path, headers and body of each request.
+    `script` maps each path to the statuses of its next responses, where 0 hangs and 1 responds very
+    slowly. `responses` holds raw responses, which are sent first. `posts` records the path, headers
+    and body of each request.
     """
 
     def __init__(self, port: int) -> None:

@@ -1,6 +1,6 @@
-"""A real door behind a real publisher, journal and desk, with events that no supervisord made.
+"""A real HTTP server, publisher, journal and control socket, fed with synthetic events.
 
-It is for sizes and holes that a supervisord cannot give in the time of a test.
+This produces volumes and gaps that a real supervisord cannot produce within a test.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.control_socket import ControlSocket, ControlSocketServices
+from supvisors.agent.control_socket import ControlSocket
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
 from supvisors.core.outputs import EventGap, EventOutput, Publish
 from supvisors.journal import Journal, JournalLimits
@@ -45,10 +45,10 @@ class SyntheticAgent:
         self.event_port = free_port()
         self.caller = Caller(free_port())
         self.number = 0
-        self.door_pid = 0
+        self.http_server_pid = 0
         self.board = ClusterSummary("alpha", master="alpha")
         self._processes: list[tuple[str, str, bool, int, int | None]] = []
-        self._door = ExitStack()
+        self._http_server = ExitStack()
         self._loop = asyncio.new_event_loop()
         self._is_over = asyncio.Event()
         self._thread = threading.Thread(target=self._run)
@@ -65,22 +65,21 @@ class SyntheticAgent:
         if self._journal_bytes:
             journal = Journal(str(self.directory), limits, log, self._loop.call_soon_threadsafe)
         self._events = EventService([Port(HOST, self.event_port)], journal, None, log)
-        services = ControlSocketServices(
-            lambda: "alpha",
-            _answer,
-            lambda: SummaryUpdate(self.board, self.event_port),
-            lambda: AgentMetrics(self._processes, self._events.journal_counts()),
-            lambda _note: None,
+        desk = ControlSocket(
+            address="alpha",
+            run=_answer,
+            summary=lambda: SummaryUpdate(self.board, self.event_port),
+            metrics=lambda: AgentMetrics(self._processes, self._events.journal_counts()),
+            write_log=lambda _note: None,
         )
-        desk = ControlSocket(services)
         await desk.open(str(self.directory / "desk"))
         await self._is_over.wait()
         desk.close()
         self._events.close()
 
-    def start_door(self) -> None:
-        """Start a door, in the place of the one before."""
-        self._door.close()
+    def start_http_server(self) -> None:
+        """Start the HTTP server, replacing the previous one."""
+        self._http_server.close()
         options = {"http_port": str(self.caller.port), "state_dir": str(self.directory)}
         section = {"file": "", "options": options, "problems": {}}
         door = running(
@@ -89,7 +88,7 @@ class SyntheticAgent:
             SUPVISORS_DESK=str(self.directory / "desk"),
             SUPVISORS_DOOR=zlib.compress(json.dumps({"supvisors": section}).encode()).hex(),
         )
-        self.door_pid = self._door.enter_context(door)
+        self.http_server_pid = self._http_server.enter_context(door)
         self.caller.wait_ready()
 
     def publish(self, *outputs: EventOutput) -> None:
@@ -109,18 +108,18 @@ class SyntheticAgent:
         self.publish(*(Publish(body, ("alpha", "boot", body.pid), facts) for body in bodies))
 
     def lose(self, count: int) -> None:
-        """Let events happen that nobody has."""
+        """Skip `count` event numbers and publish the gap."""
         self.publish(EventGap("alpha", "boot", self.number + 1, self.number + count))
         self.number += count
 
     def fill(self, count: int) -> None:
-        """Let so many processes run, with names that need escapes."""
+        """Publish `count` running processes whose names need escaping."""
         self._processes = [(f'g"\\{n // 100}', f"p{n}", True, 1, 0) for n in range(count)]
         state = (ProcessState.RUNNING, True, 1, ("alpha",))
         self.publish(*(Publish(ProcessStatus(g, p, *state)) for g, p, *_ in self._processes))
 
     def close(self) -> None:
-        self._door.close()
+        self._http_server.close()
         self._loop.call_soon_threadsafe(self._is_over.set)
         self._thread.join()
 
@@ -130,7 +129,7 @@ def synthetic(journal_bytes: int = 100_000_000) -> Iterator[SyntheticAgent]:
     with tempfile.TemporaryDirectory(prefix="sv-") as directory:
         agent = SyntheticAgent(Path(directory), journal_bytes)
         try:
-            agent.start_door()
+            agent.start_http_server()
             yield agent
         finally:
             agent.close()

@@ -1,4 +1,4 @@
-"""Tokens, links, and the pages of other sites."""
+"""Access control: tokens, sign-in links, and cross-site requests."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ import pytest
 from supvisors.api.roles import Role
 from supvisors.config.http import parse_http
 from supvisors.system.log import Log
-from supvisors.web.http.access import REFUSAL_S, AccessControl
+from supvisors.web.http.access import AUTH_FAILURE_DELAY_S, AccessControl
 from tests.cli.harness import run
 from tests.ports import free_port
 from tests.web.harness import Host, until
 
 
-def test_loopback_may_watch_unless_it_is_a_proxy(host: Host) -> None:
+def test_anonymous_loopback_callers_may_watch_unless_proxied(host: Host) -> None:
     assert host.anonymous.get("me").json == {"name": "anonymous", "role": "watch"}
     host.anonymous.post("processes/camera/stop").refuses(403, "operate", "tokens add")
     host.anonymous.get("me", X_Forwarded_For="192.0.2.1").refuses(401)
 
 
-def test_bad_tokens_are_refused_alike_and_then_slowed(host: Host) -> None:
+def test_invalid_tokens_get_the_same_error_and_are_then_rate_limited(host: Host) -> None:
     removed = host.caller("removed", Role.ADMIN)
     exposed = host.caller("exposed", Role.ADMIN)
     host.tokens.remove("removed")
@@ -35,23 +35,25 @@ def test_bad_tokens_are_refused_alike_and_then_slowed(host: Host) -> None:
         "é",
         *(f"sv1_{name}_{'x' * 43}" for name in ("alice", "nobody", "../keys", "..")),
     ]
-    stranger = replace(host.anonymous, source="127.0.0.2")
-    missing = stranger.get("me", Via="proxy")
+    outsider = replace(host.anonymous, source="127.0.0.2")
+    missing = outsider.get("me", Via="proxy")
     assert (missing.status, missing.headers["www-authenticate"]) == (401, "Bearer")
     for token in tokens:
         began_s = time.monotonic()
-        assert replace(stranger, token=token).get("me").body == missing.body
-        assert time.monotonic() - began_s >= REFUSAL_S
-    eleventh = replace(stranger, token="x").get("me")
+        assert replace(outsider, token=token).get("me").body == missing.body
+        assert time.monotonic() - began_s >= AUTH_FAILURE_DELAY_S
+    eleventh = replace(outsider, token="x").get("me")
     eleventh.refuses(429)
     assert 0 < int(eleventh.headers["retry-after"]) <= 60
-    assert replace(stranger, token=host.alice.token).get("me").status == 200
-    replace(stranger, token="x", source="127.0.0.3").get("me").refuses(401)
+    assert replace(outsider, token=host.alice.token).get("me").status == 200
+    replace(outsider, token="x", source="127.0.0.3").get("me").refuses(401)
     assert str(removed.token) not in host.log()
 
 
-def test_a_token_counts_at_once_and_its_removal_ends_its_streams(host: Host) -> None:
-    token = run("tokens", "add", "bot", "--role", "view", "-c", host.site.conf).stdout.strip()
+def test_a_new_token_works_immediately_and_its_removal_ends_its_streams(host: Host) -> None:
+    token = run(
+        "tokens", "add", "bot", "--role", "view", "-c", host.supervisord.conf
+    ).stdout.strip()
     bot = replace(host.anonymous, token=token)
     with bot.stream() as events, bot.stream("processes/camera/output?follow=1") as output:
         host.tokens.remove("bot")
@@ -60,7 +62,7 @@ def test_a_token_counts_at_once_and_its_removal_ends_its_streams(host: Host) -> 
             assert list(messages) == []
 
 
-def test_a_token_that_is_removed_before_the_body_gives_no_order(host: Host) -> None:
+def test_a_token_removed_before_the_body_arrives_is_rejected(host: Host) -> None:
     late = host.caller("late", Role.OPERATE)
     with late.connect() as sock:
         sock.sendall(
@@ -74,9 +76,9 @@ def test_a_token_that_is_removed_before_the_body_gives_no_order(host: Host) -> N
         assert sock.recv(1000).startswith(b"HTTP/1.1 401")
 
 
-def test_a_link_signs_in_once_and_is_on_no_command_line(host: Host, tmp_path: Path) -> None:
+def test_a_sign_in_link_works_once_and_is_not_on_a_command_line(host: Host, tmp_path: Path) -> None:
     variables = {"BROWSER": "echo", "XDG_CACHE_HOME": str(tmp_path), "SUDO_USER": "carol"}
-    link, opened = run("page", "-c", host.site.conf, cwd=None, **variables).stdout.split()
+    link, opened = run("page", "-c", host.supervisord.conf, cwd=None, **variables).stdout.split()
     file = Path(opened.removeprefix("file://"))
     assert link in file.read_text()
     assert file.stat().st_mode & 0o777 == 0o600
@@ -91,10 +93,10 @@ def test_a_link_signs_in_once_and_is_on_no_command_line(host: Host, tmp_path: Pa
     carol.get("me").refuses(401)
 
 
-def test_only_the_unix_socket_gives_links(fresh: Host) -> None:
+def test_sign_in_links_are_issued_only_on_the_unix_socket(fresh: Host) -> None:
     port = free_port()
     fresh.write(f"[inet_http_server]\nport = 127.0.0.1:{port}\nusername = a\npassword = b")
-    fresh.site.start(ready=False)
+    fresh.supervisord.start(ready=False)
     with (
         ServerProxy(f"http://a:b@127.0.0.1:{port}") as inet,
         pytest.raises(Fault, match="unix_http"),
@@ -105,7 +107,7 @@ def test_only_the_unix_socket_gives_links(fresh: Host) -> None:
 @pytest.mark.parametrize(
     "name", ["evil.example", "127.0.0.1.evil.example:80", "localhost@evil", ""]
 )
-def test_a_foreign_host_is_misdirected(host: Host, name: str) -> None:
+def test_an_unknown_host_header_gets_status_421(host: Host, name: str) -> None:
     host.alice.get("status", Host=name).refuses(421, f"'{name}'", "127.0.0.1", "http_names")
 
 
@@ -126,16 +128,16 @@ def test_the_sign_in_link_includes_the_sub_path_of_the_proxy() -> None:
 
 
 @pytest.mark.parametrize("origin", ["https://evil.example", "null", "http://127.0.0.1:1"])
-def test_a_foreign_origin_gives_no_order(host: Host, origin: str) -> None:
+def test_a_command_from_a_foreign_origin_is_rejected(host: Host, origin: str) -> None:
     host.alice.post("processes/camera/stop", Origin=origin).refuses(403, origin, host.alice.url)
-    assert host.site.info("camera")["statename"] == "RUNNING"
+    assert host.supervisord.info("camera")["statename"] == "RUNNING"
 
 
-def test_a_tunnel_may_change_the_port(host: Host) -> None:
+def test_a_different_port_in_the_host_header_is_accepted(host: Host) -> None:
     assert host.alice.get("me", Host="localhost:9", Origin="http://localhost:9").status == 200
 
 
-def test_another_site_may_only_link_to_the_page(host: Host) -> None:
+def test_cross_site_requests_may_only_navigate_to_the_web_ui(host: Host) -> None:
     cross = {"Sec_Fetch_Site": "cross-site", "Sec_Fetch_Mode": "navigate"}
     page = host.anonymous.get("/", **cross)
     assert page.status == 200
@@ -144,6 +146,6 @@ def test_another_site_may_only_link_to_the_page(host: Host) -> None:
     host.anonymous.get("/", **cross | {"Sec_Fetch_Mode": "no-cors"}).refuses(403)
 
 
-@pytest.mark.parametrize("verb", ["disable", "stop", "restart", "rolling-restart"])
-def test_no_caller_shuts_the_doors_of_all_hosts(host: Host, verb: str) -> None:
-    host.alice.post(f"processes/supvisors_http:*/{verb}").refuses(409, "every host", "--address")
+@pytest.mark.parametrize("action", ["disable", "stop", "restart", "rolling-restart"])
+def test_stopping_the_http_servers_of_all_hosts_is_rejected(host: Host, action: str) -> None:
+    host.alice.post(f"processes/supvisors_http:*/{action}").refuses(409, "every host", "--address")

@@ -1,4 +1,4 @@
-"""Three hosts with doors. The tests share them, and the last one kills the master."""
+"""Three hosts with HTTP servers. The tests share them, and the last one kills the master."""
 
 from __future__ import annotations
 
@@ -39,14 +39,14 @@ WRITTEN = programs(
 
 
 @dataclass
-class Doors:
+class HttpCluster:
     cluster: Cluster
     hosts: dict[str, Host]
     server: Receiver
 
 
 @pytest.fixture(scope="module")
-def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Doors]:
+def http_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HttpCluster]:
     with receiving() as server:
         lines = {
             "exits": "state = EXITED\nexpected = false",
@@ -57,34 +57,40 @@ def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Doors]:
         )
         directory = tmp_path_factory.mktemp("doors")
         with managed(directory, RULES, "synchro_timeout = 100", f"{WRITTEN}\n{hooks}") as cluster:
-            hosts = {name: Host(site) for name, site in cluster.sites.items()}
+            hosts = {name: Host(supervisord) for name, supervisord in cluster.by_name.items()}
             for name, host in hosts.items():
                 own = f"http_port = {host.port}\nstatistics = {name != 'gamma'}"
                 cluster.write(name, cluster.names, f"{cluster.options}\n{own}")
             cluster.start()
             for host in hosts.values():
                 host.anonymous.wait_ready()
-            yield Doors(cluster, hosts, server)
+            yield HttpCluster(cluster, hosts, server)
 
 
-def test_a_start_goes_as_its_dry_run_said_and_names_its_caller_everywhere(doors: Doors) -> None:
-    gamma = doors.hosts["gamma"]
+def test_a_start_matches_its_dry_run_and_records_the_caller_on_every_host(
+    http_cluster: HttpCluster,
+) -> None:
+    gamma = http_cluster.hosts["gamma"]
     since = now()
-    shown = run("what-if", "start", "shop", "-c", gamma.site.conf).stdout
+    shown = run("what-if", "start", "shop", "-c", gamma.supervisord.conf).stdout
     planned = [line.split() for line in shown.splitlines()[1:]]
     assert planned == [["1", "start", "shop:db", "alpha"], ["2", "start", "shop:web", "beta"]]
-    assert not [each for each in changes(doors.cluster, "gamma", since) if "shop" in each[0]]
+    assert not [each for each in changes(http_cluster.cluster, "gamma", since) if "shop" in each[0]]
     assert gamma.alice.post("applications/shop/start").json["done"]
     for _, _, name, address in planned:
-        wait_copies(doors.cluster, name, [address])
-    assert b"(alice by http)" in doors.hosts["beta"].alice.get("processes/shop:web/facts").body
+        wait_copies(http_cluster.cluster, name, [address])
+    assert (
+        b"(alice by http)" in http_cluster.hosts["beta"].alice.get("processes/shop:web/facts").body
+    )
     gamma.alice.get("plans/start/shop").refuses(409, "is already running")
     assert gamma.alice.get("plans/drain/beta").json["orders"][-1]["address"] == "gamma"
 
 
-def test_tails_follow_several_programs_of_other_hosts(doors: Doors, tmp_path: Path) -> None:
-    gamma = doors.hosts["gamma"]
-    beta = doors.hosts["beta"]
+def test_tails_follow_several_programs_of_other_hosts(
+    http_cluster: HttpCluster, tmp_path: Path
+) -> None:
+    gamma = http_cluster.hosts["gamma"]
+    beta = http_cluster.hosts["beta"]
     out = tmp_path / "out"
     words = [
         "tail",
@@ -94,9 +100,9 @@ def test_tails_follow_several_programs_of_other_hosts(doors: Doors, tmp_path: Pa
         "--address",
         "beta",
         "-c",
-        str(gamma.site.conf),
+        str(gamma.supervisord.conf),
     ]
-    Path(beta.site.info("tool:count")["stdout_logfile"]).write_text("99\n")
+    Path(beta.supervisord.info("tool:count")["stdout_logfile"]).write_text("99\n")
     with running([*COMMAND, *words], out):
         wait_for(lambda: "shop:web   | open\n" in out.read_text() and "| 99\n" in out.read_text())
         beta.spawn("tool:count")
@@ -104,18 +110,20 @@ def test_tails_follow_several_programs_of_other_hosts(doors: Doors, tmp_path: Pa
     counted = [line for line in out.read_text().splitlines() if line.startswith("tool")]
     assert counted == [f"tool:count | {number}" for number in range(99, 1300)]
     beta.spawn("tool:zeros")
-    wait_for(lambda: Path(beta.site.info("tool:zeros")["stdout_logfile"]).stat().st_size == 70_000)
+    wait_for(
+        lambda: Path(beta.supervisord.info("tool:zeros")["stdout_logfile"]).stat().st_size == 70_000
+    )
     assert gamma.alice.get("processes/tool:zeros/output?offset=0&address=beta").body == bytes(65536)
-    assert "action=tail" not in doors.cluster.logs()
+    assert "action=tail" not in http_cluster.cluster.logs()
 
 
-def test_statistics_come_from_any_host_unless_they_are_off(doors: Doors) -> None:
-    gamma = doors.hosts["gamma"]
+def test_statistics_come_from_any_host_unless_they_are_off(http_cluster: HttpCluster) -> None:
+    gamma = http_cluster.hosts["gamma"]
     path = "addresses/beta/statistics/history?namespec=shop:web"
     wait_for(lambda: len(gamma.alice.get(path).json.get("process", ())) >= 2, every_s=0.5)
     web = gamma.alice.get(path).json["process"][-1]
-    assert (web["pid"], web["children"]) == (doors.hosts["beta"].pid("shop:web"), 1)
-    done = run("stats", "-c", gamma.site.conf)
+    assert (web["pid"], web["children"]) == (http_cluster.hosts["beta"].pid("shop:web"), 1)
+    done = run("stats", "-c", gamma.supervisord.conf)
     assert done.returncode == 1
     assert "no statistics are available for gamma. Hint: set statistics = true" in done.stderr
     assert ["shop:web", "beta", str(web["pid"])] in [
@@ -123,24 +131,28 @@ def test_statistics_come_from_any_host_unless_they_are_off(doors: Doors) -> None
     ]
 
 
-def test_a_crash_and_a_lost_master_are_told_once_and_the_dry_run_was_right(doors: Doors) -> None:
-    doors.hosts["beta"].spawn("tool:crash")
-    crash(doors.cluster, "tool:crash", "beta")
-    doors.server.wait("/exits")
-    master = doors.cluster.wait_alike()["master"]
-    others = doors.cluster.others(master)
-    caller = doors.hosts[others[-1]].alice
+def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
+    http_cluster: HttpCluster,
+) -> None:
+    http_cluster.hosts["beta"].spawn("tool:crash")
+    crash(http_cluster.cluster, "tool:crash", "beta")
+    http_cluster.server.wait("/exits")
+    master = http_cluster.cluster.wait_agreement()["master"]
+    others = http_cluster.cluster.others(master)
+    caller = http_cluster.hosts[others[-1]].alice
     planned = caller.get(f"addresses/{master}/loss").json
     assert "is the master" in planned["notes"][0]
     with caller.stream(f"processes/shop:db/output?follow=1&address={master}") as tail:
-        doors.cluster.kill_host(master)
+        http_cluster.cluster.kill_host(master)
         assert master in until(tail, "problem")[-1]["data"]["detail"]
     assert len(planned["orders"]) == (master != "gamma")
     for order in planned["orders"]:
-        wait_copies(doors.cluster, order["namespec"], [order["address"]], *others)
-    doors.server.wait("/hosts")
+        wait_copies(http_cluster.cluster, order["namespec"], [order["address"]], *others)
+    http_cluster.server.wait("/hosts")
     for name in others:
-        wait_for(lambda: not any(h["waiting"] for h in doors.hosts[name].alice.get("hooks").json))  # noqa: B023
-    ((_, text),) = {(each["id"], each["text"]) for each in doors.server.told("/hosts")}
+        wait_for(
+            lambda: not any(h["waiting"] for h in http_cluster.hosts[name].alice.get("hooks").json)  # noqa: B023
+        )
+    ((_, text),) = {(each["id"], each["text"]) for each in http_cluster.server.told("/hosts")}
     assert text == f"{master} is SILENT"
-    assert [each["process"] for each in doors.server.told("/exits")] == ["tool:crash"]
+    assert [each["process"] for each in http_cluster.server.told("/exits")] == ["tool:crash"]

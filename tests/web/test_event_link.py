@@ -6,9 +6,9 @@ import asyncio
 
 from supvisors.system.log import Log
 from supvisors.web.feed.event_link import EventLink
-from supvisors.wire.requests import BEAT
+from supvisors.wire.requests import HEARTBEAT_TOPIC
 from supvisors.wire.sync.synchroniser import Synchroniser
-from tests.publisher.harness import stage
+from tests.publisher.harness import publisher_harness
 
 MESSAGE_COUNT = 2000
 MESSAGE_BYTES = 50_000
@@ -16,13 +16,13 @@ MESSAGE_BYTES = 50_000
 
 def test_large_events_stay_in_the_agent_while_the_reader_is_slow() -> None:
     async def run() -> None:
-        with stage() as it:
+        with publisher_harness() as it:
             link = EventLink(it.clients, Synchroniser("slow"), Log(), 100_000)
             link.connect(it.port_number)
             try:
-                it.until_wanted(BEAT)
+                it.until_wanted(HEARTBEAT_TOPIC)
                 for number in range(MESSAGE_COUNT):
-                    it.port.send((BEAT, bytes(MESSAGE_BYTES)))
+                    it.port.send((HEARTBEAT_TOPIC, bytes(MESSAGE_BYTES)))
                     it.turn()
                     await asyncio.sleep(0.001)  # ZeroMQ's thread has time to receive it
                     if number % 100 == 0:

@@ -1,4 +1,4 @@
-"""Resuming at the edges: slow readers, holes, a journal that forgets, no journal."""
+"""Resuming streams with slow readers, gaps, and a pruned or disabled journal."""
 
 from __future__ import annotations
 
@@ -39,12 +39,12 @@ def resumed(agent: SyntheticAgent, last: str) -> list[Any]:
         return until(messages, "event", pid=agent.number)
 
 
-def test_a_reader_that_stops_is_ended_counted_and_resumes() -> None:
+def test_a_stalled_reader_is_disconnected_counted_and_can_resume() -> None:
     with synthetic() as agent:
         with agent.caller.stream() as messages:
             next(messages)
             agent.events(1)
-            heard = until(messages, "event")
+            received = until(messages, "event")
             while not agent.caller.metric("readers_ended_total", why="slow"):
                 assert agent.number < 10_000
                 agent.events(100, "x" * 8000)
@@ -52,14 +52,14 @@ def test_a_reader_that_stops_is_ended_counted_and_resumes() -> None:
                     lambda: agent.caller.metric("events_total", header="event") == agent.number
                 )
             *rest, end = messages
-        heard += rest
+        received += rest
         assert (end["event"], end["data"]["why"]) == ("end", "slow")
         assert end["data"]["behind"] > 0
-        heard += resumed(agent, heard[-1]["id"])
-        assert numbers(heard) == list(range(1, agent.number + 1))
+        received += resumed(agent, received[-1]["id"])
+        assert numbers(received) == list(range(1, agent.number + 1))
 
 
-def test_slow_strangers_do_not_keep_the_journal_from_others() -> None:
+def test_slow_anonymous_replays_do_not_block_authenticated_history_queries() -> None:
     with synthetic() as agent, ExitStack() as stack:
         token, record = new_token("alice", Role.WATCH)
         TokenStore(str(agent.directory)).add(record)
@@ -71,34 +71,34 @@ def test_slow_strangers_do_not_keep_the_journal_from_others() -> None:
         assert agent.caller.metric("readers", kind="ndjson") == limits.REPLAYS_MAX
 
 
-def test_an_event_in_both_journal_and_ring_comes_once() -> None:
+def test_an_event_in_both_the_journal_and_the_buffer_is_sent_once() -> None:
     with synthetic() as agent:
         agent.events(3100, "x" * 500)
         wait_for(lambda: agent.caller.metric("events_total", header="event") == agent.number)
         with agent.caller.stream("events?since=1h") as messages:
-            heard = until(messages, "event")  # the last page is not asked for yet
+            received = until(messages, "event")  # the last page is not asked for yet
             for _ in range(2):
                 agent.events(5)
-                heard += until(messages, "event", pid=agent.number)
-        assert numbers(heard) == list(range(1, agent.number + 1))
+                received += until(messages, "event", pid=agent.number)
+        assert numbers(received) == list(range(1, agent.number + 1))
 
 
-def test_every_id_of_a_replay_resumes_and_a_hole_at_the_seam_is_told() -> None:
+def test_a_replay_resumes_from_any_id_and_reports_a_gap_before_live_events() -> None:
     with synthetic() as agent:
         last = first_id(agent)
         agent.lose(2)
         agent.events(3)
-        agent.start_door()
-        heard = resumed(agent, last)
-        assert heard[0]["data"] == {
+        agent.start_http_server()
+        received = resumed(agent, last)
+        assert received[0]["data"] == {
             "header": "event",
             "from": 2,
             "to": 3,
             "source": ["alpha", "boot"],
         }
-        assert numbers(heard) == [4, 5, 6, 7]
-        for cut, message in enumerate(heard[1:], 2):
-            whole = heard[:cut] + resumed(agent, message["id"])
+        assert numbers(received) == [4, 5, 6, 7]
+        for cut, message in enumerate(received[1:], 2):
+            whole = received[:cut] + resumed(agent, message["id"])
             assert numbers(whole) == list(range(4, agent.number + 1))
         with agent.caller.stream(f"events?after={last}000") as messages:
             until(messages, "gap")
@@ -106,26 +106,26 @@ def test_every_id_of_a_replay_resumes_and_a_hole_at_the_seam_is_told() -> None:
             until(messages, "event", pid=agent.number)
 
 
-def test_what_the_journal_has_forgotten_is_a_gap_with_its_numbers() -> None:
+def test_events_pruned_from_the_journal_are_reported_as_a_numbered_gap() -> None:
     with synthetic(journal_bytes=1_000_000) as agent:
         last = first_id(agent)
         agent.events(3000, "x" * 2000)
         oldest = "history?header=event&limit=1"
         wait_for(lambda: numbers(agent.caller.get(oldest).json["items"]) != [1], every_s=0.5)
-        agent.start_door()
-        heard = resumed(agent, last)
-        assert [each["event"] for each in heard[:2]] == ["gap", "snapshot"]
-        gaps = [each["data"] for each in heard if each["event"] == "gap"]
+        agent.start_http_server()
+        received = resumed(agent, last)
+        assert [each["event"] for each in received[:2]] == ["gap", "snapshot"]
+        gaps = [each["data"] for each in received if each["event"] == "gap"]
         missed = {number for gap in gaps for number in range(gap["from"], gap["to"] + 1)}
-        assert sorted([*missed, *numbers(heard)]) == list(range(2, agent.number + 1))
+        assert sorted([*missed, *numbers(received)]) == list(range(2, agent.number + 1))
 
 
-def test_without_a_journal_only_the_ring_resumes() -> None:
+def test_without_a_journal_streams_resume_only_from_the_buffer() -> None:
     with synthetic(journal_bytes=0) as agent:
         last = first_id(agent)
         agent.events(2)
         assert numbers(resumed(agent, last)) == [2, 3, 4]
-        agent.start_door()
+        agent.start_http_server()
         for query in (f"after={last}", "since=1h"):
             with agent.caller.stream(f"events?{query}") as messages:
                 assert [next(messages)["event"] for _ in range(2)] == ["gap", "snapshot"]
@@ -134,18 +134,18 @@ def test_without_a_journal_only_the_ring_resumes() -> None:
 
 
 @pytest.mark.parametrize(("size", "held"), [(1, limits.RING_MESSAGES_MAX), (1_000_000, 16)])
-def test_the_ring_is_bounded(size: int, held: int) -> None:
+def test_the_message_buffer_is_bounded(size: int, held: int) -> None:
     ring = MessageRing()
     message = StreamMessage("event", bytes(size))
     first = ring.head
     for _ in range(held):
         ring.append(message)
-    assert ring.holds(first)
+    assert ring.can_resume_from(first)
     ring.append(message)
-    assert not ring.holds(first)
+    assert not ring.can_resume_from(first)
 
 
-def test_gaps_and_removals_pass_where_they_may_matter() -> None:
+def test_gaps_and_removals_pass_a_filter_that_they_may_affect() -> None:
     query = {"application": ["shop"], "state": ["FATAL"], "address": ["beta"]}
     passes = parse_request(query, ()).filter.passes
     for news in (Gap("event", 1, 2), Missed("beta", "b", 1, 2), Vanished("shop", "web")):

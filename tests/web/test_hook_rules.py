@@ -1,4 +1,4 @@
-"""The rules of hooks without a host: the speaker, the queue, the template, the file."""
+"""Hook logic without a host: choice of notifier, delivery queue, templates and state file."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ from supvisors.wire.sync.cluster import Cluster
 
 
 class Watcher:
-    """The door of one of four hosts; `a` leads at first. Times are in s."""
+    """The hook watcher of one of four hosts. `a` is the first master. Times are in seconds."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.cluster = Cluster()
         self.watch = ClusterWatch(self.cluster, ["address", "process", "warnings"], {})
-        self.told: list[Notification] = []
+        self.sent: list[Notification] = []
         for each in "abcd":
             self.address(5, each, "RUNNING")
         self.board(5, "a")
@@ -38,18 +38,18 @@ class Watcher:
         beat_ms = (now - 5) * 1000
         status = AddressStatus(name, AddressState[state], beat_ms, beat_ms)
         self.cluster.apply(status)
-        self.told += self.watch.take_status(now * 1000, status)
+        self.sent += self.watch.handle_status(now * 1000, status)
 
     def board(self, now: int, master: str, *warnings: str, agent: bool = True) -> None:
         board = ClusterSummary(self.name, agent, master, warnings=warnings)
-        self.told += self.watch.handle_summary(now * 1000, board)
+        self.sent += self.watch.handle_summary(now * 1000, board)
 
     @property
     def texts(self) -> list[str]:
-        return [each.text for each in self.told]
+        return [each.text for each in self.sent]
 
 
-def test_a_new_master_tells_what_the_old_one_may_have_missed_with_the_same_id() -> None:
+def test_a_new_master_repeats_recent_notifications_with_the_same_id() -> None:
     a, b, c = watchers = [Watcher(name) for name in "abc"]
     for watcher in watchers:
         for now, state in ((20, "SILENT"), (29, "CHECKING"), (30, "RUNNING"), (99, "SILENT")):
@@ -60,10 +60,10 @@ def test_a_new_master_tells_what_the_old_one_may_have_missed_with_the_same_id() 
         watcher.board(106, "b")
     assert a.texts == ["d is SILENT", "d is RUNNING", "d is SILENT"]
     assert (b.texts, c.texts) == (["d is SILENT", "a is SILENT"], [])
-    assert b.told[0].id == a.told[2].id != a.told[0].id
+    assert b.sent[0].id == a.sent[2].id != a.sent[0].id
 
 
-def test_a_site_without_a_quorum_still_has_one_speaker() -> None:
+def test_a_cluster_without_a_quorum_still_has_one_notifier() -> None:
     for name, expected in (("c", ["a is SILENT", "b is SILENT"]), ("d", [])):
         watcher = Watcher(name)
         watcher.board(49, "a")
@@ -75,7 +75,7 @@ def test_a_site_without_a_quorum_still_has_one_speaker() -> None:
         assert watcher.texts == expected
 
 
-def test_the_start_of_an_agent_tells_only_the_difference() -> None:
+def test_an_agent_restart_notifies_only_about_net_changes() -> None:
     watcher = Watcher("a")
     watcher.board(10, "a", agent=False)
     watcher.board(11, "", "no master")
@@ -85,7 +85,7 @@ def test_the_start_of_an_agent_tells_only_the_difference() -> None:
     assert watcher.texts == ["c is SILENT"]
 
 
-def test_a_warning_is_the_same_while_its_numbers_change_and_over_a_short_pause() -> None:
+def test_a_warning_is_not_repeated_when_its_numbers_change_or_it_briefly_clears() -> None:
     watcher = Watcher("a")
     watcher.board(5, "a", "web-1 is 2 s late", "an agent is just back")
     watcher.board(10, "a", "web-1 is 3 s late")
@@ -103,17 +103,21 @@ def test_a_warning_is_the_same_while_its_numbers_change_and_over_a_short_pause()
 def test_changes_within_one_second_have_their_own_ids() -> None:
     watch = Watcher("a").watch
     bodies = [ProcessStatus("g", "p", ProcessState(code), True, 7) for code in (20, 0, 20)]
-    assert len({told.id for body in bodies for told in watch.take_status(7000, body)}) == 3
+    assert len({sent.id for body in bodies for sent in watch.handle_status(7000, body)}) == 3
 
 
-@pytest.mark.parametrize("was_speaker", [True, False])
-def test_a_door_that_was_down_as_the_speaker_tells_the_difference(was_speaker: bool) -> None:
-    door = Watcher("a")
-    door.watch = ClusterWatch(door.cluster, ["address"], door.watch.known, was_speaker=was_speaker)
-    door.address(20, "d", "SILENT")
-    door.board(60, "b")
-    door.address(70, "c", "SILENT")
-    assert door.texts == ["d is SILENT"] * was_speaker
+@pytest.mark.parametrize("was_notifier", [True, False])
+def test_a_restarted_server_notifies_about_changes_only_if_it_was_the_notifier(
+    was_notifier: bool,
+) -> None:
+    restarted = Watcher("a")
+    restarted.watch = ClusterWatch(
+        restarted.cluster, ["address"], restarted.watch.known, was_notifier=was_notifier
+    )
+    restarted.address(20, "d", "SILENT")
+    restarted.board(60, "b")
+    restarted.address(70, "c", "SILENT")
+    assert restarted.texts == ["d is SILENT"] * was_notifier
 
 
 def settings(**options: str) -> HookSettings:
@@ -121,12 +125,12 @@ def settings(**options: str) -> HookSettings:
 
 
 def tried(hook: HookSettings, count: int, fails: str = "") -> list[tuple[str, int, int]]:
-    """Return text, count and dropped of each try, until so many happenings are through."""
+    """Return (text, count, dropped) for each delivery attempt until the queue is empty."""
     tries: list[tuple[str, int, int]] = []
 
-    async def deliver(happening: Notification, dropped: int) -> DeliveryFailure | None:
-        tries.append((happening.text, happening.count, dropped))
-        return DeliveryFailure("no") if happening.text == fails else None
+    async def deliver(notification: Notification, dropped: int) -> DeliveryFailure | None:
+        tries.append((notification.text, notification.count, dropped))
+        return DeliveryFailure("no") if notification.text == fails else None
 
     async def until_empty() -> None:
         while queue.backlog.waiting:
@@ -139,23 +143,23 @@ def tried(hook: HookSettings, count: int, fails: str = "") -> list[tuple[str, in
     return tries
 
 
-def test_what_is_above_the_rate_is_one_summary() -> None:
+def test_notifications_above_the_rate_limit_are_merged_into_one_summary() -> None:
     assert [count for _, count, _ in tried(settings(rate="2/s"), 30)] == [1, 1, 28]
 
 
-def test_what_is_given_up_or_pushed_out_is_told_by_the_next_message() -> None:
+def test_dropped_notifications_are_counted_in_the_next_message() -> None:
     assert tried(settings(retries="1"), 3, "0") == [("0", 1, 0)] * 2 + [("1", 1, 1), ("2", 1, 0)]
     assert tried(settings(rate="9999/s"), 1005)[:2] == [("0", 1, 5), ("6", 1, 0)]
 
 
-def test_a_name_does_not_break_out_of_a_template() -> None:
-    happening = Notification("1", 0, Subject("event"), '","to":"$id\\\nBcc: x')
-    body, _ = render(settings(template='{"text":"$text"}'), happening, 2)
+def test_values_cannot_inject_content_into_a_template() -> None:
+    notification = Notification("1", 0, Subject("event"), '","to":"$id\\\nBcc: x')
+    body, _ = render(settings(template='{"text":"$text"}'), notification, 2)
     assert list(json.loads(body)) == ["text"]
     assert b"2 earlier notification(s) were dropped" in body
     assert (
         b"\nBcc"
-        not in render(settings(template="$text", content_type="text/plain"), happening, 0)[0]
+        not in render(settings(template="$text", content_type="text/plain"), notification, 0)[0]
     )
 
 

@@ -22,9 +22,9 @@ def counts(host: Host, name: str) -> Any:
     return next(each for each in host.alice.get("hooks").json if each["name"] == name)
 
 
-def test_a_crash_is_one_signed_message_and_a_broken_hook_is_alone(fresh: Host) -> None:
-    directory = fresh.site.directory
-    conf = fresh.site.conf
+def test_a_crash_sends_one_signed_message_despite_another_invalid_hook(fresh: Host) -> None:
+    directory = fresh.supervisord.directory
+    conf = fresh.supervisord.conf
     (directory / "secret").write_text("sesame\n")
     (directory / "secret").chmod(0o600)
     script = "sh -c 'cat > body; echo $SUPVISORS_STATE $SUPVISORS_DESK > state.txt'"
@@ -60,13 +60,13 @@ def test_a_crash_is_one_signed_message_and_a_broken_hook_is_alone(fresh: Host) -
     ]
     assert "SECRET" not in fresh.log()
     listed = run("hooks", "list", "-c", conf).stdout
-    for said in (listed, fresh.log(), run("check", conf).stdout):
-        assert "If you meant state" in said
-        assert "ann:pw" not in said
+    for output in (listed, fresh.log(), run("check", conf).stdout):
+        assert "If you meant state" in output
+        assert "ann:pw" not in output
     wait_for(lambda: "hook typo is disabled" in str(fresh.alice.get("warnings").json))
 
 
-def test_bad_receivers_are_tried_again_and_delay_nothing(fresh: Host) -> None:
+def test_failing_receivers_are_retried_without_delaying_other_hooks(fresh: Host) -> None:
     port = free_port()
     with receiving() as server:
         server.script = {"/error": [500, 302], "/hangs": [0], "/trickles": [1]}
@@ -85,10 +85,10 @@ def test_bad_receivers_are_tried_again_and_delay_nothing(fresh: Host) -> None:
         assert counts(fresh, "error")["failed"] >= 2
         assert all(counts(fresh, name)["failed"] for name in ("hangs", "trickles"))
         assert len({json.loads(body)["id"] for _, _, body in server.posts}) == 1
-        assert fresh.site.children(fresh.pid()) == []
+        assert fresh.supervisord.children(fresh.pid()) == []
 
 
-def test_a_killed_door_delivers_what_it_had_and_what_it_missed(fresh: Host) -> None:
+def test_a_killed_server_delivers_pending_and_missed_notifications(fresh: Host) -> None:
     with receiving() as server:
         server.script = {"/chat": [0]}
         fresh.write(
@@ -99,15 +99,15 @@ def test_a_killed_door_delivers_what_it_had_and_what_it_missed(fresh: Host) -> N
         fresh.start()
         fresh.alice.post("processes/crash/start")
         (first,) = server.wait("/chat")
-        saved = fresh.site.directory / "state" / "hooks.json"
+        saved = fresh.supervisord.directory / "state" / "hooks.json"
         wait_for(lambda: saved.exists() and first["id"] in saved.read_text())
         os.kill(fresh.pid(), signal.SIGSTOP)
         for name, state in (("crash", "FATAL"), ("radio", "RUNNING")):
             fresh.spawn(name)
-            fresh.site.wait_state(name, state)
+            fresh.supervisord.wait_state(name, state)
         fresh.kill()
         _, again, missed = server.wait("/chat", 3)
         assert again == first
         assert missed["data"]["source"][2] > first["data"]["source"][2]
         assert server.wait("/apps")[0]["text"] == "radio is RUNNING"
-    wait_for(lambda: "hooks.post" not in str(fresh.site.processes()))
+    wait_for(lambda: "hooks.post" not in str(fresh.supervisord.processes()))

@@ -1,4 +1,4 @@
-"""The WebSocket, with the client of another library."""
+"""The WebSocket API, tested with a third-party client."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def opened(caller: Caller, base: str = "", **options: Any) -> Iterator[ClientCon
         yield socket
 
 
-def heard(socket: ClientConnection) -> Iterator[Any]:
+def received(socket: ClientConnection) -> Iterator[Any]:
     while True:
         yield from json.loads(socket.recv(TIMEOUT_S))
 
@@ -40,14 +40,14 @@ def heard(socket: ClientConnection) -> Iterator[Any]:
 def signed_in(caller: Caller) -> Iterator[tuple[ClientConnection, Iterator[Any]]]:
     with opened(caller) as socket:
         socket.send(json.dumps({"auth": caller.token} if caller.token else {"anonymous": True}))
-        messages = heard(socket)
+        messages = received(socket)
         assert next(messages)["event"] == "hello"
         yield socket, messages
 
 
 def close_code(socket: ClientConnection) -> int:
     with pytest.raises(ConnectionClosed) as closed:
-        list(heard(socket))
+        list(received(socket))
     assert closed.value.rcvd is not None
     return closed.value.rcvd.code
 
@@ -95,7 +95,7 @@ def test_a_bad_request_gets_an_error_with_its_id(
         assert next(messages) == {"id": 8, "event": "result", "data": "alpha"}
 
 
-def test_requests_are_bounded(host: Host) -> None:
+def test_the_number_of_open_requests_per_socket_is_limited(host: Host) -> None:
     with signed_in(host.alice) as (socket, messages):
         for number in range(17):
             socket.send(json.dumps({"id": number, "watch": {}}))
@@ -103,7 +103,7 @@ def test_requests_are_bounded(host: Host) -> None:
 
 
 @pytest.mark.parametrize("first", [None, '{"auth":"wrong"}', '{"id":1,"watch":{}}'])
-def test_a_caller_without_a_name_is_closed(host: Host, first: str | None) -> None:
+def test_an_unauthenticated_socket_is_closed(host: Host, first: str | None) -> None:
     with opened(host.anonymous) as socket:
         if first is not None:
             socket.send(first)
@@ -111,32 +111,32 @@ def test_a_caller_without_a_name_is_closed(host: Host, first: str | None) -> Non
 
 
 @pytest.mark.parametrize("code", [1003, 1007, 1009])
-def test_a_bad_frame_closes(host: Host, code: int) -> None:
+def test_an_invalid_frame_closes_the_socket(host: Host, code: int) -> None:
     with signed_in(host.alice) as (socket, _):
         socket.send({1003: b"{}", 1007: b"\xff", 1009: b" " * 65_537}[code], text=code != 1003)
         assert close_code(socket) == code
 
 
-def test_a_removed_token_closes(host: Host) -> None:
+def test_removing_the_token_closes_the_socket(host: Host) -> None:
     with signed_in(host.caller("bot", Role.WATCH)) as (socket, _):
         host.tokens.remove("bot")
         assert close_code(socket) == 4401
 
 
-def test_a_foreign_page_gets_no_socket(host: Host) -> None:
+def test_a_socket_from_a_foreign_origin_is_rejected(host: Host) -> None:
     with pytest.raises(InvalidStatus) as refused, opened(host.alice, origin="https://evil.example"):
         pass
     assert refused.value.response.status_code == 403
     assert b"evil.example" in refused.value.response.body
 
 
-def test_a_flood_of_frames_closes(host: Host) -> None:
+def test_a_flood_of_frames_closes_the_socket(host: Host) -> None:
     with opened(host.anonymous) as socket:
         socket.socket.sendall(b"\x8a\x80\0\0\0\0" * 1000)
         assert close_code(socket) == 1008
 
 
-def test_a_command_keeps_its_place_until_its_answer(host: Host) -> None:
+def test_a_command_cannot_be_ended_before_its_response(host: Host) -> None:
     with signed_in(host.anonymous) as (socket, messages):
         socket.send('{"id":1,"do":"get_process_statistics","params":{"name":"alpha"}}')
         socket.send('{"id":1,"end":true}')

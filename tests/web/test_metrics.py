@@ -1,4 +1,4 @@
-"""The metrics are true, and Prometheus' own tools accept them."""
+"""The metrics are correct, and Prometheus' own tools accept them."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ def test_metrics_follow_the_processes(host: Host) -> None:
 
 
 @pytest.mark.needs("prometheus")
-def test_ten_thousand_processes() -> None:
+def test_metrics_and_snapshot_cover_ten_thousand_processes() -> None:
     with synthetic() as agent:
         agent.fill(10_000)
-        agent.start_door()
+        agent.start_http_server()
         text = wait_for(
             lambda: (t := agent.caller.get("/metrics").body.decode()) * ("agent_up 1" in t)
         )

@@ -1,4 +1,4 @@
-"""Public tools take the document: a validator, and a generator of clients."""
+"""A third-party validator and a client generator accept the OpenAPI document."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_the_document_is_valid_and_a_generated_client_works(host: Host, tmp_path
     succeed(tool("openapi-spec-validator"), "--schema", "3.1", "api.json", **options)
     words = "generate --path api.json --meta none --config config.yaml --fail-on-warning"
     succeed(tool("openapi-python-client"), *words.split(), **options)
-    said = succeed(sys.executable, "-c", USE, host.alice.url, str(host.alice.token), **options)
-    assert said.split() == ["RUNNING", "NOT_RUNNING"]
-    assert "spawned: 'radio'" in host.site.log()
-    assert host.site.info("radio")["statename"] == "STOPPED"
+    output = succeed(sys.executable, "-c", USE, host.alice.url, str(host.alice.token), **options)
+    assert output.split() == ["RUNNING", "NOT_RUNNING"]
+    assert "spawned: 'radio'" in host.supervisord.log()
+    assert host.supervisord.info("radio")["statename"] == "STOPPED"

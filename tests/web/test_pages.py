@@ -1,4 +1,4 @@
-"""The pages of the door work as they are written, with real nginx, caddy and Prometheus."""
+"""The examples in the HTTP documentation work with real nginx, Caddy and Prometheus."""
 
 from __future__ import annotations
 
@@ -50,10 +50,10 @@ def blocks(page: str, language: str) -> list[str]:
 def run_shell(host: Host, page: str) -> str:
     script = "".join(blocks(page, "sh")).replace("65080", str(host.port))
     variables = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
-    return succeed("bash", "-euxc", script, cwd=host.site.directory, env=variables)
+    return succeed("bash", "-euxc", script, cwd=host.supervisord.directory, env=variables)
 
 
-def test_every_block_is_run_and_every_name_is_explained() -> None:
+def test_every_code_block_is_tested_and_every_name_is_documented() -> None:
     assert {page: {m[1] for m in BLOCK.finditer(text)} for page, text in TEXTS.items()} == {
         "http-server.md": {"sh", "ini", "nginx", "caddyfile"},
         "http-api.md": {"sh", "text", "python", "js"},
@@ -72,7 +72,7 @@ def test_every_block_is_run_and_every_name_is_explained() -> None:
 
 
 @pytest.mark.needs("openssl")
-def test_the_options_are_accepted(tmp_path: Path) -> None:
+def test_documented_options_pass_the_configuration_check(tmp_path: Path) -> None:
     make_certificate(tmp_path)
     for text in blocks("http-server.md", "ini"):
         done = run("check", write(tmp_path, BASE + text.replace("65080", str(free_port()))))
@@ -80,16 +80,16 @@ def test_the_options_are_accepted(tmp_path: Path) -> None:
 
 
 @pytest.mark.needs("curl")
-def test_the_shell_lines(host: Host) -> None:
+def test_documented_shell_commands_work(host: Host) -> None:
     assert '{"name":"deploy","role":"operate"}' in run_shell(host, "http-server.md")
     assert "(script by http): stop_process camera:camera" in run_shell(host, "http-api.md")
 
 
 @pytest.mark.needs("curl")
-def test_the_chat_and_the_mail(fresh: Host, tmp_path: Path) -> None:
+def test_documented_chat_and_mail_hooks_deliver(fresh: Host, tmp_path: Path) -> None:
     mails = tmp_path / "mails"
     write(tmp_path, f"#!/bin/sh\ncat >> {mails}\n", "sendmail").chmod(0o755)
-    fresh.site.environment["PATH"] = f"{tmp_path}:{os.environ['PATH']}"
+    fresh.supervisord.environment["PATH"] = f"{tmp_path}:{os.environ['PATH']}"
     with receiving() as chat:
         hooks = "".join(blocks("hooks.md", "ini")).replace("https://chat.example.org", chat.url)
         fresh.write(PROGRAMS + hooks)
@@ -122,7 +122,9 @@ def proxied(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
     ],
 )
 @pytest.mark.needs("openssl")
-def test_behind_a_proxy(proxied: Host, tmp_path: Path, language: str) -> None:
+def test_documented_reverse_proxy_configurations_work(
+    proxied: Host, tmp_path: Path, language: str
+) -> None:
     caller = replace(proxied.alice, port=free_port(), tls=make_certificate(tmp_path))
     ours = {
         "65080": proxied.port,
@@ -171,7 +173,7 @@ def test_behind_a_proxy(proxied: Host, tmp_path: Path, language: str) -> None:
 
 @pytest.mark.needs("curl", "prometheus")
 def test_prometheus_scrapes_alerts_and_answers_the_dashboard(host: Host) -> None:
-    directory = host.site.directory
+    directory = host.supervisord.directory
     server = Caller(free_port())
     run_shell(host, "prometheus.md")
     shutil.copy(EXAMPLES / "alerts.yml", directory)

@@ -1,4 +1,4 @@
-"""The door as a program, and what meets it: kills, freezes, updates, an agent that is away."""
+"""The HTTP server as a supervised process: kills, freezes, updates and a stopped agent."""
 
 from __future__ import annotations
 
@@ -14,61 +14,63 @@ import pytest
 
 from tests.cli.harness import run, run_in_new_interpreter
 from tests.live.harness import wait_for
-from tests.web.harness import DOOR, PROGRAMS, Host, succeed, until
+from tests.web.harness import HTTP_PROGRAM, PROGRAMS, Host, succeed, until
 
 SECTIONS = "[program:slow]\ncommand = sleep 1000\nstartsecs = 900\nautostart = false"
 
 
-def test_nothing_runs_without_the_option_and_an_update_opens_the_door(fresh: Host) -> None:
-    site = fresh.site
-    site.write(PROGRAMS)
-    site.start()
-    agent = psutil.Process(site.agent_pid())
+def test_the_server_runs_only_after_http_port_is_set_and_applied(fresh: Host) -> None:
+    supervisord = fresh.supervisord
+    supervisord.write(PROGRAMS)
+    supervisord.start()
+    agent = psutil.Process(supervisord.agent_pid())
     camera = fresh.pid("camera")
-    assert sorted(site.children()) == sorted([agent.pid, camera])
+    assert sorted(supervisord.children()) == sorted([agent.pid, camera])
     assert not any(each.laddr for each in agent.net_connections("unix"))
     assert "psutil" not in Path(f"/proc/{agent.pid}/maps").read_text()
     with pytest.raises(Fault, match="set http_port"):
-        site.rpc().supvisors.open_session()
+        supervisord.rpc().supvisors.open_session()
     fresh.write()
-    site.ctl("update")
+    supervisord.ctl("update")
     fresh.anonymous.wait_ready()
     ports = psutil.Process(fresh.pid()).net_connections()
     assert [tuple(c.laddr) for c in ports if c.status == "LISTEN"] == [("127.0.0.1", fresh.port)]
-    assert site.rpc().supervisor.reloadConfig() == [[[], [], []]]
+    assert supervisord.rpc().supervisor.reloadConfig() == [[[], [], []]]
     assert fresh.pid("camera") == camera
-    assert "http_port" not in run("check", site.conf).stdout
+    assert "http_port" not in run("check", supervisord.conf).stdout
 
 
-def test_a_mistake_costs_the_door_alone_and_is_told_everywhere(fresh: Host) -> None:
-    site = fresh.site
+def test_an_invalid_http_option_stops_only_the_server_and_is_reported_everywhere(
+    fresh: Host,
+) -> None:
+    supervisord = fresh.supervisord
     words = "http_host = '0.0.0.0': listening on this address without TLS"
     fresh.write(options="http_host = 0.0.0.0")
-    site.start()
-    error = site.wait_state(DOOR, "FATAL")["spawnerr"]
-    agent = site.agent_pid()
-    for told in (error, site.log(), fresh.log(), run("check", site.conf).stdout):
-        assert words in told
+    supervisord.start()
+    error = supervisord.wait_state(HTTP_PROGRAM, "FATAL")["spawnerr"]
+    agent = supervisord.agent_pid()
+    for reported in (error, supervisord.log(), fresh.log(), run("check", supervisord.conf).stdout):
+        assert words in reported
     fresh.poke()
     fresh.write()
-    site.ctl("update")
+    supervisord.ctl("update")
     fresh.anonymous.wait_ready()
-    assert site.agent_pid() == agent
+    assert supervisord.agent_pid() == agent
 
 
-def test_without_the_extra_the_cure_is_named(fresh: Host) -> None:
+def test_without_the_http_extra_the_install_command_is_suggested(fresh: Host) -> None:
     hidden = "import sys\nsys.modules.update(starlette=None, uvicorn=None, psutil=None)"
-    fresh.site.module_path("sitecustomize.py").write_text(hidden)
+    fresh.supervisord.module_path("sitecustomize.py").write_text(hidden)
     fresh.write()
-    fresh.site.start()
+    fresh.supervisord.start()
     hint = f"{sys.executable} -m pip install 'h11"
-    assert hint in fresh.site.wait_state(DOOR, "FATAL")["spawnerr"]
-    path = fresh.site.environment["PYTHONPATH"]
-    assert hint in run_in_new_interpreter("check", fresh.site.conf, PYTHONPATH=path).stdout
-    assert hint in run("stats", "-c", fresh.site.conf).stderr
+    assert hint in fresh.supervisord.wait_state(HTTP_PROGRAM, "FATAL")["spawnerr"]
+    path = fresh.supervisord.environment["PYTHONPATH"]
+    assert hint in run_in_new_interpreter("check", fresh.supervisord.conf, PYTHONPATH=path).stdout
+    assert hint in run("stats", "-c", fresh.supervisord.conf).stderr
 
 
-def test_a_killed_or_frozen_door_changes_nothing(host: Host) -> None:
+def test_a_killed_or_frozen_server_does_not_affect_other_programs(host: Host) -> None:
     before = host.pid("supvisors"), host.pid("camera")
     for _ in range(4):  # Supervisor alone would give up
         os.kill(pid := host.pid(), signal.SIGKILL)
@@ -84,8 +86,8 @@ def test_a_killed_or_frozen_door_changes_nothing(host: Host) -> None:
     assert (host.pid("supvisors"), host.pid("camera")) == before
 
 
-def test_without_its_agent_the_door_shows_nothing_stale(host: Host) -> None:
-    supervisor = host.site.rpc().supervisor
+def test_the_server_returns_no_stale_data_while_the_agent_is_down(host: Host) -> None:
+    supervisor = host.supervisord.rpc().supervisor
     with host.alice.stream("events?application=radio") as messages:
         next(messages)
         supervisor.stopProcess("supvisors")
@@ -105,7 +107,7 @@ def test_without_its_agent_the_door_shows_nothing_stale(host: Host) -> None:
     assert host.alice.post("processes/radio/stop", Idempotency_Key="k").json["done"]
 
 
-def test_an_order_that_dies_with_the_agent_is_called_unknown(host: Host) -> None:
+def test_a_command_interrupted_by_an_agent_crash_has_an_unknown_outcome(host: Host) -> None:
     os.kill(host.pid("supvisors"), signal.SIGSTOP)
     with ThreadPoolExecutor() as pool:
         order = pool.submit(host.alice.post, "processes/camera/stop")
@@ -114,29 +116,29 @@ def test_an_order_that_dies_with_the_agent_is_called_unknown(host: Host) -> None
             assert next(messages)["data"].get("agent") is False
         host.kill("supvisors")
         order.result().refuses(503, "unknown")
-    assert host.site.info("camera")["statename"] == "RUNNING"
+    assert host.supervisord.info("camera")["statename"] == "RUNNING"
 
 
-def test_stop_all_spares_the_door_and_its_own_stop_is_told(host: Host) -> None:
+def test_stop_all_spares_the_server_and_its_shutdown_is_sent_to_streams(host: Host) -> None:
     with host.alice.stream() as messages:
         next(messages)
-        host.site.rpc().supervisor.stopAllProcesses()
+        host.supervisord.rpc().supervisor.stopAllProcesses()
         until(messages, "event", name="camera", state=0)
         with ThreadPoolExecutor() as pool:
             order = pool.submit(host.alice.post, "processes/slow/start")
             until(messages, "event", name="slow")
-            host.site.rpc().supervisor.stopProcess(DOOR)
+            host.supervisord.rpc().supervisor.stopProcess(HTTP_PROGRAM)
             order.result().refuses(503, "unknown")
         until(messages, "end", why="shutdown")
 
 
-def test_the_door_frees_its_port_when_supervisord_dies(fresh: Host) -> None:
+def test_the_server_exits_when_supervisord_dies(fresh: Host) -> None:
     fresh.write("")
     fresh.start()
-    fresh.site.kill()
-    wait_for(lambda: not fresh.site.processes())
+    fresh.supervisord.kill()
+    wait_for(lambda: not fresh.supervisord.processes())
 
 
-def test_the_door_loads_neither_the_core_nor_the_command_line() -> None:
+def test_the_server_imports_neither_the_core_nor_heavy_libraries() -> None:
     loaded = succeed(sys.executable, "-c", "import sys, supvisors.web.server; print(*sys.modules)")
     assert {"supvisors.core", "supervisor", "rich", "lxml", "psutil"}.isdisjoint(loaded.split())

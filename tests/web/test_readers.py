@@ -1,6 +1,6 @@
-"""curl and the readers of the pages, in a flood, over cuts and kills of door and agent.
+"""The documented stream readers under load, with disconnections and server and agent kills.
 
-An event listener of Supervisor says what happened. `make soak` has 120 rounds.
+A Supervisor event listener provides the expected events. `make soak` runs 120 rounds.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from supvisors.model import ProcessState
 from tests.live import eventlog
 from tests.live.harness import wait_for
 from tests.ports import free_port
-from tests.web.harness import DOOR, PROGRAMS, ROOT, Host, running, tool
+from tests.web.harness import HTTP_PROGRAM, PROGRAMS, ROOT, Host, running, tool
 
 ROUNDS = 120 if os.environ.get("SUPVISORS_SOAK") else 4
 FLOOD = f"""
@@ -56,7 +56,7 @@ done
 
 
 class Cutter(socketserver.ThreadingTCPServer):
-    """Passes connections on, and cuts each in the middle of a message when `round` changes."""
+    """A TCP proxy that drops each connection in the middle of a message when `round` changes."""
 
     target = 0
     round = 0
@@ -89,19 +89,23 @@ def wait_for_news(files: list[Path]) -> None:
     wait_for(lambda: all(file.stat().st_size > size for file, size in sizes.items()), every_s=0.05)
 
 
-def heard(file: Path) -> list[str]:
+def received(file: Path) -> list[str]:
     messages = [json.loads(line) for line in file.read_text().split("\n")[:-1]]
     assert [each for each in messages if each["event"] == "gap"] == []
     events = [each["data"] for each in messages if each["event"] == "event"]
     assert [each["source"][2] for each in events] == list(range(1, len(events) + 1))
     # Supervisor's event listeners do not see our own programs.
-    bodies = (each["body"] for each in events if each["body"]["group"] not in (DOOR, "supvisors"))
+    bodies = (
+        each["body"] for each in events if each["body"]["group"] not in (HTTP_PROGRAM, "supvisors")
+    )
     return [f"{b['group']} {b['name']} {ProcessState(b['state']).name}" for b in bodies]
 
 
 @pytest.mark.timeout(600 + 20 * ROUNDS)
 @pytest.mark.needs("curl", "node")
-def test_nothing_is_lost_and_nothing_doubled(fresh: Host, tmp_path: Path) -> None:
+def test_readers_get_every_event_exactly_once_across_disconnections(
+    fresh: Host, tmp_path: Path
+) -> None:
     readers: dict[Path, list[str | Path]] = {
         tmp_path / "python": [sys.executable, ROOT / "examples/http/reader.py"],
         tmp_path / "node": [tool("node"), ROOT / "examples/http/reader.mjs"],
@@ -109,7 +113,7 @@ def test_nothing_is_lost_and_nothing_doubled(fresh: Host, tmp_path: Path) -> Non
     }
     fresh.write(PROGRAMS + FLOOD)
     fresh.start()
-    supervisor = fresh.site.rpc().supervisor
+    supervisor = fresh.supervisord.rpc().supervisor
     with cutting(fresh.port) as cutter, ExitStack() as stack:
         url = f"http://127.0.0.1:{cutter.server_address[1]}/api/v1/events?header=event&since=1h"
         for file, words in readers.items():
@@ -119,7 +123,7 @@ def test_nothing_is_lost_and_nothing_doubled(fresh: Host, tmp_path: Path) -> Non
             wait_for_news(list(readers))
             cutter.round += 1
             wait_for_news(list(readers))
-            program = (DOOR, "supvisors")[number % 2]
+            program = (HTTP_PROGRAM, "supvisors")[number % 2]
             if number % 4 < 2:
                 fresh.kill(program)
             else:
@@ -131,6 +135,6 @@ def test_nothing_is_lost_and_nothing_doubled(fresh: Host, tmp_path: Path) -> Non
         wait_for(lambda: last in (tmp_path / "truth").read_text())
         truth = (tmp_path / "truth").read_text().partition(last)[0].splitlines()
         for file in readers:
-            wait_for(lambda: last in heard(file), every_s=0.3)  # noqa: B023
-            assert heard(file)[: len(truth)] == truth, file.name
+            wait_for(lambda: last in received(file), every_s=0.3)  # noqa: B023
+            assert received(file)[: len(truth)] == truth, file.name
     print(f"{len(truth)} events, {cutter.cuts} cuts, {ROUNDS} restarts")

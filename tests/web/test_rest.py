@@ -1,4 +1,4 @@
-"""Commands over HTTP, judged by supervisord itself."""
+"""Commands over HTTP, verified through supervisord."""
 
 from __future__ import annotations
 
@@ -27,28 +27,30 @@ stderr_logfile = NONE
 """
 
 
-def test_an_order_is_done_and_names_its_caller(host: Host) -> None:
-    for verb, state in (("start", "RUNNING"), ("stop", "STOPPED")):
-        answer = host.alice.post(f"processes/radio:radio/{verb}")
+def test_a_command_is_executed_and_logged_with_its_caller(host: Host) -> None:
+    for action, state in (("start", "RUNNING"), ("stop", "STOPPED")):
+        answer = host.alice.post(f"processes/radio:radio/{action}")
         assert (answer.status, answer.json["done"]) == (200, True)
-        assert host.site.info("radio")["statename"] == state
+        assert host.supervisord.info("radio")["statename"] == state
         request = answer.json["request"]
         (facts,) = host.alice.get("processes/radio:radio/facts").json
-        assert facts["cause"].startswith(f"operator {request} (alice by http): {verb}")
+        assert facts["cause"].startswith(f"operator {request} (alice by http): {action}")
         wait_for(lambda: f"outcome=OK request={request}" in host.log())  # noqa: B023
     assert "by=alice role=operate from=127.0.0.1 command=stop_process" in host.log()
-    told = [(each["who"], each["what"]) for each in host.site.rpc().supvisors.get_history(600)]
-    assert ("alice by http", "requested stop_process radio:radio") in told
+    reported = [
+        (each["who"], each["what"]) for each in host.supervisord.rpc().supvisors.get_history(600)
+    ]
+    assert ("alice by http", "requested stop_process radio:radio") in reported
 
 
-def test_a_wish_names_its_caller(host: Host) -> None:
+def test_disable_records_its_caller_and_blocks_starts(host: Host) -> None:
     host.alice.post("processes/radio/disable")
     assert "(alice by http): disable" in host.alice.get("processes/radio/why").json["wanted_why"]
     host.alice.post("processes/radio/start").refuses(409, "disabled")
     assert host.alice.post("processes/radio/enable").json["done"]
 
 
-def test_without_wait_it_is_accepted_and_only_view_sees_the_arguments(host: Host) -> None:
+def test_a_start_without_wait_returns_202_and_arguments_need_the_view_role(host: Host) -> None:
     answer = host.alice.post("processes/radio/start", {"wait": False, "args": "77s"})
     assert (answer.status, list(answer.json)) == (202, ["request"])
     wait_for(lambda: host.alice.get("processes/radio").json[0]["statename"] == "RUNNING")
@@ -58,22 +60,22 @@ def test_without_wait_it_is_accepted_and_only_view_sees_the_arguments(host: Host
     host.alice.post("processes/radio/stop")
 
 
-def test_a_start_that_fails_is_no_error_of_http(host: Host) -> None:
+def test_a_failed_start_returns_200_with_done_false(host: Host) -> None:
     answer = host.alice.post("processes/crash/start")
     assert (answer.status, answer.json["done"]) == (200, False)
     assert "crash:crash" in answer.json["detail"]
 
 
-def test_a_refusal_is_the_sentence_of_the_command_line(host: Host) -> None:
+def test_an_http_error_has_the_same_text_as_the_command_line(host: Host) -> None:
     host.alice.post("processes/no:such/stop").refuses(404, "no:such")
     answer = host.alice.post("processes/radio/start", {"strategy": "BEST"})
     answer.refuses(422, "LESS_LOADED")
-    said = run("start", "radio", "--strategy", "BEST", "-c", host.site.conf).stderr
-    assert said == f"supvisors: {printable(answer.json['detail'])}\n"
+    output = run("start", "radio", "--strategy", "BEST", "-c", host.supervisord.conf).stderr
+    assert output == f"supvisors: {printable(answer.json['detail'])}\n"
     host.alice.post("processes/camera/start").refuses(409, "already")
 
 
-def test_a_repeated_key_is_one_order_and_a_second_person_is_refused(host: Host) -> None:
+def test_an_idempotency_key_runs_a_command_once_for_one_caller(host: Host) -> None:
     path = "processes/radio/start"
     with ThreadPoolExecutor(4) as pool:
         answers = list(pool.map(lambda _: host.alice.post(path, Idempotency_Key="k"), range(4)))
@@ -82,22 +84,22 @@ def test_a_repeated_key_is_one_order_and_a_second_person_is_refused(host: Host) 
     host.alice.post("processes/radio/stop", Idempotency_Key="k").refuses(422, "Idempotency-Key")
     host.alice.post("processes/radio/stop")
     assert host.alice.post(path, Idempotency_Key="k").body == answers[0].body
-    assert host.site.info("radio")["statename"] == "STOPPED"
+    assert host.supervisord.info("radio")["statename"] == "STOPPED"
 
 
-def test_any_name_is_reached_and_given_back(host: Host) -> None:
+def test_a_name_with_special_characters_round_trips(host: Host) -> None:
     path = f"processes/{quote(f'odd:{ODD}', '')}"
     assert host.alice.post(f"{path}/start").json["done"]
     assert host.alice.get(path).json[0]["process_name"] == ODD
-    assert host.site.info(f"odd:{ODD}")["statename"] == "RUNNING"
+    assert host.supervisord.info(f"odd:{ODD}")["statename"] == "RUNNING"
 
 
 @pytest.mark.parametrize("name", ["a/why", "a b", "%41"])
-def test_a_name_that_supervisor_cannot_have_reaches_the_agent_whole(host: Host, name: str) -> None:
+def test_an_impossible_name_reaches_the_agent_unchanged(host: Host, name: str) -> None:
     host.alice.get(f"processes/{quote(name, '')}").refuses(404, f"no process is named '{name}'")
 
 
-def test_the_status_is_compressed_and_tagged(host: Host) -> None:
+def test_the_status_supports_gzip_and_etags(host: Host) -> None:
     get = host.anonymous.get
     assert (
         json.loads(gzip.decompress(get("status", Accept_Encoding="gzip").body))["master"] == "alpha"
@@ -120,7 +122,7 @@ def test_output_is_text_or_json_or_a_stream(host: Host) -> None:
         until(messages, "output", text="hello\n", offset=12)
 
 
-def test_a_follower_from_another_host_gets_the_last_run_alone(host: Host) -> None:
+def test_following_output_after_a_host_change_returns_only_the_last_run(host: Host) -> None:
     host.alice.post("processes/camera/restart")
     path = "processes/camera/output?offset=0&file=1@beta"
     assert wait_for(lambda: host.alice.get(path).body) == b"hello\n"

@@ -1,4 +1,4 @@
-"""Every route of the OpenAPI document, with every role; every answer fits its schema."""
+"""Every route of the OpenAPI document with every role. Each response must match its schema."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from supvisors.api.roles import Role
 from tests.live.harness import alive, wait_for
 from tests.web.harness import PROGRAMS, Answer, Caller, Host
 
-#: Written out, and not read off the table: a wrong row there shall fail here.
+#: Listed by hand, so that a wrong role in the command table fails this test.
 ADMIN = set("fence unfence absent restart shutdown reload_rules test_hook".split())
 ADMIN |= {"apply_rules", "get_backup", "restore_backup"}
 ADMIN |= {"add_address", "remove_address", "invite", "recover_quorum"}
@@ -52,8 +52,8 @@ def check_shape(document: Any, operation: Any, answer: Answer) -> None:
         jsonschema.Draft202012Validator(schema).validate(answer.json)
 
 
-def test_every_route_with_every_role(fresh: Host) -> None:
-    (fresh.site.directory / "rules.xml").write_text(RULES)
+def test_every_route_enforces_its_role_and_matches_its_schema(fresh: Host) -> None:
+    (fresh.supervisord.directory / "rules.xml").write_text(RULES)
     hook = "[supvisors_hook:alpha]\ncommand = true\nstate = FATAL"
     fresh.write(PROGRAMS + hook, "rules_file = %(here)s/rules.xml\nhttp_anonymous = none")
     fresh.start()
@@ -63,7 +63,7 @@ def test_every_route_with_every_role(fresh: Host) -> None:
         schema["additionalProperties"] = False
     routes = [(m, path, op) for path, ops in document["paths"].items() for m, op in ops.items()]
     assert len(routes) > 50
-    routes.sort(key=lambda route: ("/site/" in route[1], route[0]))  # questions first, the end last
+    routes.sort(key=lambda route: ("/site/" in route[1], route[0]))  # queries first, shutdown last
     for method, path, operation in routes:
         least = needed(method, operation["operationId"])
         pid = fresh.pid()
@@ -85,5 +85,5 @@ def test_every_route_with_every_role(fresh: Host) -> None:
         if path.endswith("site/restart"):
             wait_for(lambda: not alive(pid))  # noqa: B023
             fresh.anonymous.wait_ready()
-            fresh.site.wait_ready()
-    assert fresh.site.wait_ended() == 0
+            fresh.supervisord.wait_ready()
+    assert fresh.supervisord.wait_ended() == 0

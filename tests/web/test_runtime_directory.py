@@ -13,20 +13,20 @@ import pytest
 
 from tests.cli.harness import run
 from tests.live.harness import listen, wait_for
-from tests.web.harness import DOOR, PROGRAMS, Host, hosted
+from tests.web.harness import HTTP_PROGRAM, PROGRAMS, Host, hosted
 
 
 @pytest.fixture(scope="module")
 def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
     """A host whose `[supervisord] environment` would break any Python program."""
     with hosted(tmp_path_factory.mktemp("host")) as host:
-        site = host.site
-        (site.directory / "app").mkdir()
-        (site.directory / "app/json.py").write_text("raise SystemExit('the json of an app')")
+        supervisord = host.supervisord
+        (supervisord.directory / "app").mkdir()
+        (supervisord.directory / "app/json.py").write_text("raise SystemExit('the json of an app')")
         host.write(PROGRAMS)
         variables = 'environment = PYTHONPATH="%(here)s/app",PYTHONHOME="/nonexistent",APP="1"'
-        text = site.conf.read_text().replace("[supervisord]", f"[supervisord]\n{variables}")
-        site.conf.write_text(text)
+        text = supervisord.conf.read_text().replace("[supervisord]", f"[supervisord]\n{variables}")
+        supervisord.conf.write_text(text)
         host.start()
         yield host
 
@@ -41,18 +41,18 @@ def sweep(directory: Path) -> None:
 
 
 def status(host: Host) -> tuple[int, str]:
-    done = run("status", "--check", "-c", host.site.conf)
+    done = run("status", "--check", "-c", host.supervisord.conf)
     return done.returncode, done.stdout + done.stderr
 
 
 def test_python_variables_of_applications_do_not_reach_our_programs(host: Host) -> None:
-    host.site.wait_output("camera", "hello")
+    host.supervisord.wait_output("camera", "hello")
     assert psutil.Process(host.pid("camera")).environ()["PYTHONHOME"] == "/nonexistent"
-    for program in ("supvisors", DOOR):
+    for program in ("supvisors", HTTP_PROGRAM):
         environment = psutil.Process(host.pid(program)).environ()
         assert environment["PYTHONPATH"] == os.environ.get("PYTHONPATH", "")
         assert environment["APP"] == "1"
-    assert host.site.rpc().supervisor.reloadConfig() == [[[], [], []]]
+    assert host.supervisord.rpc().supervisor.reloadConfig() == [[[], [], []]]
 
 
 def test_directory_is_locked_against_systemd_tmpfiles(host: Host) -> None:
@@ -67,23 +67,23 @@ def test_directory_is_locked_against_systemd_tmpfiles(host: Host) -> None:
 def test_http_server_reconnects_to_the_same_agent_after_a_cleanup(host: Host) -> None:
     agent = host.pid("supvisors")
     sweep(directory_of(host))
-    host.kill(DOOR)
+    host.kill(HTTP_PROGRAM)
     assert host.pid("supvisors") == agent
 
 
 def test_agent_started_after_a_cleanup_repeats_no_event(host: Host) -> None:
-    supervisor = host.site.rpc().supervisor
+    supervisor = host.supervisord.rpc().supervisor
     directory = directory_of(host)
     camera = host.pid("camera")
     host.poke()
     supervisor.stopProcess("supvisors")
     sweep(directory)
-    with listen(host.site.event_port) as events:
+    with listen(host.supervisord.event_port) as events:
         host.spawn("crash")
         supervisor.startProcess("supvisors", False)
         events.wait("event", name="crash", state=200)
     assert events.bodies("event", name="radio") == []
-    assert "after=0" not in host.site.agent_log().rpartition("process list received")[2]
+    assert "after=0" not in host.supervisord.agent_log().rpartition("process list received")[2]
     assert host.pid("camera") == camera
     host.anonymous.wait_ready()
 

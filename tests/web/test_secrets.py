@@ -71,27 +71,29 @@ def test_events_and_the_agent_log_do_not_contain_the_secret(servers: tuple[Host,
         text = host.anonymous.get("history").body.decode()
         return text if "No closing quotation" in text else ""
 
-    assert SECRET not in wait_for(history) + host.site.agent_log() + host.log()
+    assert SECRET not in wait_for(history) + host.supervisord.agent_log() + host.log()
 
 
 def test_privileged_callers_see_the_arguments(servers: tuple[Host, Any]) -> None:
     host, _ = servers
     assert host.caller("vera", Role.VIEW).get("processes/shell/why").json["arguments"] == SECRET
-    assert host.site.rpc().supvisors.why("shell")["arguments"] == SECRET
+    assert host.supervisord.rpc().supvisors.why("shell")["arguments"] == SECRET
 
 
 def test_a_spawn_error_still_names_its_cause(servers: tuple[Host, Any]) -> None:
     host, inet = servers
     assert "'/no/such/program'" in inet.get_process_facts("missing")[0]["spawn_error"]
     assert "No closing quotation" in inet.get_process_facts("unbalanced")[0]["spawn_error"]
-    assert SECRET in host.site.info("unbalanced")["spawnerr"], "Supervisor's own text is unchanged"
+    assert SECRET in host.supervisord.info("unbalanced")["spawnerr"], (
+        "Supervisor's own text is unchanged"
+    )
 
 
 def test_the_report_of_an_update_does_not_contain_the_secret(servers: tuple[Host, Any]) -> None:
     host, _ = servers
     section = f"\n[program:added]\ncommand = {BROKEN_COMMANDS['variable']}\nstartretries = 0\n"
-    host.site.conf.write_text(host.site.conf.read_text() + section)
-    rpc = host.site.rpc().supvisors
+    host.supervisord.conf.write_text(host.supervisord.conf.read_text() + section)
+    rpc = host.supervisord.rpc().supvisors
     rpc.update_groups("alpha", rpc.reread_configuration("alpha")["digest"])
     (failure,) = wait_for(lambda: rpc.get_update("alpha")["failed"])
     assert "added:added is FATAL" in failure

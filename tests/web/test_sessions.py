@@ -1,4 +1,4 @@
-"""Tickets and sessions over time."""
+"""Expiry of sign-in tickets and sessions."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from starlette.requests import HTTPConnection
 from supvisors.api.roles import Role
 from supvisors.config.http import parse_http
 from supvisors.system.log import Log
-from supvisors.web.http.access import AccessControl, Expiring
+from supvisors.web.http.access import AccessControl, ExpiringDict
 from supvisors.web.problems import HttpError
 
 REQUEST = HTTPConnection({"type": "http", "headers": [], "client": ("192.0.2.1", 1)})
@@ -34,13 +34,13 @@ def test_a_link_lasts_a_minute_and_a_session_twelve_idle_hours() -> None:
         access.confirm(caller)
 
 
-def test_nobody_is_anonymous_beyond_loopback() -> None:
+def test_anonymous_access_is_denied_beyond_loopback() -> None:
     with pytest.raises(HttpError, match="valid token"):
         asyncio.run(AccessControl(SETTINGS, None, Log()).identify(REQUEST, None))
 
 
-def test_the_oldest_entry_makes_room() -> None:
-    entries = Expiring[str](1000, 2)
+def test_a_full_expiring_dict_evicts_the_oldest_entry() -> None:
+    entries = ExpiringDict[str](1000, 2)
     for key in "abac":
         entries.put(key, key)
     assert [entries.get(key) for key in "abc"] == ["a", None, "c"]

@@ -13,7 +13,7 @@ from urllib.parse import urljoin
 import pytest
 
 from tests.live.harness import wait_for
-from tests.web.harness import DOOR, Host, until
+from tests.web.harness import HTTP_PROGRAM, Host, until
 
 POKED = [10, 20, 40, 0]
 
@@ -22,7 +22,7 @@ def states(messages: list[Any]) -> list[int]:
     return [each["data"]["body"]["state"] for each in messages if each["event"] == "event"]
 
 
-def test_server_sent_events_have_their_form(host: Host) -> None:
+def test_server_sent_events_have_the_documented_format(host: Host) -> None:
     with host.anonymous.open("GET", "events", None, {}) as response:
         assert response.headers["content-type"] == "text/event-stream"
         text = b"".join(response.readline() for _ in range(6)).decode()
@@ -32,23 +32,23 @@ def test_server_sent_events_have_their_form(host: Host) -> None:
     assert form is not None
     snapshot = json.loads(form[1])
     assert list(snapshot) == ["t", "supvisors", "address", "application", "process", "board"]
-    (radio,) = host.site.rpc().supvisors.get_process_info("radio")
+    (radio,) = host.supervisord.rpc().supvisors.get_process_info("radio")
     assert radio in [each["body"] for each in snapshot["process"]]
 
 
-def test_filters_choose_snapshot_and_changes(host: Host) -> None:
+def test_filters_apply_to_the_snapshot_and_to_changes(host: Host) -> None:
     with host.anonymous.stream("events?process=radio:*&state=running,STOPPED") as messages:
         snapshot = next(messages)["data"]
         assert [each["body"]["process_name"] for each in snapshot["process"]] == ["radio"]
         host.alice.post("processes/camera/restart")
         host.poke()
-        heard = until(messages, "event", state=0)
-    assert states(heard) == [20, 0]
-    assert "camera" not in str([each for each in heard if each["event"] != "board"])
+        received = until(messages, "event", state=0)
+    assert states(received) == [20, 0]
+    assert "camera" not in str([each for each in received if each["event"] != "board"])
 
 
-@pytest.mark.parametrize("killed", ["", "supvisors", DOOR])
-def test_an_id_resumes(host: Host, killed: str) -> None:
+@pytest.mark.parametrize("killed", ["", "supvisors", HTTP_PROGRAM])
+def test_a_stream_resumes_from_the_last_event_id(host: Host, killed: str) -> None:
     path = "events?application=radio"
     with host.anonymous.stream(path) as messages:
         next(messages)
@@ -57,11 +57,11 @@ def test_an_id_resumes(host: Host, killed: str) -> None:
     if killed:
         host.kill(killed)
     with host.anonymous.stream(f"{path}&since=1h", Last_Event_ID=last) as messages:
-        heard = until(messages, "event", state=0)
+        received = until(messages, "event", state=0)
         host.poke()
-        heard += until(messages, "event", state=0)
-    assert (heard[0]["event"] == "snapshot") == (killed == DOOR)
-    assert states(heard) == POKED[1:] + POKED
+        received += until(messages, "event", state=0)
+    assert (received[0]["event"] == "snapshot") == (killed == HTTP_PROGRAM)
+    assert states(received) == POKED[1:] + POKED
 
 
 def test_an_id_of_another_journal_gets_a_gap(host: Host) -> None:
@@ -79,12 +79,12 @@ def test_a_stream_since_the_future_is_empty_until_then(host: Host) -> None:
         assert next(messages)["data"]["t"] >= then_ms
 
 
-def test_the_board_tells_wishes(host: Host) -> None:
+def test_the_cluster_summary_includes_intents(host: Host) -> None:
     with host.anonymous.stream("events?header=board") as messages:
         assert next(messages)["data"]["board"]["intents"] == []
         host.alice.post("processes/crash/disable")
-        (wish,) = next(filter(None, (each["data"].get("intents") for each in messages)))
-    assert (wish["name"], wish["wanted"]) == ("crash:crash", "disabled")
+        (intent,) = next(filter(None, (each["data"].get("intents") for each in messages)))
+    assert (intent["name"], intent["wanted"]) == ("crash:crash", "disabled")
 
 
 @pytest.mark.parametrize(
@@ -99,11 +99,13 @@ def test_the_board_tells_wishes(host: Host) -> None:
         ("history?limit=0", "10000"),
     ],
 )
-def test_a_bad_query_is_told_what_there_is(host: Host, query: str, words: str) -> None:
+def test_an_invalid_query_is_rejected_with_the_valid_choices(
+    host: Host, query: str, words: str
+) -> None:
     host.anonymous.get(query).refuses(400, words)
 
 
-def test_the_pages_of_the_history_add_up(host: Host) -> None:
+def test_history_pages_add_up_to_the_full_history(host: Host) -> None:
     host.poke()
     path = f"history?since=1h&until={time.time_ns() // 1_000_000 - 1}"
     whole = host.anonymous.get(path).json
@@ -132,18 +134,22 @@ def test_links_stay_below_the_sub_path_of_a_proxy(host: Host) -> None:
     assert urljoin(f"{base}api/v1/openapi.json", server["url"]) == base
 
 
-def test_what_comes_with_the_stop_of_the_agent_is_told_by_the_next_one(host: Host) -> None:
-    rpc = host.site.rpc()
+def test_events_during_an_agent_stop_are_delivered_by_the_next_agent(host: Host) -> None:
+    rpc = host.supervisord.rpc()
     with host.anonymous.stream("events?header=event") as messages:
         next(messages)
-        os.kill(host.pid("supvisors"), signal.SIGTERM)  # it now ends at the record of its own stop
+        # the agent exits on the record of its own stop
+        os.kill(host.pid("supvisors"), signal.SIGTERM)
         host.anonymous.get("master")
         calls = (("stopProcess", "supvisors"), ("startProcess", "radio"))
         rpc.system.multicall(
-            [{"methodName": f"supervisor.{verb}", "params": [name, False]} for verb, name in calls]
+            [
+                {"methodName": f"supervisor.{action}", "params": [name, False]}
+                for action, name in calls
+            ]
         )
-        wait_for(lambda: host.site.info("supvisors")["statename"] != "STOPPING")
-        host.site.ctl("start", "supvisors")
+        wait_for(lambda: host.supervisord.info("supvisors")["statename"] != "STOPPING")
+        host.supervisord.ctl("start", "supvisors")
         rpc.supervisor.stopProcess("radio")
-        heard = until(messages, "event", name="radio", state=0)
-    assert "gap" not in [each["event"] for each in heard]
+        received = until(messages, "event", name="radio", state=0)
+    assert "gap" not in [each["event"] for each in received]

@@ -1,4 +1,4 @@
-"""The door with its own certificate."""
+"""The HTTP server with its own TLS certificate."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ OPTIONS = "http_certificate = %(here)s/door.crt\nhttp_key = %(here)s/door.key"
 
 
 async def master_by(caller: Caller) -> str:
-    async with Commands(caller.url, token=caller.token, tls=caller.tls) as site:
-        return await site.get_master_address()
+    async with Commands(caller.url, token=caller.token, tls=caller.tls) as commands:
+        return await commands.get_master_address()
 
 
 @pytest.mark.needs("openssl")
 def test_tls_serves_and_a_renewal_needs_no_restart(fresh: Host) -> None:
-    directory = fresh.site.directory
+    directory = fresh.supervisord.directory
     old, new = (replace(fresh.alice, tls=make_certificate(directory, n)) for n in ("door", "new"))
     fresh.write(options=OPTIONS)
-    fresh.site.start()
+    fresh.supervisord.start()
     old.wait_ready()
     pid = fresh.pid()
-    warnings = fresh.site.rpc().supvisors.get_warnings
+    warnings = fresh.supervisord.rpc().supvisors.get_warnings
     assert asyncio.run(master_by(old)) == "alpha"
     assert (fresh.alice.status_of("me"), new.status_of("me")) == (0, 0)
     with old.connect() as silent:

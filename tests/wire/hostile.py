@@ -1,4 +1,4 @@
-"""A model of a publisher with its journal, and a channel that loses, doubles and swaps messages."""
+"""A model of a publisher and its journal, on a channel that drops, repeats and reorders."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ PAGE = 3
 
 @dataclass
 class Noise:
-    """How bad the channel is, as probabilities."""
+    """The probabilities of the channel's faults."""
 
     drop: float = 0.0
     double: float = 0.0
@@ -64,13 +64,11 @@ class Noise:
 
 
 @dataclass
-class Told:
-    """What the user of a client was told, folded.
+class Delivered:
+    """Everything that the client has delivered to its user.
 
-    Attributes:
-        events: sources in the order in which they were told.
-        missed: sources of which it was told that nobody will tell them.
-        joined_at: how many events had been published when the client joined.
+    `events` holds the source IDs in order of delivery, and `missed` those reported as
+    unrecoverable. `joined_at` is the number of events published before the client connected.
     """
 
     events: list[Source] = field(default_factory=list)
@@ -82,12 +80,7 @@ class Told:
 
 
 class World:
-    """Everything.
-
-    Args:
-        rng: decides what the channel does.
-        has_journal: the publisher keeps one.
-    """
+    """The publisher, the channel and the client. `rng` chooses the channel's faults."""
 
     def __init__(self, rng: Random, *, has_journal: bool) -> None:
         self._rng = rng
@@ -115,13 +108,13 @@ class World:
         self._seqs: dict[str, int] = {}
         self._begin_stream()
         self.client_lives = 0
-        self.told = Told()
+        self.delivered = Delivered()
         self.machine = self._born(None)
 
     # --- the publisher -------------------------------------------------------------------
 
     def change(self, process: int, state: int) -> None:
-        """A process changes: event, process, application."""
+        """Publish the event, process status and application status of one state change."""
         group = f"g{process % 2}"
         name = f"p{process}"
         body = ProcessEvent(group, name, STATES[state], True, 1, 0, "alpha")
@@ -148,7 +141,7 @@ class World:
         self._send(encode_heartbeat(self._stand()))
 
     def restart(self, again: int) -> None:
-        """The agent restarts, and tells the last events again."""
+        """Restart the agent, which publishes its last events again."""
         self._begin_stream()
         self._channel.clear()
         for topic in sorted(self._topics):
@@ -158,7 +151,7 @@ class World:
             self._publish_event(bodies, source)
 
     def overrun(self, process: int, rest: int) -> None:
-        """A change does not arrive, and the journal is full: all but some of it goes."""
+        """Drop one change on the channel, and prune most of the journal."""
         noise = self.noise
         self.noise = Noise(drop=1.0)
         self.change(process, 0)
@@ -186,7 +179,7 @@ class World:
         data = wire.encode(body)[1]
         if source not in self.published[-50:]:
             self.published.append(source)
-        if self._has_journal and self._journal_high.take(source):
+        if self._has_journal and self._journal_high.advance(source):
             self._records[source] = len(self._journal) + 1
             self._journal.append(encode_record(len(self._journal) + 1, 1, source, None, data))
         self._reached = max(self._reached, source[2])
@@ -195,7 +188,7 @@ class World:
         self._send(encode_live("event", self._meta("event", source, ProcessFacts()), data))
 
     def _stand(self) -> Positions:
-        """What is not safe on disk yet comes with the next beat."""
+        """Return the stream positions. The journal position may lag, like an unsynced disk."""
         safe = max(0, len(self._journal) - self._rng.choice((0, 0, 2)))
         journal = Position("j", safe) if self._has_journal else None
         return Positions(2, self._stream, 1, dict(self._seqs), journal, self._sources())
@@ -242,36 +235,36 @@ class World:
             self._swap()
 
     def _swap(self) -> None:
-        """Swap the last two, but no removal: its place among statuses tells what exists."""
+        """Swap the last two messages unless one is a removal, whose order is significant."""
         last = [self._channel.pop(), self._channel.pop()]
         is_removal = any(frames[0] == REMOVED for frames in last)
         self._channel.extend(reversed(last) if is_removal else last)
 
     def deliver(self, count: int) -> None:
-        """The client reads some messages."""
+        """Deliver up to `count` messages to the client."""
         for _ in range(min(count, len(self._channel))):
             self._take(self.machine.receive(self.now, self._channel.popleft()))
 
     # --- the client ----------------------------------------------------------------------
 
     def wait(self, seconds: float) -> None:
-        """Time goes on; the client is woken when it asked for it."""
+        """Advance the clock, and wake the client if its deadline has passed."""
         self.now += seconds
         deadline = self.machine.deadline
         if deadline is not None and deadline <= self.now:
             self._take(self.machine.wake(self.now))
 
     def kill_client(self) -> None:
-        """The client dies; another goes on with the cursor that it had saved."""
+        """Replace the client with a new one that resumes from the saved cursor."""
         cursor = self.machine.cursor
         self._channel.clear()
         self._topics.clear()
-        self.told.processes.clear()
-        self.told.applications.clear()
+        self.delivered.processes.clear()
+        self.delivered.applications.clear()
         self.machine = self._born(Cursor.decode(cursor.encode()) if cursor else None)
 
     def settle(self) -> None:
-        """Let everything come to rest on a channel without faults."""
+        """Run on a fault-free channel until the client has caught up."""
         self.noise = Noise()
         for _ in range(400):
             self.deliver(100_000)
@@ -285,14 +278,14 @@ class World:
     def _born(self, cursor: Cursor | None) -> Synchroniser:
         self.client_lives += 1
         if cursor is None:
-            self.told = Told()
+            self.delivered = Delivered()
         machine = Synchroniser(f"c{self.client_lives}", cursor=cursor)
         self.machine = machine
         self._take(machine.start(self.now))
         return machine
 
     def _take(self, outputs: list[Output]) -> None:
-        told = self.told
+        delivered = self.delivered
         for output in outputs:
             match output:
                 case Subscribe(topic):
@@ -300,30 +293,32 @@ class World:
                     self._answer(topic)
                 case Unsubscribe(topic):
                     self._topics.remove(topic)
-                case Joined() if told.joined_at is None:
-                    told.joined_at = len(self.published)
+                case Joined() if delivered.joined_at is None:
+                    delivered.joined_at = len(self.published)
                 case Event(id=source):
-                    told.events.append(source)
+                    delivered.events.append(source)
                 case Gap():
-                    told.gaps.append(output)
+                    delivered.gaps.append(output)
                 case Missed(address, boot, first, last):
-                    told.missed += [(address, boot, number) for number in range(first, last + 1)]
+                    delivered.missed += [
+                        (address, boot, number) for number in range(first, last + 1)
+                    ]
             self._fold(output)
 
     def _fold(self, output: Output) -> None:
-        told = self.told
+        delivered = self.delivered
         match output:
             case Joined():
-                told.processes = dict(self.machine.cluster.processes)
-                told.applications = dict(self.machine.cluster.applications)
+                delivered.processes = dict(self.machine.cluster.processes)
+                delivered.applications = dict(self.machine.cluster.applications)
             case Status(body=ProcessStatus() as status):
-                told.processes[namespec(status.application_name, status.process_name)] = status
+                delivered.processes[namespec(status.application_name, status.process_name)] = status
             case Status(body=ApplicationStatus() as status):
-                told.applications[status.application_name] = status
+                delivered.applications[status.application_name] = status
             case Vanished(application, ""):
-                told.applications.pop(application, None)
+                delivered.applications.pop(application, None)
             case Vanished(application, process):
-                told.processes.pop(namespec(application, process), None)
+                delivered.processes.pop(namespec(application, process), None)
 
 
 def _facts(status: ProcessStatus) -> ProcessFacts:

@@ -1,4 +1,4 @@
-"""Any body of the event interface, and any message that looks a little like one."""
+"""Hypothesis strategies for valid message bodies and for slightly invalid messages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What holds for every body and for any bytes."""
+"""Properties of the codec for all bodies and for arbitrary bytes."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ def test_decode_gives_back_what_was_encoded(body: Body) -> None:
 
 
 @given(bodies())
-def test_the_dictionary_is_what_a_json_reader_sees(body: Body) -> None:
+def test_body_as_dict_equals_the_parsed_json(body: Body) -> None:
     header, raw = wire.encode(body)
     fields = wire.body_as_dict(body)
     assert header == wire.header_of(body).encode()
-    # Text against text: `1 == True`, and an enum prints otherwise than its value.
+    # Compare the reprs, because `1 == True` and an enum equals its value.
     assert repr(json.loads(raw)) == repr(fields)
 
 
@@ -48,20 +48,22 @@ def gives_a_body_or_a_wire_error(frames: list[bytes]) -> None:
 
 
 @given(st.lists(st.binary() | st.sampled_from(HEADER_FRAMES), max_size=4))
-def test_any_frames(frames: list[bytes]) -> None:
+def test_arbitrary_frames_give_a_body_or_a_wire_error(frames: list[bytes]) -> None:
     gives_a_body_or_a_wire_error(frames)
 
 
 @given(st.sampled_from(HEADER_FRAMES), st.binary() | st.text().map(str.encode))
-def test_any_bytes_under_a_known_header(header: bytes, raw: bytes) -> None:
+def test_arbitrary_bytes_under_a_known_header_give_a_body_or_a_wire_error(
+    header: bytes, raw: bytes
+) -> None:
     gives_a_body_or_a_wire_error([header, raw])
 
 
 @given(st.sampled_from(VALID), st.integers(0), st.integers(0, 4), st.binary(max_size=4))
-def test_a_valid_message_with_some_bytes_replaced(
+def test_a_corrupted_message_gives_a_body_or_a_wire_error(
     case: Case, position: int, length: int, patch: bytes
 ) -> None:
-    """Closer to the border than bytes at random."""
+    """These inputs are closer to valid messages than random bytes are."""
     header, raw = case.frames
     start = position % (len(raw) + 1)
     gives_a_body_or_a_wire_error([header, raw[:start] + patch + raw[start + length :]])
@@ -74,7 +76,7 @@ def test_a_valid_message_with_some_bytes_replaced(
         lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner),
     ),
 )
-def test_any_json(header: bytes, value: object) -> None:
+def test_arbitrary_json_gives_a_body_or_a_wire_error(header: bytes, value: object) -> None:
     gives_a_body_or_a_wire_error([header, json.dumps(value).encode()])
 
 
@@ -95,8 +97,8 @@ def test_hostile_json_is_refused(name: str) -> None:
         wire.decode([b"supvisors", HOSTILE[name]])
 
 
-def test_a_hidden_first_value_is_refused_at_any_depth() -> None:
-    """The reader that looks for a second key gives up at a depth of its own."""
+def test_a_duplicate_key_is_rejected_at_any_nesting_depth() -> None:
+    """The parser that detects duplicate keys has its own recursion limit."""
     for depth in range(1, 1100):
         nested = b"[" * depth + b"]" * depth
         raw = b'{"statecode":' + nested + b',"statecode":2,"statename":"OPERATION"}'
@@ -104,7 +106,7 @@ def test_a_hidden_first_value_is_refused_at_any_depth() -> None:
             wire.decode([b"supvisors", raw])
 
 
-def test_an_error_carries_its_facts() -> None:
+def test_a_wire_error_has_reason_header_and_detail_and_can_be_pickled() -> None:
     with pytest.raises(WireError) as caught:
         wire.decode([b"event\xff", b"{}"])
     error = caught.value
@@ -114,7 +116,7 @@ def test_an_error_carries_its_facts() -> None:
     assert (again.reason, again.header, again.detail) == (error.reason, error.header, error.detail)
 
 
-def test_all_that_is_missing_or_extra_is_named() -> None:
+def test_an_error_lists_all_missing_or_extra_keys() -> None:
     with pytest.raises(WireError) as caught:
         wire.decode([b"supvisors", b"{}"])
     assert caught.value.detail == "['statecode', 'statename']"
@@ -142,6 +144,6 @@ def test_lone_surrogates_are_written_as_their_escapes() -> None:
     ],
     ids=["pid in STARTING", "RUNNING not as expected", "FATAL not as expected"],
 )
-def test_a_body_that_contradicts_itself_is_our_fault(body: Body) -> None:
+def test_encoding_an_inconsistent_body_fails_an_assertion(body: Body) -> None:
     with pytest.raises(AssertionError):
         wire.encode(body)

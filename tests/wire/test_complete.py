@@ -1,4 +1,4 @@
-"""Nothing of the protocol is without its schema, its vectors and its place in the table."""
+"""Every part of the protocol has a schema, test vectors and a row in the table."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_a_subscription_to_a_whole_header_gives_that_header_alone() -> None:
         assert not header.startswith("\x01")
 
 
-def test_every_header_has_its_files_and_no_file_is_without_header() -> None:
+def test_schema_and_vector_files_correspond_to_the_headers() -> None:
     others = {"vectors", "vectors2", "dialect2", "transcript"}
     assert {path.stem for path in SCHEMAS.glob("*.json")} == {*wire.HEADERS, *others}
     assert {path.stem for path in FILES} == {*wire.HEADERS, "message"}
@@ -103,5 +103,5 @@ def test_every_reason_has_a_vector() -> None:
     assert schema["$defs"]["case"]["properties"]["reason"]["enum"] == list(Reason)
 
 
-def test_every_case_says_why_it_exists() -> None:
+def test_every_vector_has_a_comment() -> None:
     assert all(case.comment.endswith((".", "?")) for case in CASES)

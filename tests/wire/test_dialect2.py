@@ -1,4 +1,4 @@
-"""Dialect 2: its vectors, its schema, any bytes."""
+"""Dialect 2: test vectors, schemas and arbitrary input."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ from supvisors.wire.dialect2 import (
     process_item,
 )
 from supvisors.wire.dialect2_decode import decode
-from supvisors.wire.requests import BEAT, MARK, REMOVED, SEQUENCED, TOPICS
+from supvisors.wire.requests import HEARTBEAT_TOPIC, MARK, REMOVED, SEQUENCED, TOPICS
 from tests.wire.strategies import bodies
 from tests.wire.vectors import SCHEMAS, WIRE, load
 
@@ -48,7 +48,7 @@ STATUS_HEADERS: Final = tuple(header for header in wire.HEADERS if header != "ev
 
 @dataclass(frozen=True)
 class Case:
-    """One vector; `schemas` judge its second and its third frame."""
+    """One test vector. `schemas` names the schemas of its second and third frames."""
 
     id: str
     schemas: tuple[str | None, str | None]
@@ -88,8 +88,8 @@ def as_decoded(message: Message) -> dict[str, Any]:
     """A message as the vectors write it."""
     match message:
         case Live(header, meta, body):
-            told = {"header": header, "meta": plain(meta), "body": body_as_dict(body)}
-            return {"kind": "live", **told}
+            fields = {"header": header, "meta": plain(meta), "body": body_as_dict(body)}
+            return {"kind": "live", **fields}
         case RemovedMessage(meta, gone):
             return {"kind": "removed", "meta": plain(meta), "removed": plain(gone)}
         case HeartbeatMessage(positions):
@@ -97,10 +97,10 @@ def as_decoded(message: Message) -> dict[str, Any]:
         case SnapshotMessage(topic, positions, statuses):
             lists: dict[str, list[Any]] = {header: [] for header in STATUS_HEADERS}
             for body, facts in statuses:
-                told = body_as_dict(body)
+                fields = body_as_dict(body)
                 header = header_of(body)
                 lists[header].append(
-                    {"body": told, "facts": plain(facts)} if header == "process" else told
+                    {"body": fields, "facts": plain(facts)} if header == "process" else fields
                 )
             return {
                 "kind": "snapshot",
@@ -112,8 +112,8 @@ def as_decoded(message: Message) -> dict[str, Any]:
             told_records = [
                 {**plain_record(record), "body": body_as_dict(record.body)} for record in records
             ]
-            told = {"topic": topic.decode(), "meta": plain(page), "records": told_records}
-            return {"kind": "page", **told}
+            fields = {"topic": topic.decode(), "meta": plain(page), "records": told_records}
+            return {"kind": "page", **fields}
 
 
 def plain_record(record: dialect2.RecordMessage) -> dict[str, Any]:
@@ -121,7 +121,7 @@ def plain_record(record: dialect2.RecordMessage) -> dict[str, Any]:
 
 
 def encoded(message: Message) -> list[bytes]:
-    """The message again, by the encoders that publishers use."""
+    """Encode the message again with the encoders that publishers use."""
     match message:
         case Live(header, meta, body):
             return encode_live(header, meta, wire.encode(body)[1])
@@ -146,18 +146,18 @@ def encoded(message: Message) -> list[bytes]:
 
 
 @pytest.mark.parametrize("case", VALID, ids=str)
-def test_valid_is_decoded(case: Case) -> None:
+def test_a_valid_vector_decodes_to_its_expected_value(case: Case) -> None:
     assert as_decoded(decode(case.frames)) == case.decoded
 
 
 @pytest.mark.parametrize("case", VALID, ids=str)
-def test_valid_is_encoded_again_byte_for_byte(case: Case) -> None:
+def test_a_canonical_vector_is_reencoded_byte_for_byte(case: Case) -> None:
     same = tuple(encoded(decode(case.frames))) == case.frames
     assert same is ("not_canonical" not in case.flags)
 
 
 @pytest.mark.parametrize("case", INVALID, ids=str)
-def test_invalid_is_refused_for_its_reason(case: Case) -> None:
+def test_an_invalid_vector_is_rejected_with_its_reason(case: Case) -> None:
     with pytest.raises(WireError) as caught:
         decode(case.frames)
     assert caught.value.reason == case.reason
@@ -177,7 +177,7 @@ def validator(definition: str) -> Any:
     return Draft202012Validator({**schema, "$ref": f"#/$defs/{definition}"}, registry=registry)
 
 
-def taken(case: Case) -> bool:
+def matches_schema(case: Case) -> bool:
     for definition, raw in zip(case.schemas, case.frames[1:], strict=False):
         if definition is None:
             continue
@@ -191,20 +191,20 @@ def taken(case: Case) -> bool:
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
-def test_the_schema_judges_as_the_vector_says(case: Case) -> None:
-    """What is wrong with a message as a whole is beyond a schema, so there it is not asked."""
+def test_the_schema_agrees_with_each_vector(case: Case) -> None:
+    """A schema cannot detect errors in the message as a whole, so those vectors are skipped."""
     if case.reason in ("frame_count", "unknown_header"):
         return
     if case.reason is not None and "contradicts" in case.id:
         return
     if "beyond_schema" in case.flags:
-        assert taken(case)
+        assert matches_schema(case)
     else:
-        assert taken(case) is (case.decoded is not None)
+        assert matches_schema(case) is (case.decoded is not None)
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_a_file_has_the_form_that_other_languages_expect(path: Any) -> None:
+def test_each_vector_file_matches_the_vector_schema(path: Any) -> None:
     schema = load(SCHEMAS / "vectors2.json")
     Draft202012Validator.check_schema(schema)
     Draft202012Validator(schema).validate(load(path))
@@ -217,7 +217,7 @@ def test_ids_are_unique_and_every_kind_and_reason_occurs() -> None:
     assert {Reason.BAD_META, Reason.BAD_CONTENT} < {case.reason for case in INVALID}
 
 
-def test_the_form_around_bodies_is_that_of_the_schema() -> None:
+def test_metadata_structs_have_the_keys_of_the_schema() -> None:
     definitions = load(SCHEMAS / "dialect2.json")["$defs"]
     for name, kind in [
         ("meta", Meta),
@@ -234,7 +234,7 @@ def test_the_form_around_bodies_is_that_of_the_schema() -> None:
 
 TOPICS_AND_NOISE: Final = st.one_of(
     st.sampled_from(
-        [*TOPICS.values(), REMOVED, BEAT, b"\x01snap|a|0|process", b"\x01replay|a|0|j|1"]
+        [*TOPICS.values(), REMOVED, HEARTBEAT_TOPIC, b"\x01snap|a|0|process", b"\x01replay|a|0|j|1"]
     ),
     st.binary(max_size=30).map(lambda tail: MARK + tail),
     st.binary(max_size=30),
@@ -251,7 +251,9 @@ PIECES: Final = st.one_of(
 
 
 @given(TOPICS_AND_NOISE, st.lists(PIECES, max_size=4))
-def test_any_frames_give_a_message_or_the_one_error(topic: bytes, rest: Sequence[bytes]) -> None:
+def test_arbitrary_frames_give_a_message_or_a_wire_error(
+    topic: bytes, rest: Sequence[bytes]
+) -> None:
     try:
         message = decode([topic, *rest])
     except WireError:
@@ -260,7 +262,7 @@ def test_any_frames_give_a_message_or_the_one_error(topic: bytes, rest: Sequence
 
 
 @given(bodies())
-def test_every_body_travels(body: Body) -> None:
+def test_every_body_round_trips_in_a_live_message(body: Body) -> None:
     source = ("a", "b", 1) if isinstance(body, ProcessEvent) else None
     meta = Meta(2, "s", 1, 2, source, ProcessFacts(reason="why"))
     header, data = wire.encode(body)
@@ -268,7 +270,7 @@ def test_every_body_travels(body: Body) -> None:
     assert message == Live(header.decode(), meta, wire.decode((header, data)))
 
 
-def test_text_that_is_no_utf8_is_escaped() -> None:
+def test_text_that_is_not_utf8_is_escaped() -> None:
     event = ProcessEvent("web", "nginx", ProcessState.FATAL, True, 1, 0, "alpha")
     meta = Meta(2, "s", 1, 2, ("a", "b", 1), ProcessFacts(spawn_error="no \udce9"))
     message = decode(encode_live("event", meta, wire.encode(event)[1]))

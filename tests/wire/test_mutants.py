@@ -1,7 +1,7 @@
-"""Whether the transcripts see what a client may do wrong: each of its wrong twins fails in one.
+"""Mutation tests: the transcripts must detect each faulty variant of the synchroniser.
 
-A twin is our synchroniser with a line or two of it changed. Who writes a client in another language
-has the same transcripts, and no other test.
+A mutant is the synchroniser with a line or two changed. This matters because the transcripts are
+the only tests available to authors of clients in other languages.
 """
 
 from __future__ import annotations
@@ -17,17 +17,16 @@ import pytest
 from supvisors.wire.sync import synchroniser
 from tests.wire.transcripts import FILES, FOUND, Json, Run, load
 
-#: What the synchroniser consists of, each after what it imports.
+#: The modules of the synchroniser, in import order.
 PARTS: Final = ("retry", "cluster", "watermarks", "event_log", "synchroniser")
 
 
 @dataclass(frozen=True)
-class Twin:
-    """What is wrong with a synchroniser.
+class Mutant:
+    """A deliberate bug in the synchroniser.
 
-    Attributes:
-        part: the module that is changed.
-        changes: pairs of what stands there once, and of what is put in its place.
+    `part` names the module to change. `changes` holds (old, new) pairs of source text, and each old
+    text must occur exactly once.
     """
 
     name: str
@@ -38,25 +37,25 @@ class Twin:
         return self.name
 
 
-def twin(name: str, part: str, *texts: str) -> Twin:
-    return Twin(name, part, tuple(zip(texts[::2], texts[1::2], strict=True)))
+def mutant(name: str, part: str, *texts: str) -> Mutant:
+    return Mutant(name, part, tuple(zip(texts[::2], texts[1::2], strict=True)))
 
 
-TWINS: Final = (
+MUTANTS: Final = (
     # --- statuses
-    twin(
+    mutant(
         "changed facts are no change",
         "cluster",
         "return _put(self._processes, name, body) or is_new",
         "return _put(self._processes, name, body)",
     ),
-    twin(
+    mutant(
         "what a repair removes is told in reverse",
         "cluster",
         "return processes + applications",
         "return processes[::-1] + applications[::-1]",
     ),
-    twin(
+    mutant(
         "an application takes its processes along",
         "cluster",
         "        if not gone.process:\n",
@@ -65,101 +64,107 @@ TWINS: Final = (
         "                del self._processes[name]\n",
     ),
     # --- streams
-    twin(
+    mutant(
         "an answer that nobody waits for begins a stream",
         "synchroniser",
         "stream in self._past or not self._is_expected(message)",
         "stream in self._past",
     ),
-    twin(
+    mutant(
         "one old stream is known",
         "synchroniser",
         "PAST_STREAMS: Final = 8",
         "PAST_STREAMS: Final = 1",
     ),
-    twin(
+    mutant(
         "the end of a stream counts as asked",
         "retry",
         "            self._wait_s = RETRY_FIRST_S\n            self.due = now + RETRY_FIRST_S",
         "            self._wait_s = 2 * RETRY_FIRST_S\n            self.due = now + RETRY_FIRST_S",
     ),
-    twin(
+    mutant(
         "events come before statuses in a beat",
         "synchroniser",
         "return self._statuses.compare(now, positions) + self._compare(now, positions)",
         "return self._compare(now, positions) + self._statuses.compare(now, positions)",
     ),
-    twin(
+    mutant(
         "the first snapshot of each stream begins the events",
         "event_log",
-        "        lost_from, self._held = self._held + 1, 0\n",
-        "        lost_from, self._held = self._held + 1, None\n",
+        "        self._last_seq = 0\n",
+        "        self._last_seq = None\n",
     ),
     # --- journals
-    twin(
+    mutant(
         "a journal that is away is looked at before the numbers",
         "event_log",
-        "        outputs: list[Output] = []\n        if seq > self._held:\n",
+        "        outputs: list[Output] = []\n        if seq > self._last_seq:\n",
         "        outputs: list[Output] = []\n"
         "        if positions.journal is None:\n"
         "            self._journal_position.move(None)\n"
-        "        if seq > self._held:\n",
+        "        if seq > self._last_seq:\n",
     ),
-    twin(
+    mutant(
         "a hole is counted from the position",
         "event_log",
-        "self._journal_position.told + 1, record.seq - 1)",
+        "self._journal_position.delivered + 1, record.seq - 1)",
         "self.position[1] + 1, record.seq - 1)",
     ),
-    twin(
+    mutant(
         "the first record since a time is behind a hole",
         "event_log",
         "self.beginning = (journal, max(0, record.seq - 1))",
         "self.beginning = (journal, 0)",
     ),
-    twin(
+    mutant(
         "the end of a replay moves the position",
         "event_log",
-        "        if self.position is None:\n            self._settle(meta.journal.id",
-        "        if self.position is not None:\n            self._settle(meta.journal.id",
+        "        if self.position is None:\n            self._advance_to(meta.journal.id",
+        "        if self.position is not None:\n            self._advance_to(meta.journal.id",
     ),
     # --- live events that wait
-    twin(
+    mutant(
         "what waits is dropped at the end of a replay",
         "event_log",
         "        self._request.answered()\n",
         "        self._request.answered()\n        self._waiting.clear()\n",
     ),
-    twin(
+    mutant(
         "three events wait", "event_log", "WAITING_MAX: Final = 100_000", "WAITING_MAX: Final = 3"
     ),
     # --- sources
-    twin("two lives are known", "watermarks", "LIVES_MAX: Final = 4", "LIVES_MAX: Final = 2"),
-    twin(
+    mutant(
+        "two lives are known",
+        "watermarks",
+        "INCARNATIONS_MAX: Final = 4",
+        "INCARNATIONS_MAX: Final = 2",
+    ),
+    mutant(
         "a life that goes on is the latest",
         "watermarks",
-        "            lives[boot] = seq\n",
-        "            del lives[boot]\n            self._lives[address] = {boot: seq, **lives}\n",
+        "            incarnations[boot] = seq\n",
+        "            del incarnations[boot]\n"
+        "            self._incarnations[address] = {boot: seq, **incarnations}\n",
     ),
-    twin(
+    mutant(
         "nothing is missed",
         "watermarks",
         "return (first, seq - 1) if first < seq else None",
         "return None",
     ),
-    twin(
+    mutant(
         "what was before the first event of an address is missed",
         "watermarks",
-        "self._lives.get(address, {boot: seq})",
-        "self._lives.get(address, {})",
+        "self._incarnations.get(address, {boot: seq})",
+        "self._incarnations.get(address, {})",
     ),
-    twin(
+    mutant(
         "the beginning of another life is not missed",
         "watermarks",
         ".get(boot, 0) + 1",
         ".get(boot, seq) + 1",
     ),
-    twin(
+    mutant(
         "stands know nothing of sources",
         "event_log",
         "sorted((sources or {}).items())",
@@ -168,16 +173,16 @@ TWINS: Final = (
 )
 
 
-def born(
-    twin: Twin, folder: Path, monkeypatch: pytest.MonkeyPatch
+def build_mutant(
+    mutant: Mutant, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> type[synchroniser.Synchroniser]:
-    """Return the synchroniser with what is wrong, made of the same sources."""
+    """Build the mutated synchroniser from the real source files."""
     made: Any = None
     for part in PARTS:
         name = f"supvisors.wire.sync.{part}"
         text = Path(str(sys.modules[name].__file__)).read_text(encoding="utf-8")
-        for old, new in twin.changes if part == twin.part else ():
-            assert text.count(old) == 1, f"{name} has changed: change the twin {twin} too: {old}"
+        for old, new in mutant.changes if part == mutant.part else ():
+            assert text.count(old) == 1, f"{name} has changed: change the twin {mutant} too: {old}"
             text = text.replace(old, new)
         file = folder / f"{part}.py"
         file.write_text(text, encoding="utf-8")
@@ -200,12 +205,16 @@ def is_passed(content: Json, machine: type[synchroniser.Synchroniser]) -> bool:
     return True
 
 
-@pytest.mark.parametrize("twin", TWINS, ids=str)
-def test_a_wrong_twin_fails(twin: Twin, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    machine = born(twin, tmp_path, monkeypatch)
+@pytest.mark.parametrize("mutant", MUTANTS, ids=str)
+def test_each_mutant_fails_at_least_one_transcript(
+    mutant: Mutant, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    machine = build_mutant(mutant, tmp_path, monkeypatch)
     assert [path.stem for path in FILES if not is_passed(load(path), machine)]
 
 
-def test_a_right_twin_passes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    machine = born(Twin("none", "", ()), tmp_path, monkeypatch)
+def test_the_unmodified_synchroniser_passes_all_transcripts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    machine = build_mutant(Mutant("none", "", ()), tmp_path, monkeypatch)
     assert [path.stem for path in FILES if not is_passed(load(path), machine)] == []

@@ -1,4 +1,4 @@
-"""The page of the protocol says what the code does."""
+"""wire/README.md agrees with the code."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from supvisors.wire.schema import TABLE, SchemaRow
 from supvisors.wire.sync.event_log import WAITING_MAX
 from supvisors.wire.sync.retry import RETRY_FIRST_S, RETRY_LAST_S
 from supvisors.wire.sync.synchroniser import PAST_STREAMS
-from supvisors.wire.sync.watermarks import LIVES_MAX
+from supvisors.wire.sync.watermarks import INCARNATIONS_MAX
 from tests.wire.vectors import SCHEMAS, WIRE, load
 
 PAGE: Final = (WIRE / "README.md").read_text(encoding="utf-8")
@@ -42,12 +42,12 @@ def number(text: str) -> int:
 
 
 @pytest.mark.parametrize("row", TABLE, ids=lambda row: row.header)
-def test_keys_types_and_ranges(row: SchemaRow) -> None:
+def test_documented_keys_types_and_ranges_match_the_schemas(row: SchemaRow) -> None:
     lines = table(f"`{row.header}`")
     assert tuple(line[0] for line in lines) == row.keys
-    for key, told, _ in lines:
+    for key, documented, _ in lines:
         entry = load(SCHEMAS / f"{row.header}.json")["properties"][key]
-        kind, _, interval = told.partition(", ")
+        kind, _, interval = documented.partition(", ")
         assert kind == TYPES[entry["type"]]
         ends = [number(end) for end in interval.strip("[]").split(";")] if interval else []
         assert ends == ([entry["minimum"], entry["maximum"]] if "maximum" in entry else [])
@@ -62,16 +62,18 @@ def test_keys_types_and_ranges(row: SchemaRow) -> None:
         ("process", model.ProcessState),
     ],
 )
-def test_codes(header: str, states: type[model.SupvisorsState]) -> None:
-    told = re.findall(r"\b([A-Z_]{5,}) (\d+)\b", SECTIONS[f"`{header}`"])
-    assert told == [(state.name, str(state.value)) for state in states]
+def test_documented_state_codes_match_the_enums(
+    header: str, states: type[model.SupvisorsState]
+) -> None:
+    documented = re.findall(r"\b([A-Z_]{5,}) (\d+)\b", SECTIONS[f"`{header}`"])
+    assert documented == [(state.name, str(state.value)) for state in states]
 
 
-def test_headers() -> None:
+def test_documented_headers_match_the_code() -> None:
     assert tuple(line[0] for line in table("Messages")) == HEADERS
 
 
-def test_reasons() -> None:
+def test_documented_error_reasons_match_the_code() -> None:
     assert [line[0] for line in table("Reasons")] == list(Reason)
 
 
@@ -79,28 +81,30 @@ def test_reasons() -> None:
     ("section", "kind"),
     [("Metadata", Meta), ("Publisher position", Positions), ("Pages", PageMeta)],
 )
-def test_keys_of_dialect_2(section: str, kind: type[msgspec.Struct]) -> None:
+def test_documented_dialect_2_keys_match_the_structs(
+    section: str, kind: type[msgspec.Struct]
+) -> None:
     keys = [key for line in table(section) for key in line[0].replace("`", "").split(", ")]
     assert tuple(keys) == kind.__struct_fields__
 
 
-def test_facts_of_dialect_2() -> None:
-    told = SECTIONS["Metadata"].partition("\n`facts` has these keys:")[2]
-    assert all(f"`{key}`" in told for key in ProcessFacts.__slots__)
+def test_all_process_facts_are_documented() -> None:
+    documented = SECTIONS["Metadata"].partition("\n`facts` has these keys:")[2]
+    assert all(f"`{key}`" in documented for key in ProcessFacts.__slots__)
 
 
-def test_numbers_of_dialect_2() -> None:
+def test_documented_dialect_2_limits_match_the_constants() -> None:
     assert f"longer than {TOPIC_BYTES_MAX} bytes" in SECTIONS["Dialect 2"]
     assert f"`<slot>`: 0 to {SLOTS - 1}." in SECTIONS["Dialect 2"]
     assert f"at most {PAGE_RECORDS_MAX:,} records" in SECTIONS["Pages"]
     machine = " ".join(PAGE.partition("## The synchroniser")[2].split())
     assert f"at most {WAITING_MAX:,} events" in machine
     assert "after 1 s, then 2, 4, 8, 16, 16 s" in machine
-    assert (RETRY_FIRST_S, RETRY_LAST_S, PAST_STREAMS, LIVES_MAX) == (1, 16, 8, 4)
+    assert (RETRY_FIRST_S, RETRY_LAST_S, PAST_STREAMS, INCARNATIONS_MAX) == (1, 16, 8, 4)
     assert "the last eight streams" in machine
     assert "the last four boot IDs" in machine
 
 
-def test_flags() -> None:
+def test_all_vector_flags_are_documented() -> None:
     flags = load(SCHEMAS / "vectors.json")["$defs"]["case"]["properties"]["flags"]["items"]["enum"]
     assert all(f"`{flag}`:" in SECTIONS["Vectors"] for flag in flags)

@@ -1,4 +1,4 @@
-"""Subscriptions to dialect 2: every request, and nothing else."""
+"""Parsing of dialect 2 requests from subscription topics."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from supvisors.wire import HEADERS
 from supvisors.wire.requests import (
     ANY_JOURNAL,
-    BEAT,
+    HEARTBEAT_TOPIC,
     NUMBER_MAX,
     REMOVED,
     SEQUENCED,
@@ -46,8 +46,8 @@ def test_a_request_is_parsed_from_its_topic(request: Request) -> None:
 
 
 @given(REQUESTS, st.data())
-def test_whatever_is_parsed_has_that_topic(request: Request, data: Any) -> None:
-    """No two spellings of one request: an answer is found by its topic."""
+def test_a_parsed_request_reproduces_its_topic_exactly(request: Request, data: Any) -> None:
+    """A request must have only one spelling, because its response is matched by topic."""
     topic = bytearray(request.topic)
     topic[data.draw(st.integers(0, len(topic) - 1))] = data.draw(st.integers(0, 255))
     parsed = parse(bytes(topic))
@@ -55,7 +55,7 @@ def test_whatever_is_parsed_has_that_topic(request: Request, data: Any) -> None:
 
 
 @given(st.binary(max_size=TOPIC_BYTES_MAX + 20))
-def test_any_bytes_are_a_request_or_nothing(topic: bytes) -> None:
+def test_arbitrary_bytes_parse_to_a_request_or_none(topic: bytes) -> None:
     for candidate in (topic, b"\x01" + topic, b"\x01snap|a|0|" + topic, b"\x01replay|a|0|" + topic):
         parsed = parse(candidate)
         assert parsed is None or parsed.topic == candidate
@@ -88,14 +88,14 @@ def test_any_bytes_are_a_request_or_nothing(topic: bytes) -> None:
         b"\x01replay|a|0|j|\xd9\xa1",
     ],
 )
-def test_what_is_no_request(topic: bytes) -> None:
+def test_an_invalid_topic_parses_to_none(topic: bytes) -> None:
     assert parse(topic) is None
 
 
-def test_topics() -> None:
+def test_live_topics_parse_and_none_is_a_prefix_of_another() -> None:
     assert TOPICS["process"] == b"\x01process"
     assert parse(REMOVED) == LiveRequest("removed")
-    assert parse(BEAT) == LiveRequest("beat")
+    assert parse(HEARTBEAT_TOPIC) == LiveRequest("beat")
     live = [request.topic for request in map(LiveRequest, (*SEQUENCED, "beat"))]
     for topic in live:  # ZeroMQ filters by prefix
         assert [other for other in live if other.startswith(topic)] == [topic]

@@ -1,4 +1,4 @@
-"""The schemas and the codec are two writings of one rule: they judge alike."""
+"""The JSON schemas and the codec accept the same messages."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ def validator(schema: str) -> Any:
     return Draft202012Validator(content)
 
 
-def schema_takes(schema: str, instance: object) -> bool:
-    taken: bool = validator(schema).is_valid(instance)
-    return taken
+def schema_accepts(schema: str, instance: object) -> bool:
+    is_valid: bool = validator(schema).is_valid(instance)
+    return is_valid
 
 
-def codec_takes(header: str, raw: bytes) -> bool:
+def codec_accepts(header: str, raw: bytes) -> bool:
     try:
         wire.decode((header.encode(), raw))
     except wire.WireError:
@@ -41,28 +41,28 @@ BEYOND = [case for case in CASES if "beyond_schema" in case.flags]
 
 
 @pytest.mark.parametrize("case", JUDGED, ids=str)
-def test_a_schema_judges_as_the_vector_says(case: Case) -> None:
+def test_the_schema_agrees_with_each_vector(case: Case) -> None:
     assert case.schema is not None
-    assert schema_takes(case.schema, json.loads(case.frames[1])) is case.valid
+    assert schema_accepts(case.schema, json.loads(case.frames[1])) is case.valid
 
 
 @pytest.mark.parametrize("case", BEYOND, ids=str)
-def test_what_is_said_to_be_beyond_a_schema_is(case: Case) -> None:
+def test_vectors_flagged_beyond_schema_are_not_caught_by_the_schema(case: Case) -> None:
     """Otherwise the flag hides a schema that is too loose."""
     if case.schema is None:
         assert case.reason in ("frame_count", "unknown_header", "not_utf8", "bad_json")
     else:
-        assert schema_takes(case.schema, json.loads(case.frames[1]))
+        assert schema_accepts(case.schema, json.loads(case.frames[1]))
 
 
 @given(bodies())
-def test_every_body_is_taken(body: Body) -> None:
+def test_every_encoded_body_matches_its_schema(body: Body) -> None:
     header, raw = wire.encode(body)
-    assert schema_takes(f"{header.decode()}.json", json.loads(raw))
+    assert schema_accepts(f"{header.decode()}.json", json.loads(raw))
 
 
 @given(bent())
 def test_codec_and_schema_agree(message: tuple[str, dict[str, Any]]) -> None:
     header, fields = message
     raw = json.dumps(fields).encode()
-    assert codec_takes(header, raw) is schema_takes(f"{header}.json", fields)
+    assert codec_accepts(header, raw) is schema_accepts(f"{header}.json", fields)

@@ -19,7 +19,7 @@ from tests.wire.transcripts import FILES, FOUND, Run, load, names, rewritten, wr
 from tests.wire.vectors import SCHEMAS, WIRE
 from tests.wire.vectors import load as load_json
 
-#: What the page of the protocol promises to have shown.
+#: The scenarios for which wire/README.md promises a transcript.
 PROMISED: Final = {
     "join",
     "late-join",
@@ -38,7 +38,9 @@ each = pytest.mark.parametrize("path", FILES, ids=names(FILES))
 
 
 @each
-def test_a_transcript_gives_what_it_says(path: Path, pytestconfig: pytest.Config) -> None:
+def test_the_synchroniser_produces_the_outputs_of_each_transcript(
+    path: Path, pytestconfig: pytest.Config
+) -> None:
     content = load(path)
     if pytestconfig.getoption("rewrite", default=False):
         path.write_text(written(rewritten(content)), encoding="utf-8")
@@ -51,7 +53,7 @@ def test_a_transcript_gives_what_it_says(path: Path, pytestconfig: pytest.Config
 
 
 @each
-def test_a_transcript_has_its_form_and_says_why(path: Path) -> None:
+def test_each_transcript_matches_the_schema_and_has_comments(path: Path) -> None:
     schema = load_json(SCHEMAS / "transcript.json")
     Draft202012Validator.check_schema(schema)
     content = load(path)
@@ -60,8 +62,8 @@ def test_a_transcript_has_its_form_and_says_why(path: Path) -> None:
     assert all(step["comment"][-1] in ".:" for step in content["steps"])
 
 
-def test_how_long_ago_counts_on_the_clock_of_the_publisher() -> None:
-    """The events of the last hours are the same ones for a client whose clock is wrong."""
+def test_a_relative_start_time_uses_the_clock_of_the_publisher() -> None:
+    """A client with a wrong clock still gets the same events for the last few hours."""
     (path,) = (path for path in FILES if path.stem == "replay-since")
     content = load(path)
     run = Run(content)
@@ -74,8 +76,7 @@ def test_how_long_ago_counts_on_the_clock_of_the_publisher() -> None:
 
 
 @each
-def test_subscriptions_are_a_set(path: Path) -> None:
-    """Nothing is subscribed that is, and nothing taken back that is not."""
+def test_transcripts_never_subscribe_twice_or_unsubscribe_without_subscribing(path: Path) -> None:
     held: set[str] = set()
     for step in load(path)["steps"]:
         for output in step["out"]:
@@ -87,19 +88,19 @@ def test_subscriptions_are_a_set(path: Path) -> None:
                     held.remove(topic)
 
 
-def test_what_was_promised_has_a_transcript() -> None:
+def test_all_required_scenarios_have_a_transcript() -> None:
     assert set(names(FILES)) >= PROMISED
 
 
-def test_every_output_occurs() -> None:
-    told = {
+def test_every_output_kind_occurs_in_a_transcript_and_is_documented() -> None:
+    kinds = {
         next(iter(out)) for path in FILES for step in load(path)["steps"] for out in step["out"]
     }
     schema = load_json(SCHEMAS / "transcript.json")
     forms = schema["$defs"]["output"]["oneOf"]
-    assert told == {form["required"][0] for form in forms}
+    assert kinds == {form["required"][0] for form in forms}
     page = (WIRE / "README.md").read_text(encoding="utf-8")
-    assert all(f'"{output}":' in page for output in told)
+    assert all(f'"{output}":' in page for output in kinds)
 
 
 @pytest.mark.parametrize(
@@ -112,7 +113,7 @@ def test_every_output_occurs() -> None:
         (("process",), None, 0),
     ],
 )
-def test_a_contradiction_is_refused(
+def test_contradictory_arguments_are_rejected(
     headers: tuple[str, ...], cursor: Cursor | None, since_ms: int | None
 ) -> None:
     with pytest.raises(ValueError, match=r"header|cannot be combined"):

@@ -1,4 +1,4 @@
-"""The vectors against the codec, and the vectors as such."""
+"""The codec against the test vectors, and the format of the vector files."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from tests.wire.vectors import CASES, FILES, INVALID, SCHEMAS, VALID, Case, load
 
 
 @pytest.mark.parametrize("case", VALID, ids=str)
-def test_valid_is_decoded(case: Case) -> None:
+def test_a_valid_vector_decodes_to_its_expected_value(case: Case) -> None:
     fields = wire.body_as_dict(wire.decode(case.frames))
     assert json.dumps(fields, sort_keys=True) == json.dumps(case.decoded, sort_keys=True)
 
 
 @pytest.mark.parametrize("case", VALID, ids=str)
-def test_valid_is_encoded_again_byte_for_byte_or_to_the_same_object(case: Case) -> None:
+def test_a_valid_vector_is_reencoded_to_the_same_bytes_or_json(case: Case) -> None:
     header, raw = wire.encode(wire.decode(case.frames))
     same_bytes = (header, raw) == case.frames
     assert same_bytes is ("not_canonical" not in case.flags)
@@ -27,7 +27,7 @@ def test_valid_is_encoded_again_byte_for_byte_or_to_the_same_object(case: Case) 
 
 
 @pytest.mark.parametrize("case", INVALID, ids=str)
-def test_invalid_is_refused_for_its_reason(case: Case) -> None:
+def test_an_invalid_vector_is_rejected_with_its_reason(case: Case) -> None:
     with pytest.raises(wire.WireError) as caught:
         wire.decode(case.frames)
     assert caught.value.reason == case.reason
@@ -35,7 +35,7 @@ def test_invalid_is_refused_for_its_reason(case: Case) -> None:
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.name)
-def test_a_file_has_the_form_that_other_languages_expect(path: Path) -> None:
+def test_each_vector_file_matches_the_vector_schema(path: Path) -> None:
     schema = load(SCHEMAS / "vectors.json")
     Draft202012Validator.check_schema(schema)
     Draft202012Validator(schema).validate(load(path))

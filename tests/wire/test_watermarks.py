@@ -1,4 +1,4 @@
-"""Which events are new, against a twin that remembers them all; cursors."""
+"""High watermarks, compared with a model that remembers every event, and cursors."""
 
 from __future__ import annotations
 
@@ -6,32 +6,34 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.wire.sync.watermarks import LIVES_MAX, Cursor, HighWatermarks
+from supvisors.wire.sync.watermarks import INCARNATIONS_MAX, Cursor, HighWatermarks
 
 SOURCES = st.tuples(
     st.sampled_from("ab"),
-    st.sampled_from([f"b{life}" for life in range(LIVES_MAX)]),
+    st.sampled_from([f"b{incarnation}" for incarnation in range(INCARNATIONS_MAX)]),
     st.integers(0, 5),
 )
 
 
 @given(st.lists(SOURCES))
-def test_an_event_is_new_above_all_of_its_life(sources: list[tuple[str, str, int]]) -> None:
+def test_an_event_is_new_if_its_number_is_the_highest_of_its_incarnation(
+    sources: list[tuple[str, str, int]],
+) -> None:
     high = HighWatermarks()
     taken = set[tuple[str, str, int]]()
     for address, boot, seq in sources:
         is_new = all(seq > other for a, b, other in taken if (a, b) == (address, boot))
-        assert high.take((address, boot, seq)) is is_new
+        assert high.advance((address, boot, seq)) is is_new
         taken.add((address, boot, seq))
 
 
 @given(st.lists(SOURCES), SOURCES)
-def test_what_lacks_is_between_what_was_taken_of_a_life_and_its_event(
+def test_missing_returns_the_numbers_between_the_watermark_and_the_event(
     sources: list[tuple[str, str, int]], event: tuple[str, str, int]
 ) -> None:
     high = HighWatermarks()
     for source in sources:
-        high.take(source)
+        high.advance(source)
     address, boot, seq = event
     taken = [0, *(other for a, b, other in sources if (a, b) == (address, boot))]
     lacking = range(max(taken) + 1, seq) if any(a == address for a, *_ in sources) else ()
@@ -39,30 +41,30 @@ def test_what_lacks_is_between_what_was_taken_of_a_life_and_its_event(
 
 
 @given(st.lists(SOURCES), st.lists(SOURCES))
-def test_what_is_known_can_be_carried_on(
+def test_watermarks_round_trip_through_a_cursor(
     before: list[tuple[str, str, int]], after: list[tuple[str, str, int]]
 ) -> None:
     high = HighWatermarks()
     for source in before:
-        high.take(source)
-    cursor = Cursor("j", 3, high.lives())
+        high.advance(source)
+    cursor = Cursor("j", 3, high.incarnations())
     assert Cursor.decode(cursor.encode()) == cursor
     other = HighWatermarks(Cursor.decode(cursor.encode().encode()).high)
-    assert [high.take(source) for source in after] == [other.take(source) for source in after]
+    assert [high.advance(source) for source in after] == [other.advance(source) for source in after]
 
 
-def test_only_some_lives_are_kept() -> None:
+def test_only_the_latest_incarnations_are_kept() -> None:
     high = HighWatermarks()
-    for life in range(LIVES_MAX + 1):
-        high.take(("a", f"b{life}", 7))
-    assert [boot for boot, _ in high.lives()["a"]] == ["b4", "b3", "b2", "b1"]
-    assert not high.take(("a", "b1", 7))
+    for incarnation in range(INCARNATIONS_MAX + 1):
+        high.advance(("a", f"b{incarnation}", 7))
+    assert [boot for boot, _ in high.incarnations()["a"]] == ["b4", "b3", "b2", "b1"]
+    assert not high.advance(("a", "b1", 7))
 
 
 @pytest.mark.parametrize(
     "text",
     ["", "{}", "[]", b"\xff", '{"journal":"","seq":1,"high":{}}', '{"journal":"j","seq":-1}'],
 )
-def test_what_is_no_cursor(text: str | bytes) -> None:
+def test_an_invalid_cursor_is_rejected(text: str | bytes) -> None:
     with pytest.raises(ValueError, match="invalid cursor"):
         Cursor.decode(text)

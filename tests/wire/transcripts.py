@@ -1,4 +1,4 @@
-"""Runs the transcripts of wire/vectors/sync/ as wire/README.md says that any language does."""
+"""Runs the transcripts in wire/vectors/sync/ as wire/README.md specifies."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ FILES: Final = sorted((WIRE / "vectors" / "sync").glob("*.json"))
 Json = dict[str, Any]
 
 
-def frame(told: dict[str, Any]) -> bytes:
+def frame(entry: dict[str, Any]) -> bytes:
     """The bytes of a frame: a text, or any value as JSON."""
-    if "text" in told:
-        text: str = told["text"]
+    if "text" in entry:
+        text: str = entry["text"]
         return text.encode()
-    return json.dumps(told["json"]).encode()
+    return json.dumps(entry["json"]).encode()
 
 
 def facts_as_json(facts: ProcessFacts | None) -> Any:
@@ -53,8 +53,8 @@ def as_json(output: Output) -> Json:
         case Joined():
             return {"joined": True}
         case Status(body, facts, t):
-            told = {"status": header_of(body), "body": body_as_dict(body)}
-            return {**told, "facts": facts_as_json(facts), "t": t}
+            entry = {"status": header_of(body), "body": body_as_dict(body)}
+            return {**entry, "facts": facts_as_json(facts), "t": t}
         case Event(body, source, facts, t):
             happened: Json = {"event": body_as_dict(body), "id": list(source)}
             return {**happened, "facts": facts_as_json(facts), "t": t}
@@ -101,7 +101,7 @@ class Run:
         self._has_started = False
 
     def step(self, step: Json) -> Json:
-        """What the step is found to give, in the words of the transcript."""
+        """Run one step and return its results in the transcript's format."""
         outputs: list[Output] = []
         refused = 0
         now = float(step["at"])
@@ -112,7 +112,7 @@ class Run:
             outputs += self.machine.wake(now)
         for message in step["in"]:
             try:
-                outputs += self.machine.receive(now, [frame(told) for told in message])
+                outputs += self.machine.receive(now, [frame(entry) for entry in message])
             except WireError:
                 refused += 1
         cursor = self.machine.cursor
@@ -125,12 +125,12 @@ class Run:
         }
 
 
-#: What a step says of its outcome; each is checked where it stands.
+#: The keys of a step's expected outcome. Each is checked only if present.
 FOUND: Final = ("out", "refused", "deadline", "cursor", "mirror")
 
 
 def rewritten(content: Json) -> Json:
-    """The transcript with the outcomes as they are now; what was not written stays so."""
+    """Return the transcript with its recorded outcomes updated. No keys are added."""
     run = Run(content)
     steps = []
     for step in content["steps"]:

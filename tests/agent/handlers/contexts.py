@@ -1,4 +1,4 @@
-"""What commands are given in tests: hand-made views, rules and strategies."""
+"""Sample views, rules and strategies for testing the command handlers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from supvisors.agent.handlers import CommandContext, Strategies
 from supvisors.core import ClusterView
 from supvisors.core.reconciler.model import Cluster
 from supvisors.core.rulebook import NO_RULES, RuleBook
-from supvisors.core.view import Why
+from supvisors.core.view import ProcessExplanation
 from supvisors.model import (
     AddressState,
     AddressStatus,
@@ -49,14 +49,14 @@ EMPTY = ClusterView(SupvisorsStatus(SupvisorsState.INITIALIZATION), None, (), ()
 STRATEGIES: Final = Strategies(False, StartingStrategy.CONFIG, ConciliationStrategy.USER)
 
 
-def see(
+def context_for(
     view: ClusterView,
     rules: RuleBook = NO_RULES,
-    why: Why | None = None,
+    why: ProcessExplanation | None = None,
     strategies: Strategies = STRATEGIES,
     **changes: Any,
 ) -> CommandContext:
-    """Return a sight of a view, with fields of the view changed."""
+    """Return a command context for `view`, with the given fields of the view replaced."""
     view = dataclasses.replace(view, **changes)
     return CommandContext(
         lambda: view,

@@ -1,6 +1,8 @@
-"""The commands: each answers from the view what the bodies of the event interface say, in
-values that JSON has, or asks for one input of the core; what cannot be done is refused with a
-fault of Supervisor's, and a text that names what was asked and what there is instead."""
+"""Tests the query, fence and absence commands.
+
+A query returns JSON values built from the cluster view, and a command produces one core input. An
+invalid command is rejected with a Supervisor fault and a message that lists the valid names.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,7 @@ from tests.agent.handlers.contexts import (
     WEB,
     WEB_1,
     WEB_2,
-    see,
+    context_for,
 )
 
 #: gamma is fenced, delta fences us, and beta was fenced once.
@@ -109,15 +111,17 @@ def body(*statuses: object) -> list[object]:
         ),
     ],
 )
-def test_a_command_answers_from_the_view(name: str, params: list[object], expected: object) -> None:
-    result = perform(see(VIEW), name, params)
+def test_query_returns_json_values_from_the_view(
+    name: str, params: list[object], expected: object
+) -> None:
+    result = perform(context_for(VIEW), name, params)
     assert result == expected
     assert json.loads(json.dumps(result)) == expected
 
 
-def test_a_status_tells_of_plans_and_of_wishes_that_hold_something_back() -> None:
+def test_status_lists_plans_and_only_restrictive_intents() -> None:
     status = perform(
-        see(
+        context_for(
             VIEW,
             plans=(
                 PlanStatus("p1", "start", "web", ("web:web_2",), ("web:web_1",), "an operator"),
@@ -163,8 +167,8 @@ def test_a_status_tells_of_plans_and_of_wishes_that_hold_something_back() -> Non
     ]
 
 
-def test_a_conflict_is_told_as_a_process() -> None:
-    assert perform(see(VIEW, conflicts=("web:web_1",)), "get_conflicts", []) == body(WEB_1)
+def test_get_conflicts_returns_process_statuses() -> None:
+    assert perform(context_for(VIEW, conflicts=("web:web_1",)), "get_conflicts", []) == body(WEB_1)
 
 
 @pytest.mark.parametrize(
@@ -195,8 +199,8 @@ def test_a_conflict_is_told_as_a_process() -> None:
         ),
     ],
 )
-def test_a_command_answers_before_anything_is_known(name: str, expected: object) -> None:
-    assert perform(see(EMPTY), name, []) == expected
+def test_query_returns_defaults_when_the_view_is_empty(name: str, expected: object) -> None:
+    assert perform(context_for(EMPTY), name, []) == expected
 
 
 @pytest.mark.parametrize(
@@ -208,10 +212,10 @@ def test_a_command_answers_before_anything_is_known(name: str, expected: object)
         ("absent", "beta", SetAbsence("beta")),
     ],
 )
-def test_an_order_is_one_input_and_then_answered(
+def test_fence_and_absent_commands_produce_one_core_input(
     name: str, address: str, input_: SetFence | SetAbsence
 ) -> None:
-    act = perform(see(FENCED), name, [address])
+    act = perform(context_for(FENCED), name, [address])
     assert isinstance(act, Immediate)
     assert act.input_ == input_
     assert act.result(FENCED) is True
@@ -368,25 +372,25 @@ def test_an_order_is_one_input_and_then_answered(
         (EMPTY, "fence", ["beta"], "BAD_NAME", "no host is named 'beta'; known: none"),
     ],
 )
-def test_what_cannot_be_done_is_refused(
+def test_invalid_command_is_rejected_with_a_supervisor_fault(
     view: ClusterView, name: str, params: list[object], fault: str, text: str
 ) -> None:
     with pytest.raises(CommandRejectedError) as error:
-        perform(see(view), name, params)
+        perform(context_for(view), name, params)
     assert (error.value.fault, error.value.text) == (fault, text)
     assert hasattr(Faults, fault), "supervisorctl ends at a fault that it does not know"
 
 
-def test_a_refusal_does_not_list_a_whole_site() -> None:
+def test_unknown_host_error_truncates_the_list_of_known_hosts() -> None:
     addresses = tuple(AddressStatus(f"host_{n:02}", AddressState.RUNNING) for n in range(50))
     with pytest.raises(CommandRejectedError) as error:
-        perform(see(VIEW, addresses=addresses), "get_address_info", ["x"])
+        perform(context_for(VIEW, addresses=addresses), "get_address_info", ["x"])
     known = ", ".join(f"host_{n:02}" for n in range(8))
     assert error.value.text == f"no host is named 'x'; known: {known} …"
 
 
-def test_the_door_offers_every_command_with_its_parameters() -> None:
-    """The plugin cannot import the table, so its methods are compared with it."""
+def test_xml_rpc_interface_has_every_command_with_the_same_parameter_count() -> None:
+    """The plugin cannot import the command table, so this test keeps the two in sync."""
     offered = {
         name: len(inspect.signature(method).parameters)
         for name, method in vars(SupvisorsRPCInterface).items()

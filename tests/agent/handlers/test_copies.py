@@ -10,9 +10,9 @@ import pytest
 from supvisors.agent.handlers import perform
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent
-from supvisors.model import BY_SURVIVAL, USUAL_TIMING, ProcessInfo, ProcessState
+from supvisors.model import BY_SURVIVAL, DEFAULT_TIMING, ProcessInfo, ProcessState
 from supvisors.rules import parse_rules
-from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, see
+from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, context_for
 
 EVENT_MS = 1_769_860_800_000
 RUNNING = ProcessInfo("web", "db", ProcessState.RUNNING, pid=7, event_ns=EVENT_MS * 1_000_000)
@@ -24,7 +24,7 @@ EACH = f"{AUTOMATIC}<instances>each</instances>"
 def copies(rule: str | None, infos: dict[str, ProcessInfo], **changes: Any) -> Any:
     """Return the entry of web:db, given its rule (None for none) and its state on each host."""
     reports = tuple(ProcessOnAddress(host, info) for host, info in infos.items())
-    context = see(replace(VIEW, infos=reports, **changes))
+    context = context_for(replace(VIEW, infos=reports, **changes))
     program = f'<program name="db">{rule}</program>'
     application = f'<application name="{"other" if rule is None else "web"}">{AUTOMATIC}'
     text = f"<root>{application}{'' if rule is None else program}</application></root>"
@@ -38,7 +38,7 @@ def test_the_start_time_allows_for_startsecs_and_clock_skew(
     cause: str, before_event_ms: int
 ) -> None:
     ahead = replace(BETA, remote_time_ms=EVENT_MS + 600_000, local_time_ms=EVENT_MS)
-    info = replace(RUNNING, cause=cause, timing=replace(USUAL_TIMING, startsecs=30))
+    info = replace(RUNNING, cause=cause, timing=replace(DEFAULT_TIMING, startsecs=30))
     (copy,) = copies(None, {"beta": info}, addresses=(ALPHA, ahead))["hosts"]
     assert copy["started_ms"] == EVENT_MS - 600_000 - before_event_ms
 

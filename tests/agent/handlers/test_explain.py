@@ -1,4 +1,4 @@
-"""The commands that tell rules, facts and reasons."""
+"""Tests the commands that return rules, process facts and explanations."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from supvisors.agent.handlers import CommandRejectedError, perform
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import LostHostState, ProcessOnAddress
-from supvisors.core.view import Intent, SlotStatus, Why
+from supvisors.core.view import Intent, ProcessExplanation, SlotStatus
 from supvisors.model import (
     AddressMarker,
     AddressState,
@@ -25,8 +25,8 @@ from supvisors.model import (
     StartingStrategy,
     Transition,
 )
-from supvisors.rules.table import OF_APPLICATION, OF_PROGRAM
-from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, WEB_1, see
+from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS
+from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, WEB_1, context_for
 from tests.core.fixed_rules import FixedRules
 
 MS = 1_000_000
@@ -43,7 +43,7 @@ RULE = ProcessRule(
     self_fence=30,
 )
 APPLICATION_RULE = ApplicationRule(1, 7, StartingStrategy.LESS_LOADED)
-SIGHT = see(
+CONTEXT = context_for(
     VIEW,
     FixedRules(
         {"web:web_1": RULE, "web:web_2": ProcessRule(addresses=AddressMarker.OWN_INDEX)},
@@ -78,16 +78,16 @@ def listed(answer: object) -> list[Any]:
     return answer
 
 
-def test_the_rule_of_an_application() -> None:
-    assert perform(SIGHT, "get_application_rules", ["web"]) == {
+def test_get_application_rules_returns_the_configured_rule() -> None:
+    assert perform(CONTEXT, "get_application_rules", ["web"]) == {
         "application_name": "web",
         "managed": True,
         **APPLICATION_WORDS,
     }
 
 
-def test_what_no_rule_names_has_what_holds_by_default() -> None:
-    assert perform(SIGHT, "get_application_rules", ["cron"]) == {
+def test_unmanaged_application_has_the_default_rule() -> None:
+    assert perform(CONTEXT, "get_application_rules", ["cron"]) == {
         "application_name": "cron",
         "managed": False,
         "start_sequence": 0,
@@ -99,8 +99,8 @@ def test_what_no_rule_names_has_what_holds_by_default() -> None:
     }
 
 
-def test_the_rules_of_a_group() -> None:
-    first, second = listed(perform(SIGHT, "get_process_rules", ["web:*"]))
+def test_get_process_rules_returns_one_rule_per_process_of_a_group() -> None:
+    first, second = listed(perform(CONTEXT, "get_process_rules", ["web:*"]))
     assert first == {
         "application_name": "web",
         "process_name": "web_1",
@@ -111,9 +111,9 @@ def test_the_rules_of_a_group() -> None:
     assert second["instances"] == "one"
 
 
-def test_rules_have_the_names_of_their_elements() -> None:
-    assert {row.field for row in OF_APPLICATION} == set(APPLICATION_WORDS)
-    assert {row.field for row in OF_PROGRAM} - {"reference"} == set(RULE_WORDS)
+def test_rule_keys_match_the_element_names_of_the_rules_file() -> None:
+    assert {row.field for row in APPLICATION_ELEMENTS} == set(APPLICATION_WORDS)
+    assert {row.field for row in PROGRAM_ELEMENTS} - {"reference"} == set(RULE_WORDS)
 
 
 INFOS = (
@@ -135,8 +135,8 @@ INFOS = (
 )
 
 
-def test_the_facts_of_a_process_on_each_address() -> None:
-    facts = perform(see(VIEW, infos=INFOS), "get_process_facts", ["web:web_1"])
+def test_get_process_facts_returns_one_entry_per_host() -> None:
+    facts = perform(context_for(VIEW, infos=INFOS), "get_process_facts", ["web:web_1"])
     exited, running = listed(facts)
     assert exited == {
         "application_name": "web",
@@ -159,17 +159,17 @@ def test_the_facts_of_a_process_on_each_address() -> None:
     assert (running["address"], running["pid"], running["exit_code"]) == ("beta", 77, None)
 
 
-def test_the_facts_of_what_was_lost_or_decided() -> None:
-    """The date of a loss is not one of the clock of the host that is lost."""
+def test_process_facts_include_host_loss_decision_and_intent() -> None:
+    """The timestamp of a loss must not come from the lost host's clock."""
     lost = LostHostState(ProcessState.FATAL, 9 * MS, 7 * MS, "lost with beta")
     infos = (replace(INFOS[2], lost=lost, decided="no address fits"),)
     view = replace(VIEW, intents=(Intent("process", "web:web_1", "disabled", 5, "beta"),))
-    (fact,) = listed(perform(see(view, infos=infos), "get_process_facts", ["web:web_1"]))
+    (fact,) = listed(perform(context_for(view, infos=infos), "get_process_facts", ["web:web_1"]))
     assert (fact["event_time_ms"], fact["cause"]) == (7, "lost with beta")
     assert (fact["decided"], fact["wanted"]) == ("no address fits", "disabled")
 
 
-WHY = Why(
+WHY = ProcessExplanation(
     status=WEB_1,
     managed=True,
     rule=RULE,
@@ -186,10 +186,10 @@ WHY = Why(
 )
 
 
-def test_why_a_process_is_as_it_is() -> None:
-    told = perform(see(VIEW, why=WHY), "why", ["web:web_1"])
-    assert json.loads(json.dumps(told)) == told
-    assert told == {
+def test_why_returns_rules_intent_slots_and_transitions() -> None:
+    result = perform(context_for(VIEW, why=WHY), "why", ["web:web_1"])
+    assert json.loads(json.dumps(result)) == result
+    assert result == {
         "namespec": "web:web_1",
         "statecode": 20,
         "statename": "RUNNING",
@@ -224,15 +224,15 @@ def test_why_a_process_is_as_it_is() -> None:
     }
 
 
-def test_dates_of_another_clock_are_told_by_ours() -> None:
-    """Beta's clock is two hours ahead: what just happened there is not of the future."""
+def test_remote_timestamps_are_converted_to_the_local_clock() -> None:
+    """Beta's clock is two hours ahead, but its events must not appear to be in the future."""
     hour_ms = 3_600_000
     now_ms = ALPHA.local_time_ms
     beta = replace(
         BETA, remote_time_ms=now_ms + 2 * hour_ms, local_time_ms=now_ms, state=AddressState.RUNNING
     )
     info = replace(INFOS[2].info, event_ns=(now_ms + 2 * hour_ms - 5) * MS)
-    seen = see(
+    seen = context_for(
         VIEW,
         why=replace(WHY, transitions=(Transition(info.event_ns, "beta", None, info.state, ""),)),
         addresses=(ALPHA, beta),
@@ -240,31 +240,31 @@ def test_dates_of_another_clock_are_told_by_ours() -> None:
     )
     (fact,) = listed(perform(seen, "get_process_facts", ["web:web_1"]))
     assert fact["event_time_ms"] == now_ms - 5
-    told: Any = perform(seen, "why", ["web:web_1"])
-    assert told["transitions"][0]["date_ms"] == now_ms - 5
+    result: Any = perform(seen, "why", ["web:web_1"])
+    assert result["transitions"][0]["date_ms"] == now_ms - 5
 
 
 @pytest.mark.parametrize("name", ["why", "get_process_facts", "get_process_rules"])
-def test_an_unknown_process_is_refused(name: str) -> None:
+def test_unknown_process_is_rejected_with_bad_name(name: str) -> None:
     with pytest.raises(
         CommandRejectedError, match="no process is named 'web:web_9'; known: cron:cron"
     ) as error:
-        perform(SIGHT, name, ["web:web_9"])
+        perform(CONTEXT, name, ["web:web_9"])
     assert error.value.fault == "BAD_NAME"
 
 
-def test_why_is_asked_of_one_process() -> None:
+def test_why_rejects_a_group_name() -> None:
     with pytest.raises(CommandRejectedError, match="'web:\\*' is a group"):
-        perform(SIGHT, "why", ["web:*"])
+        perform(CONTEXT, "why", ["web:*"])
 
 
-def test_a_process_that_has_just_gone_is_refused() -> None:
+def test_why_rejects_a_process_that_was_just_removed() -> None:
     with pytest.raises(CommandRejectedError, match="no process is named 'web:web_1'"):
-        perform(see(VIEW, why=None), "why", ["web:web_1"])
+        perform(context_for(VIEW, why=None), "why", ["web:web_1"])
 
 
-def test_an_unknown_application_is_refused() -> None:
+def test_unknown_application_is_rejected_with_the_known_names() -> None:
     with pytest.raises(
         CommandRejectedError, match="no application is named 'wep'; known: cron, web"
     ):
-        perform(SIGHT, "get_application_rules", ["wep"])
+        perform(CONTEXT, "get_application_rules", ["wep"])

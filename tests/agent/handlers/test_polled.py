@@ -1,4 +1,4 @@
-"""Commands that an open page repeats make no view, whose cost grows with the site."""
+"""Tests that commands polled by the web UI build no view, which is slow in large clusters."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from supvisors.agent.handlers import CommandContext, perform
 from supvisors.core.rulebook import NO_RULES
 from supvisors.model import ApplicationRule, ProcessRule
 from tests.agent.handlers.contexts import STRATEGIES
-from tests.core.managed import Managed
+from tests.core.managed import ManagedCluster
 
 POLLED: dict[str, list[object]] = {
     "why": ["shop:web"],
@@ -21,8 +21,8 @@ POLLED: dict[str, list[object]] = {
 
 
 @pytest.mark.parametrize("name", POLLED)
-def test_no_view_is_made(name: str) -> None:
-    core = Managed({"shop:web": ProcessRule()}, {"shop": ApplicationRule(0)}).core
+def test_polled_command_does_not_build_a_cluster_view(name: str) -> None:
+    core = ManagedCluster({"shop:web": ProcessRule()}, {"shop": ApplicationRule(0)}).core
     context = CommandContext(
         lambda: pytest.fail("a view was made"),
         core.addresses(),

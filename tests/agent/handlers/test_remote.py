@@ -1,4 +1,4 @@
-"""Reading from another host, whose answers are not trusted."""
+"""Tests reading logs and statistics from another host, whose responses are untrusted."""
 
 from __future__ import annotations
 
@@ -6,22 +6,26 @@ import pytest
 
 from supvisors.agent.handlers import CommandRejectedError, remote
 from supvisors.core.inputs import RemoteQuery
-from tests.agent.handlers.contexts import VIEW, see
+from tests.agent.handlers.contexts import VIEW, context_for
 
 
 @pytest.mark.parametrize(
     ("file", "place", "gap"), [("7@alpha", "90 7", False), ("7@beta", "run", True)]
 )
-def test_a_follower_is_told_when_the_process_has_moved(file: str, place: str, gap: bool) -> None:
-    command = remote.read_output(see(VIEW), "web:web_1", "", "stdout", "90", 100, file)
-    assert command.order(1) == RemoteQuery(1, "tail", "alpha", "web:web_1", f"stdout 100 {place}")
+def test_read_output_reports_a_gap_when_the_process_has_moved(
+    file: str, place: str, gap: bool
+) -> None:
+    command = remote.read_output(context_for(VIEW), "web:web_1", "", "stdout", "90", 100, file)
+    assert command.make_input(1) == RemoteQuery(
+        1, "tail", "alpha", "web:web_1", f"stdout 100 {place}"
+    )
     expected = {"address": "alpha", "text": "a", "offset": 91, "file": "7@alpha", "more": False}
-    assert command.answer('["a",91,7,false,false]') == expected | {"gap": gap}
+    assert command.make_result('["a",91,7,false,false]') == expected | {"gap": gap}
 
 
 @pytest.mark.parametrize(
     "said", ["", "[1]", '{"cpu_percent":NaN}', "\ud800", '{"x":' + "[" * 99_999], ids=len
 )
-def test_a_bad_answer_is_a_refusal(said: str) -> None:
+def test_undecodable_response_from_a_peer_rejects_the_command(said: str) -> None:
     with pytest.raises(CommandRejectedError, match="the response from beta cannot be decoded"):
-        remote.host_statistics(see(VIEW), "beta").answer(said)
+        remote.host_statistics(context_for(VIEW), "beta").make_result(said)

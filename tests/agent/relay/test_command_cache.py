@@ -1,4 +1,4 @@
-"""An order at a console has an answer and is done once, whichever message the bus loses."""
+"""Tests that a console's command runs once and gets a response even if a message is lost."""
 
 from __future__ import annotations
 
@@ -10,39 +10,39 @@ import pytest
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay import member
 from supvisors.agent.relay.command_cache import ANSWERS_MAX, CommandCache
-from supvisors.agent.relay.member import MemberCommands, MemberServices
+from supvisors.agent.relay.member import MemberCommands
 from supvisors.api.roles import Role
-from supvisors.bus import Answered
-from tests.agent.relay.test_relay import Site, play
+from supvisors.bus import ResponseCallback
+from tests.agent.relay.test_relay import RelayCluster, run_scenario
 from tests.journal.test_outbox import until
 
 DONE = {"result": True, "fault": "", "text": ""}
 
 
 class Console:
-    """The commands of the member `desk`, whose first request or first answer is lost."""
+    """The command handler of the console `desk`, whose first request or response is lost."""
 
-    def __init__(self, site: Site, loses: str) -> None:
-        self.director = site.sources["d1"]
+    def __init__(self, cluster: RelayCluster, loses: str) -> None:
+        self.director = cluster.sources["d1"]
         self._loses = loses
         self.answers: list[dict[str, object]] = []
-        services = MemberServices(
-            "desk",
-            self._request,
-            site.directors,
-            lambda call: pytest.fail(f"{call} is for a director"),
-            lambda _name: False,
-            lambda: ((), (), {}),
-            str,
-            lambda: False,
+        self.commands = MemberCommands(
+            cluster.follower,
+            address="desk",
+            request=self._request,
+            directors=cluster.directors,
+            run=lambda call: pytest.fail(f"{call} is for a director"),
+            runs_here=lambda _name: False,
+            local_status=lambda: ((), (), {}),
+            stream=str,
+            is_removed=lambda: False,
         )
-        self.commands = MemberCommands(site.follower, services)
         self.commands.run(Invocation(1, "stop_application", ["shop", True], self._answer))
 
     def _answer(self, **fields: object) -> None:
         self.answers.append(fields)
 
-    def _request(self, _name: str, request: bytes, answered: Answered) -> None:
+    def _request(self, _name: str, request: bytes, answered: ResponseCallback) -> None:
         loses = self._loses
         self._loses = ""
         if loses != "request":
@@ -51,32 +51,34 @@ class Console:
 
 
 @pytest.fixture(autouse=True)
-def _ask_at_every_beat(monkeypatch: pytest.MonkeyPatch) -> None:
+def _retry_at_every_poll(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(member, "AWAIT_S", 0)
 
 
-@pytest.mark.parametrize("beats_meanwhile", [0, 3])
-def test_a_lost_answer_is_had_again(tmp_path: Path, beats_meanwhile: int) -> None:
-    async def story(site: Site) -> None:
-        console = Console(site, "answer")
+@pytest.mark.parametrize("polls_meanwhile", [0, 3])
+def test_lost_response_is_fetched_again_without_repeating_the_command(
+    tmp_path: Path, polls_meanwhile: int
+) -> None:
+    async def scenario(cluster: RelayCluster) -> None:
+        console = Console(cluster, "answer")
         await until(lambda: console.director.calls)
-        for _ in range(beats_meanwhile):
-            console.commands.look()
+        for _ in range(polls_meanwhile):
+            console.commands.poll()
         assert console.answers == []
         console.director.calls[0].reply(result=True)
-        console.commands.look()
+        console.commands.poll()
         await asyncio.sleep(0)
         assert (console.answers, len(console.director.calls)) == ([DONE], 1)
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
 @pytest.mark.parametrize(("role", "shown"), [(Role.WATCH, ""), (Role.VIEW, "--password x")])
 def test_a_console_shows_extra_arguments_only_to_the_role_view(
     tmp_path: Path, role: Role, shown: str
 ) -> None:
-    async def story(site: Site) -> None:
-        console = Console(site, "")
+    async def scenario(cluster: RelayCluster) -> None:
+        console = Console(cluster, "")
         results = list[object]()
 
         def send(**fields: object) -> None:
@@ -88,36 +90,36 @@ def test_a_console_shows_extra_arguments_only_to_the_role_view(
         why.reply(result={"arguments": "--password x"})
         assert results == [{"arguments": shown}]
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])
-def test_an_order_that_the_director_does_not_know_fails_and_is_not_repeated(
+def test_command_unknown_to_the_director_fails_and_is_not_repeated(
     tmp_path: Path, is_restarted: bool
 ) -> None:
-    async def story(site: Site) -> None:
-        console = Console(site, "" if is_restarted else "request")
+    async def scenario(cluster: RelayCluster) -> None:
+        console = Console(cluster, "" if is_restarted else "request")
         director = console.director
         if is_restarted:
             await until(lambda: director.calls)
             director.relay.close()
             director.relay = director.new_relay()
-        console.commands.look()
+        console.commands.poll()
         (answer,) = console.answers
         assert "the command may or may not have been executed" in str(answer["text"])
         assert len(director.calls) == is_restarted
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
-def test_a_member_gets_no_answer_of_another_and_only_its_last_ones() -> None:
-    orders = CommandCache()
+def test_cache_keeps_only_the_latest_responses_and_separates_members() -> None:
+    cache = CommandCache()
     answers = list[bytes]()
-    orders.begin("desk", "long", answers.append)
+    cache.begin("desk", "long", answers.append)
     for number in range(ANSWERS_MAX + 1):
-        orders.begin("desk", str(number), answers.append)(b"done")
+        cache.begin("desk", str(number), answers.append)(b"done")
     asked = [("desk", "long"), ("desk", "0"), ("desk", "1"), ("other", "1"), ("other", "long")]
-    assert [orders.ask(*each, answers.append) for each in asked] == [
+    assert [cache.await_response(*each, answers.append) for each in asked] == [
         True,
         False,
         True,

@@ -1,4 +1,4 @@
-"""What a member publishes while its feed lacks the reports of some hosts."""
+"""Tests what a member publishes while its feed lacks the reports of some hosts."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from supvisors.model import (
     ProcessState,
     ProcessStatus,
 )
-from tests.agent.relay.test_relay import Site, play
+from tests.agent.relay.test_relay import RelayCluster, run_scenario
 from tests.core.fixed_rules import FixedRules
 from tests.journal.test_outbox import until
 
@@ -53,7 +53,7 @@ def send(mirror: ClusterMirror, *bodies: Body, ends_snapshot: bool = False) -> l
     """Pass a batch of a partial feed to the mirror, and return what is published."""
     outputs: list[EventOutput] = []
     for body in bodies:
-        outputs += mirror.take(decode(encode_item(Publish(body)), FeedItem))
+        outputs += mirror.apply(decode(encode_item(Publish(body)), FeedItem))
     return published([*outputs, *mirror.end_batch(ends_snapshot=ends_snapshot, is_partial=True)])
 
 
@@ -65,7 +65,7 @@ def alone(known: Iterable[Body], *own: Body) -> tuple[ClusterMirror, list[Body]]
     previous = ClusterMirror("m", lambda: RULES, None)
     previous.begin_snapshot(is_partial=False, is_own=False)
     for body in known:
-        previous.take(decode(encode_item(Publish(body)), FeedItem))
+        previous.apply(decode(encode_item(Publish(body)), FeedItem))
     previous.end_batch(ends_snapshot=True, is_partial=False)
     mirror = ClusterMirror("m", lambda: RULES, previous.to_save())
     mirror.begin_snapshot(is_partial=True, is_own=True)
@@ -109,26 +109,26 @@ def test_a_local_failure_changes_the_last_known_application() -> None:
 
 
 def test_a_starting_director_does_not_make_a_running_program_stopped(tmp_path: Path) -> None:
-    async def story(site: Site) -> None:
-        def say(director: str, *bodies: Body) -> None:
-            site.sources[director].say(*map(Publish, bodies))
+    async def scenario(cluster: RelayCluster) -> None:
+        def publish_all(director: str, *bodies: Body) -> None:
+            cluster.sources[director].publish_all(*map(Publish, bodies))
 
-        say("d1", host("far"), running("db", "far"))
-        await site.follow("d1")
-        site.told.clear()
-        d2 = site.sources["d2"]
+        publish_all("d1", host("far"), running("db", "far"))
+        await cluster.follow("d1")
+        cluster.outputs_seen.clear()
+        d2 = cluster.sources["d2"]
         d2.is_partial = True
-        say("d2", host("far", AddressState.UNKNOWN), ended("db"), SHOP_STOPPED)
-        await site.follow("d2")
-        assert published(site.told) == [host("far", AddressState.SILENT)]
-        say("d2", running("db", "far"), SHOP, host("far"))
-        await until(lambda: len(site.told) > 1)
-        assert published(site.told[1:]) == [host("far")]
-        # Once the director has all reports, its word counts for a silent host too.
+        publish_all("d2", host("far", AddressState.UNKNOWN), ended("db"), SHOP_STOPPED)
+        await cluster.follow("d2")
+        assert published(cluster.outputs_seen) == [host("far", AddressState.SILENT)]
+        publish_all("d2", running("db", "far"), SHOP, host("far"))
+        await until(lambda: len(cluster.outputs_seen) > 1)
+        assert published(cluster.outputs_seen[1:]) == [host("far")]
+        # Once the director has all reports, its state also applies to a silent host.
         lost = ended("db", ProcessState.FATAL, 20), SHOP_STOPPED, host("far", AddressState.SILENT)
         d2.is_partial = False
-        say("d2", *lost)
-        await until(lambda: len(site.told) >= 2 + len(lost))
-        assert set(published(site.told[2:])) == set(lost)
+        publish_all("d2", *lost)
+        await until(lambda: len(cluster.outputs_seen) >= 2 + len(lost))
+        assert set(published(cluster.outputs_seen[2:])) == set(lost)
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)

@@ -1,4 +1,4 @@
-"""A member's clients on real event ports, while feeds of directors come, go and lose answers."""
+"""Tests the events that a member receives while directors change and responses are lost."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ import pytest
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay import checkpoints, feed, follower
 from supvisors.agent.relay.checkpoints import CHECKPOINTS_MAX, MARGIN_MS, PERIOD_MS, Checkpoints
-from supvisors.agent.relay.follower import OWN, FeedFollower, RelayHost
+from supvisors.agent.relay.follower import OWN, FeedFollower
 from supvisors.agent.relay.messages import Follow, RunCommand
 from supvisors.agent.relay.mirror import ClusterMirror
-from supvisors.agent.relay.service import RelayService, RelayServices
+from supvisors.agent.relay.service import RelayService
 from supvisors.api.control_socket import ClusterSummary, as_json
-from supvisors.bus import Answered
+from supvisors.bus import ResponseCallback
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.messages import Checkpoint
 from supvisors.core.outputs import EventOutput, EventsBegin, Publish
@@ -66,159 +66,173 @@ class Source:
         self.relay = self.new_relay()
 
     def new_relay(self) -> RelayService:
-        """Return the relay of an agent that has just begun with this journal."""
-        services = RelayServices(
-            self.events,
-            self.calls.append,
-            ClusterSummary,
-            lambda _note: None,
-            lambda: self.is_partial,
-            lambda _member: self.standing,
+        """Return a new relay on the same journal, as after a restart of the agent."""
+        return RelayService(
+            self.name,
+            ["desk"],
+            1,
+            events=self.events,
+            run=self.calls.append,
+            summary=ClusterSummary,
+            write_log=lambda _note: None,
+            is_partial=lambda: self.is_partial,
+            standing=lambda _member: self.standing,
         )
-        return RelayService(self.name, ["desk"], 1, services)
 
-    def say(self, *outputs: EventOutput) -> None:
+    def publish_all(self, *outputs: EventOutput) -> None:
         for output in outputs:
             self.events.publish(output)
-            self.relay.take(output)
+            self.relay.publish(output)
 
 
-class Site:
-    """Two directors and a member, whose requests the test carries."""
+class RelayCluster:
+    """Two directors and a member, connected by direct calls instead of a bus."""
 
     def __init__(self, directory: Path) -> None:
         self.sources = {name: Source(name or "m", directory) for name in ("d1", "d2", "")}
-        self.heard = ["d1"]
-        self.told: list[EventOutput] = []
+        self.reachable = ["d1"]
+        self.outputs_seen: list[EventOutput] = []
         self.has_clients = True
         self.requests = 0
         self.lose = 0
-        host = RelayHost(
-            self.directors,
-            self._request,
-            self.told.append,
-            lambda: self.has_clients,
-            lambda: False,
-            lambda: None,
-        )
         self.saved: list[tuple[Checkpoint, ...]] = []
         passed = Checkpoints((), self.saved.append)
         self.mirror = ClusterMirror("m", lambda: NO_RULES, None)
-        self.follower = FeedFollower(("m", ["d1", "d2"]), TICK_S, host, passed, self.mirror, Log())
-        self.say(EventsBegin("far", "b1", 0), application("shop"))
+        self.follower = FeedFollower(
+            "m",
+            ["d1", "d2"],
+            TICK_S,
+            directors=self.directors,
+            request=self._request,
+            publish=self.outputs_seen.append,
+            has_clients=lambda: self.has_clients,
+            wants_summary=lambda: False,
+            on_change=lambda: None,
+            checkpoints=passed,
+            mirror=self.mirror,
+            log=Log(),
+        )
+        self.publish_all(EventsBegin("far", "b1", 0), application("shop"))
 
     def directors(self) -> list[ReachableDirector]:
         now_ms = wall_clock_ms()
         return [
-            ReachableDirector(name, name, now_ms, SupvisorsState.OPERATION) for name in self.heard
+            ReachableDirector(name, name, now_ms, SupvisorsState.OPERATION)
+            for name in self.reachable
         ]
 
-    def _request(self, name: str, request: bytes, answered: Answered) -> None:
+    def _request(self, name: str, request: bytes, answered: ResponseCallback) -> None:
         def answer(data: bytes) -> None:
             self.lose -= 1
-            if self.lose < 0 and name in ("", *self.heard):
+            if self.lose < 0 and name in ("", *self.reachable):
                 asyncio.get_running_loop().call_soon(answered, data)
 
         self.requests += 1
         self.sources[name].relay.serve("m", request, answer)
 
-    def say(self, *outputs: EventOutput) -> None:
+    def publish_all(self, *outputs: EventOutput) -> None:
         for name in ("d1", "d2"):
-            self.sources[name].say(*outputs)
+            self.sources[name].publish_all(*outputs)
 
     async def follow(self, name: str) -> None:
-        self.heard = [name] if name else []
+        self.reachable = [name] if name else []
         self.follower.want()
         await until(lambda: self.follower.is_ready and (self.follower.source or OWN).name == name)
 
     @property
     def numbers(self) -> list[int]:
-        return [o.source[2] for o in self.told if isinstance(o, Publish) and o.source is not None]
+        return [
+            o.source[2]
+            for o in self.outputs_seen
+            if isinstance(o, Publish) and o.source is not None
+        ]
 
 
-Story = Callable[[Site], Awaitable[None]]
+Scenario = Callable[[RelayCluster], Awaitable[None]]
 
 
-def play(story: Story, directory: Path) -> None:
+def run_scenario(scenario: Scenario, directory: Path) -> None:
     async def run() -> None:
-        site = Site(directory)
+        cluster = RelayCluster(directory)
         try:
-            await story(site)
+            await scenario(cluster)
         finally:
-            site.follower.close()
-            for source in site.sources.values():
+            cluster.follower.close()
+            for source in cluster.sources.values():
                 source.relay.close()
                 source.events.close()
 
     asyncio.run(run())
 
 
-def test_another_director_adds_what_was_missed_and_nothing_twice(tmp_path: Path) -> None:
-    async def story(site: Site) -> None:
-        await site.follow("d1")
-        site.say(*map(event, range(1, 11)))
-        await until(lambda: len(site.numbers) == 10)
-        site.heard = []
-        site.told[:] = []
-        site.sources["d2"].say(*map(event, range(11, 601)), event(1, "b2"), application("new"))
-        await site.follow("d2")
-        assert site.numbers == [*range(11, 601), 1]
-        assert site.told[-1] == application("new")  # and `shop` is as it was
-        assert application("shop") not in site.told
+def test_switching_directors_delivers_missed_events_without_duplicates(tmp_path: Path) -> None:
+    async def scenario(cluster: RelayCluster) -> None:
+        await cluster.follow("d1")
+        cluster.publish_all(*map(event, range(1, 11)))
+        await until(lambda: len(cluster.numbers) == 10)
+        cluster.reachable = []
+        cluster.outputs_seen[:] = []
+        cluster.sources["d2"].publish_all(
+            *map(event, range(11, 601)), event(1, "b2"), application("new")
+        )
+        await cluster.follow("d2")
+        assert cluster.numbers == [*range(11, 601), 1]
+        assert cluster.outputs_seen[-1] == application("new")  # `shop` is unchanged
+        assert application("shop") not in cluster.outputs_seen
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
-def test_a_director_whose_agent_has_just_begun_adds_what_was_missed(tmp_path: Path) -> None:
-    async def story(site: Site) -> None:
-        await site.follow("d1")
-        d2 = site.sources["d2"]
-        d2.say(event(1), event(2))
+def test_restarted_director_delivers_the_missed_events(tmp_path: Path) -> None:
+    async def scenario(cluster: RelayCluster) -> None:
+        await cluster.follow("d1")
+        d2 = cluster.sources["d2"]
+        d2.publish_all(event(1), event(2))
         d2.relay.close()
         d2.relay = d2.new_relay()
-        await site.follow("d2")
-        assert site.numbers == [1, 2]
+        await cluster.follow("d2")
+        assert cluster.numbers == [1, 2]
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
 @pytest.mark.parametrize("last", ["d1", ""])
-def test_a_cursor_goes_on_by_its_date_in_the_journal_of_another_director(
+def test_cursor_resumes_by_timestamp_in_another_directors_journal(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last: str
 ) -> None:
     monkeypatch.setattr(checkpoints, "MARGIN_MS", 0)
 
-    async def story(site: Site) -> None:
-        site.say(*(event(1, f"life-{number}") for number in range(6)))
-        d1 = site.sources["d1"].events
+    async def scenario(cluster: RelayCluster) -> None:
+        cluster.publish_all(*(event(1, f"life-{number}") for number in range(6)))
+        d1 = cluster.sources["d1"].events
         pages = list[PageRead | None]()
         old_ms = wall_clock_ms()
         await until(lambda: wall_clock_ms() > old_ms + 20)
-        await until(lambda: all((s.events.own_position or ("", 0))[1] == 6 for s in both(site)))
-        await site.follow("d1")
-        assert site.follower.safe == d1.own_position
-        site.sources["d2"].say(event(2, "life-5"))
+        await until(lambda: all((s.events.own_position or ("", 0))[1] == 6 for s in both(cluster)))
+        await cluster.follow("d1")
+        assert cluster.follower.safe == d1.own_position
+        cluster.sources["d2"].publish_all(event(2, "life-5"))
         new_ms = wall_clock_ms()
         await until(lambda: wall_clock_ms() > new_ms + 20)
-        await site.follow(last)
-        cursor = site.follower.safe
-        await site.follow("d2")
-        site.follower.read(pages.append, 10, after=cursor)
+        await cluster.follow(last)
+        cursor = cluster.follower.safe
+        await cluster.follow("d2")
+        cluster.follower.read(pages.append, 10, after=cursor)
         await until(lambda: pages)
         assert pages[0] is not None
         assert pages[0].gone == 7
 
-    def both(site: Site) -> list[Source]:
-        return [site.sources["d1"], site.sources["d2"]]
+    def both(cluster: RelayCluster) -> list[Source]:
+        return [cluster.sources["d1"], cluster.sources["d2"]]
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
-def test_checkpoints_are_few_outlive_the_agent_and_never_date_a_cursor_late() -> None:
+def test_checkpoints_are_bounded_persistent_and_never_underestimate_a_cursors_age() -> None:
     saved: list[tuple[Checkpoint, ...]] = []
     passed = Checkpoints((), saved.append)
     for second in range(10_000):
-        passed.take("j1", second, second * 1000)
+        passed.add("j1", second, second * 1000)
     assert (len(saved), len(saved[-1]) <= CHECKPOINTS_MAX) == (10_000_000 // PERIOD_MS, True)
     again = Checkpoints(saved[-1], saved.append)
     ages_ms = {seq: again.age_ms("j1", seq, 10_000_000) or 0 for seq in range(0, 10_000, 7)}
@@ -228,75 +242,75 @@ def test_checkpoints_are_few_outlive_the_agent_and_never_date_a_cursor_late() ->
     assert again.age_ms("j1", 9996, 1) is None  # the clock was set back
 
 
-def test_a_director_that_is_behind_repeats_nothing(tmp_path: Path) -> None:
-    async def story(site: Site) -> None:
-        await site.follow("d1")
-        site.sources["d1"].say(event(1), event(2))
-        await until(lambda: site.numbers == [1, 2])
-        await site.follow("d2")
-        site.sources["d2"].say(event(1), event(2), event(3))
-        await until(lambda: 3 in site.numbers)
-        assert site.numbers == [1, 2, 3]
+def test_switching_to_a_lagging_director_repeats_no_events(tmp_path: Path) -> None:
+    async def scenario(cluster: RelayCluster) -> None:
+        await cluster.follow("d1")
+        cluster.sources["d1"].publish_all(event(1), event(2))
+        await until(lambda: cluster.numbers == [1, 2])
+        await cluster.follow("d2")
+        cluster.sources["d2"].publish_all(event(1), event(2), event(3))
+        await until(lambda: 3 in cluster.numbers)
+        assert cluster.numbers == [1, 2, 3]
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
 def test_without_a_director_other_hosts_are_silent_and_no_event_is_lost(tmp_path: Path) -> None:
-    async def story(site: Site) -> None:
+    async def scenario(cluster: RelayCluster) -> None:
         far = AddressStatus("far", AddressState.RUNNING, 1, 1, 0)
-        site.say(Publish(far))
-        await site.follow("d1")
-        site.told.clear()
-        await site.follow("")
-        assert site.told == [Publish(AddressStatus("far", AddressState.SILENT, 1, 1, 0))]
-        site.say(event(1), event(2))
-        await site.follow("d1")
-        assert site.numbers == [1, 2]
-        assert Publish(far) in site.told
+        cluster.publish_all(Publish(far))
+        await cluster.follow("d1")
+        cluster.outputs_seen.clear()
+        await cluster.follow("")
+        assert cluster.outputs_seen == [Publish(AddressStatus("far", AddressState.SILENT, 1, 1, 0))]
+        cluster.publish_all(event(1), event(2))
+        await cluster.follow("d1")
+        assert cluster.numbers == [1, 2]
+        assert Publish(far) in cluster.outputs_seen
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
-def test_a_lost_answer_and_a_long_backlog_cost_no_event(
+def test_no_event_is_lost_after_a_lost_response_or_a_long_backlog(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(feed, "BACKLOG_MAX", 50)
-    monkeypatch.setattr(follower, "AGAIN_S", follower.LOOK_S)
+    monkeypatch.setattr(follower, "RETRY_S", follower.POLL_S)
 
-    async def story(site: Site) -> None:
-        await site.follow("d1")
-        site.lose = 1
-        site.say(event(1))
-        await until(lambda: site.numbers == [1])
-        site.say(*map(event, range(2, 200)))
-        await until(lambda: 199 in site.numbers)
-        assert site.numbers == list(range(1, 200))
+    async def scenario(cluster: RelayCluster) -> None:
+        await cluster.follow("d1")
+        cluster.lose = 1
+        cluster.publish_all(event(1))
+        await until(lambda: cluster.numbers == [1])
+        cluster.publish_all(*map(event, range(2, 200)))
+        await until(lambda: 199 in cluster.numbers)
+        assert cluster.numbers == list(range(1, 200))
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
-def test_a_member_without_clients_asks_nothing(
+def test_member_without_clients_sends_no_requests(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(follower, "LINGER_S", 0.1)
 
-    async def story(site: Site) -> None:
+    async def scenario(cluster: RelayCluster) -> None:
         await asyncio.sleep(4 * TICK_S)
-        assert site.requests == 0
-        await site.follow("d1")
-        site.has_clients = False
-        await until(lambda: site.follower.source is None)
-        requests = site.requests
+        assert cluster.requests == 0
+        await cluster.follow("d1")
+        cluster.has_clients = False
+        await until(lambda: cluster.follower.source is None)
+        requests = cluster.requests
         await asyncio.sleep(4 * TICK_S)
-        assert site.requests == requests
-        site.say(event(1))
-        site.has_clients = True
-        await site.follow("d1")
-        site.say(event(2))
-        await until(lambda: site.numbers)
-        assert site.numbers == [2]  # the next client replays the first one, if it wants it
+        assert cluster.requests == requests
+        cluster.publish_all(event(1))
+        cluster.has_clients = True
+        await cluster.follow("d1")
+        cluster.publish_all(event(2))
+        await until(lambda: cluster.numbers)
+        assert cluster.numbers == [2]  # a client can still replay the first event
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -311,11 +325,11 @@ def test_a_member_without_clients_asks_nothing(
         ("desk", "open_session", 0, "does not accept 'open_session' from hosts that cannot"),
     ],
 )
-def test_a_member_asks_and_only_a_console_orders(
+def test_members_may_query_but_only_consoles_may_send_commands(
     tmp_path: Path, member: str, method: str, age_ms: int, words: str
 ) -> None:
-    async def story(site: Site) -> None:
-        director = site.sources["d1"]
+    async def scenario(cluster: RelayCluster) -> None:
+        director = cluster.sources["d1"]
         answers = list[bytes]()
         request = RunCommand(method, ["shop", True], "ann", wall_clock_ms() - age_ms)
         director.relay.serve(member, as_json(request), answers.append)
@@ -323,7 +337,7 @@ def test_a_member_asks_and_only_a_console_orders(
         assert [call.by for call in director.calls] == [f"ann at {member}"] * (not words)
         assert [words in json.loads(each)["text"] for each in answers] == [True] * bool(words)
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
 @pytest.mark.parametrize("is_queued", [False, True])
@@ -338,8 +352,8 @@ def test_a_member_asks_and_only_a_console_orders(
 def test_a_console_that_is_not_admitted_issues_no_command(
     tmp_path: Path, standing: Standing, words: str, is_queued: bool
 ) -> None:
-    async def story(site: Site) -> None:
-        director = site.sources["d1"]
+    async def scenario(cluster: RelayCluster) -> None:
+        director = cluster.sources["d1"]
         answers = list[bytes]()
         request = RunCommand("stop_application", ["shop", True], "ann", wall_clock_ms(), "key")
         director.standing = Standing.ADMITTED if is_queued else standing
@@ -349,12 +363,12 @@ def test_a_console_that_is_not_admitted_issues_no_command(
         assert director.calls == []
         assert words in json.loads(answers[0])["text"]
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
 def test_a_removed_member_receives_no_events(tmp_path: Path) -> None:
-    async def story(site: Site) -> None:
-        director = site.sources["d1"]
+    async def scenario(cluster: RelayCluster) -> None:
+        director = cluster.sources["d1"]
         refused = list[bytes]()
         served = list[bytes]()
         director.standing = Standing.REMOVED
@@ -364,15 +378,15 @@ def test_a_removed_member_receives_no_events(tmp_path: Path) -> None:
         await until(lambda: served)
         assert refused == []
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)
 
 
 @pytest.mark.parametrize(("member", "shown"), [("m", ""), ("desk", "--password x")])
 def test_a_director_sends_extra_arguments_only_to_a_console(
     tmp_path: Path, member: str, shown: str
 ) -> None:
-    async def story(site: Site) -> None:
-        director = site.sources["d1"]
+    async def scenario(cluster: RelayCluster) -> None:
+        director = cluster.sources["d1"]
         answers = list[bytes]()
         request = RunCommand("why", ["shop:db"], "ann", wall_clock_ms())
         director.relay.serve(member, as_json(request), answers.append)
@@ -380,4 +394,4 @@ def test_a_director_sends_extra_arguments_only_to_a_console(
         director.calls[0].reply(result={"arguments": "--password x"})
         assert json.loads(answers[0])["result"] == {"arguments": shown}
 
-    play(story, tmp_path)
+    run_scenario(scenario, tmp_path)

@@ -74,7 +74,7 @@ class Terminal:
         )
 
     def wait(self, *patterns: str, without: str = "(?!)") -> str:
-        """Return the first screen that has all patterns, and not the other one."""
+        """Wait for a screen that matches all `patterns` but not `without`, and return it."""
 
         def holds(text: str) -> bool:
             has_all = all(re.search(pattern, text, re.M) for pattern in patterns)

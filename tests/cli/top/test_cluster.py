@@ -1,6 +1,7 @@
-"""The screen on three real hosts. Supervisord says what an order did.
+"""`supvisors top` on three real hosts, with each command verified through supervisord.
 
-The tests share hosts and screen. Each has programs of its own, and those that harm a host are last.
+The tests share the hosts and the screen. Each test has its own programs, and the tests that break a
+host run last.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ PROGRAMS = programs(
     {"first": "sh -c 'until test -e go; do sleep 0.1; done'"},
     {"first": "autorestart = false", "talker": "stdout_logfile = %(here)s/talker.log"},
 )
-#: No host is taken for silent because the machine is busy.
+#: Long timeouts, so that a busy machine does not make a host SILENT.
 OPTIONS = "inactivity_ticks = 15\nsynchro_timeout = 120\nconciliation_strategy = USER"
 HEADER = r"● OPERATION  ★ \w+  3/3 hosts +live  data from alpha"
 
@@ -51,14 +52,14 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 @pytest.fixture(scope="module")
 def top(hosts: Cluster) -> Iterator[Terminal]:
     with terminal() as top:
-        top.run_top("-c", hosts.sites["alpha"].conf)
+        top.run_top("-c", hosts.by_name["alpha"].conf)
         top.wait(HEADER)
         yield top
 
 
 def start(hosts: Cluster, name: str, host: str) -> None:
-    hosts.sites[host].rpc().supervisor.startProcess(name)
-    hosts.sites[host].wait_executed()
+    hosts.by_name[host].rpc().supervisor.startProcess(name)
+    hosts.by_name[host].wait_executed()
 
 
 def close_outcome(top: Terminal, pattern: str) -> None:
@@ -67,7 +68,7 @@ def close_outcome(top: Terminal, pattern: str) -> None:
     top.wait("q quit", without=pattern)
 
 
-def test_start_restart_and_stop_and_who_did_it(hosts: Cluster, top: Terminal) -> None:
+def test_start_restart_and_stop_work_and_record_the_user(hosts: Cluster, top: Terminal) -> None:
     top.wait("^  No problems$")
     top.select("shop:web")
     top.press("s", "y")
@@ -86,9 +87,9 @@ def test_start_restart_and_stop_and_who_did_it(hosts: Cluster, top: Terminal) ->
     top.press("xy")
     close_outcome(top, "✓ shop:web was stopped")
     assert copies(hosts, "shop:web") == []
-    history = hosts.sites["beta"].rpc().supvisors.get_history
-    for verb in ("start", "restart", "stop"):
-        wait_for(lambda: f"({USER}): {verb}" in str(history(3600)), verb)  # noqa: B023
+    history = hosts.by_name["beta"].rpc().supvisors.get_history
+    for action in ("start", "restart", "stop"):
+        wait_for(lambda: f"({USER}): {action}" in str(history(3600)), action)  # noqa: B023
     top.press("w")
     top.wait("State of shop:web explained", "^Wanted +stopped", USER, "^gamma: yes")
     top.press(f"gt/{USER} reported")
@@ -96,7 +97,7 @@ def test_start_restart_and_stop_and_who_did_it(hosts: Cluster, top: Terminal) ->
     top.press("Enter")
 
 
-def test_an_application_starts_by_a_plan(hosts: Cluster, top: Terminal) -> None:
+def test_starting_an_application_shows_its_plan(hosts: Cluster, top: Terminal) -> None:
     top.select("batch", "a")
     top.press("s", "y", "gl")
     top.wait(
@@ -104,8 +105,8 @@ def test_an_application_starts_by_a_plan(hosts: Cluster, top: Terminal) -> None:
         "^  ◐ start batch +batch:first +1 +operator alpha",
         r"^◐ start of batch · starting batch:first \(1 waiting\)",
     )
-    for site in hosts.sites.values():
-        (site.directory / "go").touch()
+    for live_host in hosts.by_name.values():
+        (live_host.directory / "go").touch()
     top.wait("No starts or stops in progress$")
     close_outcome(top, "✓ batch was started")
     assert copies(hosts, "batch:second")
@@ -114,7 +115,7 @@ def test_an_application_starts_by_a_plan(hosts: Cluster, top: Terminal) -> None:
     assert not copies(hosts, "batch:second")
 
 
-def test_a_conflict_comes_and_goes(hosts: Cluster, top: Terminal) -> None:
+def test_a_conflict_is_shown_until_it_is_resolved(hosts: Cluster, top: Terminal) -> None:
     start(hosts, "shop:twin", "beta")
     start(hosts, "shop:twin", "gamma")
     top.press("go")
@@ -127,13 +128,15 @@ def test_a_conflict_comes_and_goes(hosts: Cluster, top: Terminal) -> None:
     top.wait(HEADER, r"\[Conflicts\]")
 
 
-def test_a_group_is_removed_under_the_confirmation(hosts: Cluster, top: Terminal) -> None:
+def test_confirming_a_stop_for_a_removed_group_affects_no_other_process(
+    hosts: Cluster, top: Terminal
+) -> None:
     start(hosts, "old2:stays", "alpha")
     top.find("p", "old")
     top.press("x")
     top.wait(r"Stop old1:leaves\?")
-    for site in hosts.sites.values():
-        site.rpc().supervisor.removeProcessGroup("old1")
+    for live_host in hosts.by_name.values():
+        live_host.rpc().supervisor.removeProcessGroup("old1")
     top.wait("^▸ old1:leaves +— removed", r"Stop old1:leaves\?", "It no longer exists")
     top.press("y")
     close_outcome(top, "✕ stop of old1:leaves")
@@ -143,7 +146,7 @@ def test_a_group_is_removed_under_the_confirmation(hosts: Cluster, top: Terminal
 def test_the_tail_shows_any_output_as_text(hosts: Cluster, top: Terminal) -> None:
     start(hosts, "shop:talker", "beta")
     wait_copies(hosts, "shop:talker", ["beta"])
-    log = hosts.sites["beta"].directory / "talker.log"
+    log = hosts.by_name["beta"].directory / "talker.log"
     top.select("shop:talker")
     top.press("l")
     top.wait("stdout on beta", "no output yet")
@@ -151,7 +154,7 @@ def test_the_tail_shows_any_output_as_text(hosts: Cluster, top: Terminal) -> Non
     top.wait("line truncated, 999,000 more characters", re.escape("␛[2J[red]�␇[/b]� end"))
     log.rename(f"{log}.1")
     log.write_text("after\n")
-    os.kill(hosts.sites["beta"].pid, signal.SIGUSR2)
+    os.kill(hosts.by_name["beta"].pid, signal.SIGUSR2)
     top.wait("^— (the log was rotated|switched to another log.*) —\nafter")
     log.unlink()
     top.wait("^after\n— NO_FILE")
@@ -159,9 +162,9 @@ def test_the_tail_shows_any_output_as_text(hosts: Cluster, top: Terminal) -> Non
     top.wait("stderr on beta")
 
 
-def test_no_order_goes_to_another_agent_than_the_one_shown(hosts: Cluster) -> None:
+def test_commands_are_not_sent_when_conf_and_port_name_different_agents(hosts: Cluster) -> None:
     with terminal() as top:
-        top.run_top("-c", hosts.sites["alpha"].conf, "--port", hosts.sites["beta"].event_port)
+        top.run_top("-c", hosts.by_name["alpha"].conf, "--port", hosts.by_name["beta"].event_port)
         top.wait(r"★ \?.* live", "warnings are not available")
         top.select("shop:safe")
         top.press("s", "y")
@@ -172,11 +175,11 @@ def test_no_order_goes_to_another_agent_than_the_one_shown(hosts: Cluster) -> No
         wait_for(lambda: not alive(pid), "top ends with its terminal")
 
 
-def test_a_host_loses_its_agent_and_then_is_lost(hosts: Cluster, top: Terminal) -> None:
+def test_shows_a_stopped_agent_and_then_a_lost_host(hosts: Cluster, top: Terminal) -> None:
     start(hosts, "shop:far", "gamma")
     top.select("shop:far")
     top.wait(r"▸ shop:far +● RUNNING +gamma +\d")
-    hosts.sites["gamma"].rpc().supervisor.stopProcess("supvisors")
+    hosts.by_name["gamma"].rpc().supervisor.stopProcess("supvisors")
     top.wait("2/3 hosts +live", "▸ shop:far +● RUNNING +gamma +last known")
     hosts.kill_host("gamma")
     top.wait("▸ shop:far +✕")

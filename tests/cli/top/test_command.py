@@ -17,7 +17,7 @@ from supvisors.cli.remote.server import ask, find_server
 from supvisors.keys import KeyKind, KeyStore
 from tests.cli.harness import check_one_line, run
 from tests.cli.top.harness import USER, terminal
-from tests.live.harness import Site, free_port
+from tests.live.harness import LiveHost, free_port
 
 pytestmark = pytest.mark.slow
 
@@ -31,36 +31,38 @@ def inet_port() -> int:
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory, inet_port: int) -> Iterator[Site]:
-    site = Site(tmp_path_factory.mktemp("top"))
-    options = f"event_port = {site.event_port}\nevent_host = {ELSEWHERE}"
+def host(tmp_path_factory: pytest.TempPathFactory, inet_port: int) -> Iterator[LiveHost]:
+    host = LiveHost(tmp_path_factory.mktemp("top"))
+    options = f"event_port = {host.event_port}\nevent_host = {ELSEWHERE}"
     inet = f"[inet_http_server]\nport = 127.0.0.1:{inet_port}\nusername = u\npassword = p\n"
-    site.write(inet + PROGRAMS, f"address_list = alpha\nstate_dir = %(here)s/state\n{options}")
-    (site.directory / "public").write_text(KeyStore(str(site.directory / "state")).init())
+    host.write(inet + PROGRAMS, f"address_list = alpha\nstate_dir = %(here)s/state\n{options}")
+    (host.directory / "public").write_text(KeyStore(str(host.directory / "state")).init())
     try:
-        site.start()
-        yield site
+        host.start()
+        yield host
     finally:
-        site.clean()
+        host.clean()
 
 
-def test_without_the_extra_it_names_the_cure() -> None:
+def test_without_the_top_extra_the_install_command_is_suggested() -> None:
     """It also shows that the command is loaded without Textual."""
     program = "import sys; sys.modules['textual'] = None; from supvisors.cli import main; main()"
     done = subprocess.run([sys.executable, "-c", program, "top"], capture_output=True, text=True)
     check_one_line(done, 1, f"{sys.executable} -m pip install 'textual")
 
 
-def test_without_a_terminal_it_names_the_cure() -> None:
+def test_without_a_terminal_status_is_suggested() -> None:
     check_one_line(run("top", "--port", str(free_port())), 1, "terminal", "supvisors status")
 
 
-def test_a_name_counts_only_at_the_unix_socket_and_in_form(site: Site, inet_port: int) -> None:
-    unix = find_server(str(site.conf))
+def test_the_caller_name_is_accepted_only_on_the_unix_socket_and_if_valid(
+    host: LiveHost, inet_port: int
+) -> None:
+    unix = find_server(str(host.conf))
     ask(replace(unix, caller="bob"), "start_process", "", "radio:radio")
-    site.wait_executed()
+    host.wait_executed()
     ask(replace(unix, caller="mallory): x"), "restart_process", "", "radio:radio")
-    site.wait_executed()
+    host.wait_executed()
     with ServerProxy(f"http://u:p@127.0.0.1:{inet_port}", headers=[("From", "mallory")]) as inet:
         inet.supvisors.stop_process("radio:radio")
     history = str(ask(unix, "get_history", 3600))
@@ -68,40 +70,42 @@ def test_a_name_counts_only_at_the_unix_socket_and_in_form(site: Site, inet_port
 
 
 @pytest.mark.needs("tmux")
-def test_another_host_is_watched_with_keys(site: Site, tmp_path: Path) -> None:
+def test_a_remote_host_can_be_watched_with_keys_but_not_controlled(
+    host: LiveHost, tmp_path: Path
+) -> None:
     public = run("keys", "client", "make", tmp_path / "key").stdout.strip()
-    keys = (f"--server-key={(site.directory / 'public').read_text()}", "--key", tmp_path / "key")
+    keys = (f"--server-key={(host.directory / 'public').read_text()}", "--key", tmp_path / "key")
     with terminal() as top:
-        top.run_top("-c", site.conf, "--host", ELSEWHERE, *keys)
+        top.run_top("-c", host.conf, "--host", ELSEWHERE, *keys)
         top.wait("Waiting for the agent", "has not authorized the key")
-        KeyStore(str(site.directory / "state")).add("viewer", public, KeyKind.CLIENT)
+        KeyStore(str(host.directory / "state")).add("viewer", public, KeyKind.CLIENT)
         top.wait(f"live  data from {ELSEWHERE}")
         top.select("radio:radio")
         top.press("s")
         top.wait("Cannot start: with --host or --server-key, only events")
-    assert site.info("radio")["statename"] == "STOPPED"
+    assert host.info("radio")["statename"] == "STOPPED"
 
 
 @pytest.mark.needs("tmux")
-def test_watch_is_read_only(site: Site) -> None:
+def test_watch_is_read_only(host: LiveHost) -> None:
     with terminal() as top:
-        top.run_top("-c", site.conf, "--watch")
+        top.run_top("-c", host.conf, "--watch")
         top.wait("★ alpha.* live")
         top.select("radio:radio")
-        for key, verb in (("s", "start"), ("x", "stop"), ("r", "restart")):
+        for key, action in (("s", "start"), ("x", "stop"), ("r", "restart")):
             top.press(key)
-            top.wait(f"Cannot {verb}: --watch is read-only")
-    assert site.info("radio")["statename"] == "STOPPED"
+            top.wait(f"Cannot {action}: --watch is read-only")
+    assert host.info("radio")["statename"] == "STOPPED"
 
 
 @pytest.mark.needs("tmux")
-def test_an_agent_is_frozen_killed_stopped_and_started(site: Site) -> None:
-    supervisor = site.rpc().supervisor
+def test_top_recovers_after_the_agent_is_frozen_killed_or_restarted(host: LiveHost) -> None:
+    supervisor = host.rpc().supervisor
     with terminal() as top:
-        top.run_top("-c", site.conf)
+        top.run_top("-c", host.conf)
         top.wait("★ alpha.* live", "No problems")
-        site.wait_state("supvisors", "RUNNING")
-        os.kill(pid := site.agent_pid(), signal.SIGSTOP)
+        host.wait_state("supvisors", "RUNNING")
+        os.kill(pid := host.agent_pid(), signal.SIGSTOP)
         try:
             top.wait(r"no updates for \d+ s  data from alpha", without="No problems")
             top.select("radio:radio")
@@ -122,4 +126,4 @@ def test_an_agent_is_frozen_killed_stopped_and_started(site: Site) -> None:
         top.wait("✓ radio:radio was stopped")
         top.press("gt")
         top.wait(f"{USER} +requested stop_process radio:radio")
-    assert site.info("radio")["statename"] == "STOPPED"
+    assert host.info("radio")["statename"] == "STOPPED"

@@ -15,7 +15,7 @@ import pytest
 
 from supvisors.model import ProcessFacts, ProcessState
 from tests.cli.top.harness import Terminal, terminal
-from tests.cli.top.large_site import change, flood, large_site, process
+from tests.cli.top.large_cluster import change, flood, large_cluster, process
 from tests.live.harness import alive, wait_for
 from tests.web.synthetic import SyntheticAgent
 
@@ -28,7 +28,7 @@ WHOLE = (r"\ASupvisors .* live ", "Applications", "q quit")
 
 @pytest.fixture(scope="module")
 def agent() -> Iterator[SyntheticAgent]:
-    with large_site() as agent:
+    with large_cluster() as agent:
         yield agent
 
 
@@ -57,7 +57,9 @@ def check_views(top: Terminal, size: str) -> None:
         top.wait_until(lambda screen: masked(screen) == expected, expected)  # noqa: B023
 
 
-def test_every_view_in_a_flood_at_both_sizes(agent: SyntheticAgent, top: Terminal) -> None:
+def test_every_view_matches_its_capture_at_two_sizes_under_load(
+    agent: SyntheticAgent, top: Terminal
+) -> None:
     with flood(agent):
         check_views(top, "80x24")
         top.resize(200, 60)
@@ -69,7 +71,7 @@ def test_every_view_in_a_flood_at_both_sizes(agent: SyntheticAgent, top: Termina
     wait_for(lambda: COLOUR.search(top.tmux("capture-pane", "-pe")), "colours")
 
 
-def test_keys_move_find_and_open(top: Terminal) -> None:
+def test_keyboard_moves_searches_and_opens_details(top: Terminal) -> None:
     top.find("p")
     moves = {"j": 2, "Down": 3, "NPage": 22, "k": 21, "Up": 20, "PPage": 1, "End": 10_000}
     for key, row in {**moves, "Home": 1}.items():
@@ -90,7 +92,9 @@ def test_keys_move_find_and_open(top: Terminal) -> None:
         top.wait("app0:p7", without=closed)
 
 
-def test_updates_leave_selection_filter_and_scroll(agent: SyntheticAgent, top: Terminal) -> None:
+def test_updates_preserve_selection_filter_and_scroll_position(
+    agent: SyntheticAgent, top: Terminal
+) -> None:
     place = r"\A(.*\n){2}/ app99 .*\n.*\n  app99:p20 .*\n(.*\n){5}▸ app99:p26 +"
     with flood(agent):
         top.find("p", "app99")
@@ -115,7 +119,9 @@ def test_the_overview_keeps_a_selected_problem(agent: SyntheticAgent, top: Termi
     agent.publish(process("app7:p1"), process("app7:p2"))
 
 
-def test_a_gap_is_said_and_a_timeline_pauses(agent: SyntheticAgent, top: Terminal) -> None:
+def test_an_event_gap_is_shown_while_the_timeline_is_paused(
+    agent: SyntheticAgent, top: Terminal
+) -> None:
     agent.publish(*change(agent, "app50:p1", ProcessState.RUNNING))
     top.press("gt")
     top.wait("app50:p1")
@@ -130,7 +136,9 @@ def test_a_gap_is_said_and_a_timeline_pauses(agent: SyntheticAgent, top: Termina
     top.wait("app50:p2", r"^  \d.* gap: 40")
 
 
-def test_hostile_names_are_text(agent: SyntheticAgent, top: Terminal) -> None:
+def test_control_characters_and_markup_in_names_are_shown_literally(
+    agent: SyntheticAgent, top: Terminal
+) -> None:
     names = {
         "evil:\x1b]2;owned\a\x1b[2J": "evil:␛]2;owned␇␛[2J",
         "evil:[red]x[/][/b]": "evil:[red]x[/][/b]",
@@ -146,7 +154,9 @@ def test_hostile_names_are_text(agent: SyntheticAgent, top: Terminal) -> None:
     agent.publish(*(process(name, gone=True) for name in names))
 
 
-def test_it_is_suspended_comes_back_and_quits(agent: SyntheticAgent, top: Terminal) -> None:
+def test_top_resumes_after_suspension_and_restores_the_terminal_on_quit(
+    agent: SyntheticAgent, top: Terminal
+) -> None:
     (pid,) = top.jobs()
     top.select("app60:p60")
     for state in (ProcessState.STOPPING, ProcessState.STARTING):
@@ -165,11 +175,13 @@ def test_it_is_suspended_comes_back_and_quits(agent: SyntheticAgent, top: Termin
     top.wait("^status 0 icanon", without="Traceback|q quit")
 
 
-def test_no_color_and_a_terminal_that_closes_without_a_signal(agent: SyntheticAgent) -> None:
+def test_top_honours_no_color_and_exits_when_the_terminal_closes_without_sighup(
+    agent: SyntheticAgent,
+) -> None:
     agent.publish(*change(agent, "app70:p1", ProcessState.RUNNING))
     with terminal(200, 60, NO_COLOR="1") as top:
         top.run_top("--port", agent.event_port, before="trap '' HUP;")
-        top.wait(*WHOLE, "✕ FATAL", "app70:p1")  # the journal tells what was before
+        top.wait(*WHOLE, "✕ FATAL", "app70:p1")  # earlier events come from the journal
         top.press("j", "Enter")
         top.wait("▸ node10", "│  Details of node10")
         assert not COLOUR.search(top.tmux("capture-pane", "-pe"))

@@ -1,4 +1,4 @@
-"""Any text fits its place and is harmless; any output fits in memory."""
+"""Fitting and escaping text, and bounding the memory of the log buffer."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_a_long_name_keeps_its_number() -> None:
     assert cell("ingest:decoder_of_frames_17", 14)[0] == "ingest…mes_17 "
 
 
-def test_a_log_keeps_its_last_lines_whatever_the_pieces() -> None:
+def test_the_log_buffer_keeps_the_last_lines_across_partial_writes() -> None:
     buffer = LogBuffer()
     for piece in ("old\n" * 2 * LINES_MAX, "a\t", "b\r", "\n\nop", "en"):
         buffer.write(piece)

@@ -1,4 +1,4 @@
-"""Who is expected: the registers of absence, and the quorum that follows from them."""
+"""Tests the absence records and their effect on the quorum."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.core import Core, CoreOptions
-from supvisors.core.cluster.absences import SITE_END_NS, Absences
+from supvisors.core.cluster.absences import CLUSTER_SHUTDOWN_NS, Absences
 from supvisors.core.inputs import AgentLeaving, SetAbsence, Started
 from supvisors.core.messages import Absence
 from supvisors.core.outputs import PersistAbsences, SendHeartbeat
@@ -26,21 +26,21 @@ def kept(it: Stage) -> tuple[Absence, ...]:
 
 
 def started(*absent: str, names: tuple[str, ...] = SIX, quorum: int | None = None) -> Stage:
-    """Return alpha that begins alone and knows who was shut down when it left."""
+    """Return alpha, started alone with saved absence records for the given hosts."""
     core = Core(names, LOCAL, CoreOptions(quorum=quorum), incarnation="1")
     it = Stage(core, {})
     saved = tuple(Absence(name, True, 7, name) for name in absent)
-    it.turn(Started(absences=saved))
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(Started(absences=saved))
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     return it
 
 
-def test_who_was_shut_down_is_not_waited_for_and_does_not_count() -> None:
+def test_hosts_that_were_shut_down_do_not_count_for_the_quorum() -> None:
     it = stage(*SIX[1:])
     for name in SIX[3:]:
         absent = Absence(name, True, 7, name)
-        it.turn(it.peers[name].ticked(1, leaving="supervisord", absences=(absent,)))
+        it.handle_input(it.peers[name].ticked(1, leaving="supervisord", absences=(absent,)))
         it.peers[name].heartbeats = False
     it.peers["gamma"].heartbeats = False
     it.seconds(10)
@@ -48,7 +48,7 @@ def test_who_was_shut_down_is_not_waited_for_and_does_not_count() -> None:
     assert len(kept(it)) == 3
 
 
-def test_a_host_that_comes_back_alone_knows_who_was_expected() -> None:
+def test_host_that_restarts_alone_uses_the_saved_absences() -> None:
     it = started("console1", "console2", "console3")
     assert [it.state(name) for name in SIX[1:]] == [A.UNKNOWN, A.UNKNOWN, *[A.SILENT] * 3]
     it.seconds(60)
@@ -63,13 +63,13 @@ def test_marks_of_absence_alone_do_not_lower_the_quorum() -> None:
 def test_hosts_that_were_shut_down_with_this_one_are_waited_for_as_at_any_start() -> None:
     core = Core(SIX, LOCAL, incarnation="1")
     it = Stage(core, {})
-    evening = 10 * SITE_END_NS
-    left = {LOCAL: evening, "beta": evening - SITE_END_NS, "gamma": evening + 5}
+    evening = 10 * CLUSTER_SHUTDOWN_NS
+    left = {LOCAL: evening, "beta": evening - CLUSTER_SHUTDOWN_NS, "gamma": evening + 5}
     saved = [Absence(name, True, stamp, name) for name, stamp in left.items()]
     saved += [Absence(name, True, 7, name) for name in SIX[3:5]]  # long before
     saved += [Absence(SIX[5], True, evening, "beta")]  # by an operator
-    it.turn(Started(absences=tuple(saved)))
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(Started(absences=tuple(saved)))
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     assert [it.state(name) for name in SIX[1:]] == [A.UNKNOWN, A.UNKNOWN, *[A.SILENT] * 3]
     assert it.core.view().master is None
@@ -77,15 +77,17 @@ def test_hosts_that_were_shut_down_with_this_one_are_waited_for_as_at_any_start(
     assert it.core.view().master == LOCAL, "they do not come, and count no more than before"
 
 
-def test_a_number_is_that_number() -> None:
+def test_explicit_quorum_is_not_lowered_by_absences() -> None:
     it = started(*SIX[1:], quorum=2)
     assert it.core.view().master is None
 
 
-def test_a_beat_ends_an_absence() -> None:
+def test_heartbeat_of_a_returning_host_ends_its_absence() -> None:
     it = stage("beta", "gamma")
     beta = it.peers["beta"]
-    it.turn(beta.ticked(1, leaving="supervisord", absences=(Absence("beta", True, 7, "beta"),)))
+    it.handle_input(
+        beta.ticked(1, leaving="supervisord", absences=(Absence("beta", True, 7, "beta"),))
+    )
     beta.boot = "2"
     beta.number = 0
     beta.heartbeat = replace(beta.heartbeat, absences=(Absence("beta", False, 8, "beta"),))
@@ -93,12 +95,12 @@ def test_a_beat_ends_an_absence() -> None:
     assert it.core.view().absences == (Absence("beta", False, 8, "beta"),)
 
 
-def test_who_comes_back_costs_nobody_the_quorum_before_it_can_count() -> None:
+def test_returning_host_does_not_cause_a_loss_of_quorum_while_it_joins() -> None:
     it = stage("beta", "console1", "console2")
     it.peers["console2"].heartbeats = False
     console = it.peers["console1"]
     left = Absence("console1", True, 7, "console1")
-    it.turn(console.ticked(1, leaving="supervisord", absences=(left,)))
+    it.handle_input(console.ticked(1, leaving="supervisord", absences=(left,)))
     console.heartbeats = False
     it.seconds(10)
     assert it.core.view().master == LOCAL, "two of the three that are expected"
@@ -107,11 +109,11 @@ def test_who_comes_back_costs_nobody_the_quorum_before_it_can_count() -> None:
     console.number = 0
     console.heartbeats = True
     console.heartbeat = replace(
-        console.heartbeat, heard=(), absences=(replace(left, absent=False, stamp=8),)
+        console.heartbeat, reachable=(), absences=(replace(left, absent=False, stamp=8),)
     )
     it.seconds(1)
     assert it.state("console1") is A.CHECKING
-    it.turn(console.fetched())
+    it.handle_input(console.fetched())
     it.seconds(1)
     assert it.state("console1") is A.RUNNING
     assert "master changed" not in reasons(it.outputs)
@@ -119,37 +121,37 @@ def test_who_comes_back_costs_nobody_the_quorum_before_it_can_count() -> None:
     assert it.core.view().master == LOCAL, "it is no voter until it has the table"
 
 
-def test_who_lives_says_so_when_others_say_that_it_is_absent() -> None:
+def test_running_host_overrides_a_record_that_marks_it_absent() -> None:
     it = stage("beta")
     ahead = 10**18
-    it.turn(it.peers["beta"].ticked(1, absences=(Absence(LOCAL, True, ahead, "beta"),)))
+    it.handle_input(it.peers["beta"].ticked(1, absences=(Absence(LOCAL, True, ahead, "beta"),)))
     it.seconds(1)
-    (register,) = it.core.view().absences
-    assert (register.absent, register.by, register.stamp) == (False, LOCAL, ahead + 1)
-    assert of(SendHeartbeat, it.outputs)[-1].heartbeat.absences == (register,)
+    (record,) = it.core.view().absences
+    assert (record.absent, record.by, record.stamp) == (False, LOCAL, ahead + 1)
+    assert of(SendHeartbeat, it.outputs)[-1].heartbeat.absences == (record,)
 
 
-def test_a_shutdown_says_good_bye_with_the_register_and_a_restart_of_the_agent_does_not() -> None:
+def test_leave_notice_marks_the_host_absent_only_on_a_supervisord_shutdown() -> None:
     for is_shutdown, count in ((True, 1), (False, 0)):
         it = stage("beta")
         if is_shutdown:
-            it.turn(tap(LOCAL).leaving("shutdown"))
-        it.turn(AgentLeaving())
+            it.handle_input(tap(LOCAL).leaving("shutdown"))
+        it.handle_input(AgentLeaving())
         assert len(of(SendHeartbeat, it.outputs)[-1].heartbeat.absences) == count
 
 
-def test_an_operator_says_that_a_host_is_switched_off() -> None:
+def test_hosts_marked_absent_by_an_operator_do_not_count_for_the_quorum() -> None:
     it = stage("beta", "gamma", "delta", "omega")
     for name in ("beta", "gamma"):
         it.peers[name].heartbeats = False
         it.seconds(6)
-        it.turn(SetAbsence(name))
+        it.handle_input(SetAbsence(name))
     it.peers["delta"].heartbeats = False
     it.seconds(6)
     assert it.core.view().master == LOCAL, "two of the three that are expected"
 
 
-REGISTERS = st.builds(
+ABSENCES = st.builds(
     Absence,
     st.sampled_from(["alpha", "beta"]),
     st.booleans(),
@@ -159,18 +161,16 @@ REGISTERS = st.builds(
 
 
 @given(
-    st.lists(REGISTERS, unique_by=lambda r: (r.address, r.stamp, r.by)),
+    st.lists(ABSENCES, unique_by=lambda r: (r.address, r.stamp, r.by)),
     st.randoms(use_true_random=False),
 )
-def test_whatever_the_order_of_hearing_all_know_the_same(
-    registers: list[Absence], rng: Random
-) -> None:
+def test_absence_records_converge_in_any_merge_order(records: list[Absence], rng: Random) -> None:
     def merged(some: list[Absence]) -> tuple[Absence, ...]:
         made = Absences(shared_of("beta"))
-        for register in some:
-            made.merge([register])
+        for record in some:
+            made.merge([record])
         return made.all()
 
-    shuffled = list(registers)
+    shuffled = list(records)
     rng.shuffle(shuffled)
-    assert merged(registers) == merged(shuffled)
+    assert merged(records) == merged(shuffled)

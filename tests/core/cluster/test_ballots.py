@@ -1,4 +1,4 @@
-"""A sample of the voters elects as all of them do."""
+"""Tests that an election gives the same result for a sample of voters as for all of them."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from supvisors.core.cluster.ballots import Ballots
 from supvisors.core.cluster.election import Voter, choose, wins
 from supvisors.core.messages import Vote
+from supvisors.core.state.address_set import AddressSet
 from supvisors.core.state.address_table import AddressTable
 
 NAMES = tuple("abcdefgh")
@@ -32,17 +33,19 @@ def voters(name: str) -> st.SearchStrategy[Voter]:
 
 
 #: Few kinds of voters, so that groups have several members.
-SITES = st.lists(voters("a"), min_size=1, max_size=3).flatmap(
+VOTER_LISTS = st.lists(voters("a"), min_size=1, max_size=3).flatmap(
     lambda kinds: st.lists(st.sampled_from(kinds), min_size=14, max_size=14)
 )
 
 
 @settings(max_examples=300)
-@given(voters("d"), SITES, st.integers(0, 255))
-def test_whatever_was_cast_before(me: Voter, cast: list[Voter], usable: int) -> None:
+@given(voters("d"), VOTER_LISTS, st.integers(0, 255))
+def test_sample_of_voters_gives_the_same_result_as_all_voters(
+    me: Voter, cast: list[Voter], bits: int
+) -> None:
     table = AddressTable(NAMES, me.address)
     ballots = Ballots(table)
-    usable = usable & table.others
+    usable = AddressSet(bits) & table.others
     for peer, kind in zip(table.peers * 2, cast, strict=True):
         ballots.cast(peer, replace(kind, address=peer.name))
 

@@ -1,4 +1,4 @@
-"""The heap of deadlines, beside a dictionary."""
+"""Compares the deadline heap with a plain dictionary."""
 
 from __future__ import annotations
 
@@ -12,13 +12,15 @@ TIMES = st.integers(0, 5).map(float)
 
 
 @given(st.lists(TIMES | st.tuples(st.integers(0, 3), st.none() | TIMES)))
-def test_it_says_what_a_dictionary_says(steps: list[float | tuple[int, float | None]]) -> None:
+def test_deadline_heap_behaves_like_a_dictionary_of_due_times(
+    steps: list[float | tuple[int, float | None]],
+) -> None:
     deadlines = Deadlines()
     known: dict[int, float] = {}
     for step in steps:
         if isinstance(step, float):
             due = [index for index, due_s in known.items() if due_s <= step]
-            assert deadlines.take_due(step) == sum(1 << index for index in due)
+            assert list(deadlines.take_due(step).indexes()) == sorted(due)
             known = {index: due_s for index, due_s in known.items() if index not in due}
         else:
             index, due_s = step

@@ -13,7 +13,7 @@ from tests.core.desired import EACH, ON_REQUEST, UNMANAGED, WEB, Parts, command
 from tests.core.stage import of
 
 
-def test_the_order_of_arrival_does_not_matter() -> None:
+def test_desired_state_converges_in_any_merge_order() -> None:
     records = command(WEB, stop=5), command(WEB, start=7, stop=3), command(WEB, disable=4)
     for order in permutations(records):
         desired = Parts().desired
@@ -33,7 +33,7 @@ def test_a_write_is_saved_whole_before_its_fields_are_sent() -> None:
     parts = Parts()
     parts.desired.load([command(WEB, disable=4)])
     parts.desired.write([command(WEB, stop=5)])
-    assert parts.turn()[:2] == [
+    assert parts.run_iteration()[:2] == [
         PersistDesiredState((command(WEB, disable=4, stop=5),)),
         AppendRecord(command(WEB, stop=5)),
     ]
@@ -41,12 +41,12 @@ def test_a_write_is_saved_whole_before_its_fields_are_sent() -> None:
 
 def test_a_new_timestamp_exceeds_records_and_assignments_from_a_clock_that_is_ahead() -> None:
     parts = Parts()
-    parts.shared.clock.set_date(1)
+    parts.shared.clock.set_wall_time(1)
     assert parts.desired.new_timestamp() == 1_000_000
     parts.desired.merge([command("", "beta", stop=5_000_000)])
     assert parts.desired.new_timestamp() == 5_000_001
     parts.assign(EACH, "beta", "beta", stopped_at=9_000_000)
-    parts.turn()
+    parts.run_iteration()
     assert parts.desired.new_timestamp() == 9_000_001
 
 
@@ -89,7 +89,7 @@ def test_restricted_arguments_never_leave_the_agent(allowed: ExtraArgs, local: s
     parts.install("member", WEB)
     parts.elect("alpha")
     parts.desired.write([command(WEB, text="-v", arguments=5)])
-    outputs = parts.turn()
+    outputs = parts.run_iteration()
     blank = command(WEB, arguments=5)
     assert [each for each in outputs if "-v" in repr(each) and "Send" in type(each).__name__] == []
     assert of(AppendRecord, outputs) == [AppendRecord(blank)]
@@ -97,7 +97,7 @@ def test_restricted_arguments_never_leave_the_agent(allowed: ExtraArgs, local: s
     assert parts.desired.for_member(parts.addresses["member"])[0] == (blank,)
     assert parts.commit() == (blank,)
     # The file keeps the text, since the table does not.
-    assert of(PersistDesiredState, parts.turn(is_tick=True)) == []
+    assert of(PersistDesiredState, parts.run_iteration(is_tick=True)) == []
     assert list(parts.desired.unstored()) == []
     assert [parts.desired.arguments(WEB, host) for host in ("alpha", "beta")] == [local, ""]
 

@@ -1,4 +1,4 @@
-"""What operators are warned of, in sentences."""
+"""Tests the warnings about hosts, the master and the quorum."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from supvisors.core.inputs import (
     SetAbsence,
     SetFence,
 )
-from supvisors.core.messages import Absence, Away, Digests, Fence, Vote
+from supvisors.core.messages import Absence, AbsentPeer, Digests, Fence, Vote
 from supvisors.core.outputs import SendHeartbeat
 from tests.core.stage import LOCAL, Stage, of, stage
 from tests.core.taps import tap
 
-#: What gamma says when it is shut down.
+#: The absence record that gamma sends when it is shut down.
 GAMMA_OFF = Absence("gamma", True, 7, "gamma")
 
 
@@ -28,11 +28,11 @@ def warnings(it: Stage) -> str:
     return "\n".join(it.core.view().warnings)
 
 
-def test_nothing_is_said_when_all_is_well() -> None:
+def test_healthy_cluster_has_no_warnings() -> None:
     assert warnings(stage("beta", "gamma")) == ""
 
 
-def test_no_quorum() -> None:
+def test_warns_when_the_quorum_is_lost() -> None:
     it = stage("beta", "gamma")
     for peer in it.peers.values():
         peer.heartbeats = False
@@ -40,7 +40,7 @@ def test_no_quorum() -> None:
     assert "no quorum: only 1 of 3 hosts can be reached and 2 are needed" in warnings(it)
 
 
-def test_who_is_silent_until_he_is_back_or_said_to_be_off() -> None:
+def test_warns_about_a_silent_host_until_it_is_marked_absent() -> None:
     it = stage("beta", "gamma")
     it.peers["gamma"].heartbeats = False
     it.seconds(8)
@@ -48,52 +48,52 @@ def test_who_is_silent_until_he_is_back_or_said_to_be_off() -> None:
         "gamma is SILENT: no heartbeat for 8 s. Hint: check that the host, its supervisord and its "
         "network are up"
     )
-    it.turn(SetAbsence("gamma"))
+    it.handle_input(SetAbsence("gamma"))
     assert warnings(it) == ""
 
 
-def test_who_was_shut_down_until_an_operator_says_that_it_stays_off() -> None:
+def test_warns_about_a_host_that_was_shut_down_until_it_is_marked_absent() -> None:
     it = stage("beta", "gamma")
-    it.turn(it.peers["gamma"].ticked(1, leaving="supervisord", absences=(GAMMA_OFF,)))
+    it.handle_input(it.peers["gamma"].ticked(1, leaving="supervisord", absences=(GAMMA_OFF,)))
     it.peers["gamma"].heartbeats = False
     it.seconds(6)
     assert "gamma is SILENT: its supervisord was shut down" in warnings(it)
     assert "or run 'supvisors absent gamma' if the host is meant to stay off" in warnings(it)
-    it.turn(SetAbsence("gamma"))
+    it.handle_input(SetAbsence("gamma"))
     assert warnings(it) == ""
 
 
-def test_who_has_not_come_yet_and_who_is_being_loaded() -> None:
+def test_warns_about_unknown_and_checking_hosts() -> None:
     it = stage("beta", "gamma", met=False)
     assert ("gamma is UNKNOWN: no heartbeat since this host's agent started 0 s ago") in warnings(
         it
     )
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     assert "gamma is CHECKING for 0 s: waiting for its process list" in warnings(it)
 
 
-def test_who_is_fenced() -> None:
+def test_warns_about_a_fenced_host_until_it_is_unfenced() -> None:
     it = stage("beta", "gamma")
-    it.turn(SetFence("beta", True))
-    it.turn(LinkCut("beta"))
+    it.handle_input(SetFence("beta", True))
+    it.handle_input(LinkCut("beta"))
     assert "beta is ISOLATED: fenced by alpha. Hint: run 'supvisors unfence beta'" in warnings(it)
-    it.turn(SetFence("beta", False))
+    it.handle_input(SetFence("beta", False))
     it.seconds(1)
-    it.turn(it.peers["beta"].fetched())
+    it.handle_input(it.peers["beta"].fetched())
     assert "fenced" not in warnings(it)
 
 
-def test_a_peer_that_does_not_hear_us() -> None:
+def test_warns_when_a_peer_does_not_receive_our_heartbeats() -> None:
     it = stage("beta", "gamma")
-    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, heard=("gamma",))
+    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, reachable=("gamma",))
     it.seconds(6)
     assert "beta does not receive this host's heartbeats" in warnings(it)
 
 
-def test_an_agent_that_has_just_been_stopped_is_no_matter_of_the_network() -> None:
+def test_warning_about_a_stopped_agent_does_not_blame_the_network() -> None:
     it = stage("beta", "gamma")
-    it.turn(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
+    it.handle_input(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
     it.peers["beta"].heartbeats = False
     it.seconds(6)
     assert warnings(it) == (
@@ -111,40 +111,40 @@ def test_an_agent_that_has_just_been_stopped_is_no_matter_of_the_network() -> No
         ("runs", "", "running but unreachable"),
     ],
 )
-def test_an_agent_that_is_down_under_a_living_supervisord(
+def test_warns_when_an_agent_is_down_but_its_supervisord_is_alive(
     agent: Literal["stopped", "refused", "dies", "runs"], why: str, words: str
 ) -> None:
     it = stage("beta", "gamma")
     for peer in it.peers.values():
-        peer.heartbeat = replace(peer.heartbeat, witness="secret")
+        peer.heartbeat = replace(peer.heartbeat, probe_secret="secret")
     it.seconds(2)
     it.peers["gamma"].heartbeats = False
     for _ in range(8):
         it.seconds(1)
-        it.turn(ProbeReport("gamma", "lives", "boot", agent, why))
+        it.handle_input(ProbeReport("gamma", "lives", "boot", agent, why))
     assert f"the agent on gamma is down ({words}" in warnings(it)
     assert "is alive. The host's process states were last reported 8 s ago" in warnings(it)
 
 
-def test_a_master_tells_others_of_an_agent_that_is_down() -> None:
+def test_follower_warns_about_a_down_agent_that_the_master_reports() -> None:
     it = stage("beta", "gamma", met=False, is_last=True)
     for peer in it.peers.values():
-        peer.heartbeat = replace(peer.heartbeat, vote=Vote(2, "beta", "1"), obeyed=2)
+        peer.heartbeat = replace(peer.heartbeat, vote=Vote(2, "beta", "1"), followed_epoch=2)
     beta = it.peers["beta"]
-    beta.heartbeat = replace(beta.heartbeat, leads=True, away=(Away("gamma", "stopped"),))
-    it.turn(tap(LOCAL).loaded())
+    beta.heartbeat = replace(beta.heartbeat, leads=True, away=(AbsentPeer("gamma", "stopped"),))
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     for peer in it.peers.values():
-        it.turn(peer.fetched())
+        it.handle_input(peer.fetched())
     it.seconds(2)
     assert it.core.view().master == "beta"
-    assert "agent" not in warnings(it), "gamma is heard here"
+    assert "agent" not in warnings(it), "gamma is reachable from here"
     it.peers["gamma"].heartbeats = False
     it.seconds(8)
     assert "the agent on gamma is down (stopped by an operator)" in warnings(it)
 
 
-def test_a_peer_with_other_options_or_another_list() -> None:
+def test_warns_when_a_peer_has_different_options_or_another_address_list() -> None:
     it = stage("beta")
     it.peers["beta"].heartbeat = replace(
         it.peers["beta"].heartbeat, digests=Digests("other", "other")
@@ -154,8 +154,8 @@ def test_a_peer_with_other_options_or_another_list() -> None:
     assert "beta and this host differ in their cluster-wide options" in warnings(it)
 
 
-def test_a_peer_that_has_other_rules_in_force() -> None:
-    """It came back with an older file, say, or was silent while the others read theirs anew."""
+def test_warns_when_a_peer_uses_different_rules() -> None:
+    """For example, the peer came back with an older file or missed a reload of the rules."""
     it = stage("beta", digests=Digests(rules="1d"))
     it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, digests=Digests())
     it.seconds(1)
@@ -166,7 +166,7 @@ def test_a_peer_that_has_other_rules_in_force() -> None:
     assert it.core.view().rules == ((LOCAL, "1d"),)
 
 
-def test_which_options_and_versions_differ() -> None:
+def test_warnings_name_the_options_and_versions_that_differ() -> None:
     ours = Digests("a", "s", "r", ("auto_fence = false", "quorum = 2"), "1.0")
     it = stage("beta", digests=ours)
     theirs = Digests("a", "t", "r", ("auto_fence = false", "quorum = 3"), "1.1")
@@ -181,15 +181,15 @@ def test_which_options_and_versions_differ() -> None:
     ) in warnings(it)
 
 
-def test_what_is_wrong_on_another_host() -> None:
+def test_warnings_of_a_peer_are_shown_with_its_name() -> None:
     it = stage("beta")
     full = "the journal in /var cannot be written: No space left on device"
-    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, troubles=(full,))
+    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, warnings=(full,))
     it.seconds(1)
     assert warnings(it) == f"at beta: {full}"
-    outputs = it.turn(LocalTick(LOCAL, 9_000, 9_000, troubles=("full",)))
-    assert [output.heartbeat.troubles for output in of(SendHeartbeat, outputs)] == [("full",)]
-    assert warnings(it) == f"at beta: {full}", "of its own the agent tells itself"
+    outputs = it.handle_input(LocalTick(LOCAL, 9_000, 9_000, warnings=("full",)))
+    assert [output.heartbeat.warnings for output in of(SendHeartbeat, outputs)] == [("full",)]
+    assert warnings(it) == f"at beta: {full}", "the agent adds its own warnings"
 
 
 @pytest.mark.parametrize(
@@ -201,40 +201,40 @@ def test_what_is_wrong_on_another_host() -> None:
         (-7200, "behind"),
     ],
 )
-def test_a_clock_that_is_another_one(ahead_s: int, words: str) -> None:
-    """A beat that comes late looks like a clock that is behind."""
+def test_warns_about_clock_skew(ahead_s: int, words: str) -> None:
+    """A delayed heartbeat looks like a clock that is behind, so small lags are ignored."""
     it = stage("beta")
     ticked = it.peers["beta"].ticked(1)
-    it.turn(replace(ticked, remote_ms=ticked.local_ms + ahead_s * 1000))
-    told = warnings(it)
-    assert words in told if words else told == ""
+    it.handle_input(replace(ticked, remote_ms=ticked.local_ms + ahead_s * 1000))
+    text = warnings(it)
+    assert words in text if words else text == ""
 
 
-def test_who_is_isolated_because_it_isolates_us() -> None:
+def test_warns_when_a_peer_has_fenced_this_host() -> None:
     it = stage("beta")
-    it.turn(it.peers["beta"].ticked(1, fences=(Fence(LOCAL, 0, True),)))
+    it.handle_input(it.peers["beta"].ticked(1, fences=(Fence(LOCAL, 0, True),)))
     assert "beta has fenced this host" in warnings(it)
     assert "supvisors unfence" in warnings(it)
 
 
-def test_messages_that_were_dropped() -> None:
+def test_warns_about_recently_dropped_messages() -> None:
     it = stage("beta", "gamma")
-    it.turn(SetFence("beta", True))
-    it.turn(LinkCut("beta"))
-    it.turn(it.peers["beta"].ticked(1))
+    it.handle_input(SetFence("beta", True))
+    it.handle_input(LinkCut("beta"))
+    it.handle_input(it.peers["beta"].ticked(1))
     assert "1 messages from beta were dropped" in warnings(it)
     it.peers["beta"].heartbeats = False
     it.seconds(round(RECENT_S))
     assert "were dropped" not in warnings(it)
 
 
-def test_a_peer_that_runs_here_and_is_fenced_elsewhere() -> None:
+def test_warns_when_a_running_peer_is_fenced_by_another_host() -> None:
     it = stage("beta", "gamma")
     auto = Fence("beta", 0, True, "gamma", auto=True)
-    it.turn(it.peers["gamma"].ticked(1, fences=(auto,)))
+    it.handle_input(it.peers["gamma"].ticked(1, fences=(auto,)))
     assert "gamma has fenced beta, which this host sees as RUNNING" in warnings(it)
 
 
-def test_why_there_is_no_master() -> None:
+def test_warning_explains_why_there_is_no_master() -> None:
     it = stage("beta", "gamma", met=False)
     assert "no master: waiting for" in warnings(it)

@@ -1,4 +1,4 @@
-"""Only directors lead and give orders; of the others counts what they say of themselves."""
+"""Tests that only directors can be master, send commands and report on other hosts."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
-from supvisors.core.inputs import CallReceived, PastReceived
+from supvisors.core.inputs import CallReceived, HistoryReceived
 from supvisors.core.messages import (
     Absence,
     Call,
     CallResult,
+    EventHistory,
     Fence,
     HostLost,
-    Past,
-    PastEvent,
+    PublishedEvent,
     Request,
     RpcAction,
     Vote,
@@ -24,33 +24,33 @@ from supvisors.core.outputs import FetchStream, RunLocal, SendCall, SendCallResu
 from supvisors.core.records import Cause, DesiredState
 from supvisors.model import ProcessEvent
 from supvisors.model import ProcessState as S
-from tests.core.managed import Managed, ranks
+from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 
 OTHERS = ("beta", "gamma")
 
 
-def site(*directors: str, waits: bool = False) -> Managed:
-    """Return three hosts of which these are directors, with `shop:web` on alpha."""
-    it = Managed(ranks(web=1), directors=directors, waits=waits)
+def make_cluster(*directors: str, waits: bool = False) -> ManagedCluster:
+    """Return three hosts with the given directors, and `shop:web` on alpha."""
+    it = ManagedCluster(ranks(web=1), directors=directors, waits=waits)
     if not waits:
-        assert it.obey() == ["start shop:web at alpha"]
+        assert it.execute_all() == ["start shop:web at alpha"]
     return it
 
 
-def call(it: Managed, verb: RpcAction, **fields: object) -> Call:
-    """Return a call that comes in time."""
+def call(it: ManagedCluster, action: RpcAction, **fields: object) -> Call:
+    """Return a call whose deadline has not passed."""
     number = it.core._coordinator.heartbeats.next_number - 1
-    made = Call(f"gamma-{verb}", verb, "shop:web", "", None, "1", number, 5)
+    made = Call(f"gamma-{action}", action, "shop:web", "", None, "1", number, 5)
     return replace(made, **fields)  # type: ignore[arg-type]
 
 
-@pytest.mark.parametrize("verb", ["start", "stop", "restart", "shutdown", "tail", "desired"])
-def test_whoever_is_no_director_gives_no_order(verb: RpcAction) -> None:
-    it = site(LOCAL, "beta")
+@pytest.mark.parametrize("action", ["start", "stop", "restart", "shutdown", "tail", "desired"])
+def test_commands_from_a_non_director_are_rejected(action: RpcAction) -> None:
+    it = make_cluster(LOCAL, "beta")
     it.forget()
-    asked = call(it, verb)
-    it.turn(CallReceived("gamma", asked))
+    asked = call(it, action)
+    it.handle_input(CallReceived("gamma", asked))
     assert of(RunLocal, it.outputs) == []
     why = (
         "alpha accepts commands only from the directors (alpha, beta), the hosts listed in the "
@@ -60,30 +60,30 @@ def test_whoever_is_no_director_gives_no_order(verb: RpcAction) -> None:
         SendCallResult("gamma", CallResult(asked.call_id, "FAILED", why))
     ]
     it.forget()
-    it.turn(CallReceived("beta", replace(asked, call_id="beta-1")))
+    it.handle_input(CallReceived("beta", replace(asked, call_id="beta-1")))
     assert of(RunLocal, it.outputs) or of(SendCallResult, it.outputs)[0].answer.fault == ""
 
 
-def test_nor_has_it_the_master_do_anything() -> None:
-    it = site(LOCAL, "beta")
+def test_master_ignores_requests_from_a_non_director() -> None:
+    it = make_cluster(LOCAL, "beta")
     request = Request("stop_application", ("shop",), by="gamma#1")
-    it.turn(CallReceived("gamma", call(it, "request", namespec="", request=request)))
+    it.handle_input(CallReceived("gamma", call(it, "request", namespec="", request=request)))
     assert it.pending() == []
 
 
-def test_its_claim_of_mastership_and_its_end_of_everything_move_nobody() -> None:
-    it = site(LOCAL, "beta")
+def test_non_director_cannot_claim_mastership() -> None:
+    it = make_cluster(LOCAL, "beta")
     gamma = it.peers["gamma"]
     claim = Vote(9, "gamma", "1")
-    gamma.heartbeat = replace(gamma.heartbeat, leads=True, vote=claim, obeyed=9)
+    gamma.heartbeat = replace(gamma.heartbeat, leads=True, vote=claim, followed_epoch=9)
     it.seconds(3)
     assert it.core.view().master == LOCAL
     it.lose("gamma")
     assert (it.core.view().master, it.supvisors) == (LOCAL, "OPERATION")
 
 
-def test_what_it_says_of_others_does_not_count() -> None:
-    it = site(LOCAL, "beta")
+def test_reports_of_a_non_director_about_other_hosts_are_ignored() -> None:
+    it = make_cluster(LOCAL, "beta")
     gamma = it.peers["gamma"]
     gamma.heartbeat = replace(
         gamma.heartbeat,
@@ -92,26 +92,26 @@ def test_what_it_says_of_others_does_not_count() -> None:
     )
     it.seconds(2)
     disable = DesiredState("shop:web", disable=Cause(10**9))
-    it.turn(gamma.got(disable))
-    it.turn(gamma.fetched(desired=(disable,)))
-    it.turn(gamma.got(HostLost("beta", "1", 10**6, 1, ())))
+    it.handle_input(gamma.got(disable))
+    it.handle_input(gamma.fetched(desired=(disable,)))
+    it.handle_input(gamma.got(HostLost("beta", "1", 10**6, 1, ())))
     it.seconds(1)
     assert it.state("beta").name == "RUNNING"
     assert "disabled" not in [i.wanted for i in it.core.view().intents]
     assert it.status("shop:web").state is S.RUNNING
 
 
-def test_what_it_says_of_itself_does() -> None:
-    it = site(LOCAL, "beta")
-    it.tell("shop:web", "gamma", S.STARTING, S.RUNNING)
+def test_reports_of_a_non_director_about_its_own_processes_are_applied() -> None:
+    it = make_cluster(LOCAL, "beta")
+    it.report_states("shop:web", "gamma", S.STARTING, S.RUNNING)
     assert it.where("shop:web") == (LOCAL, "gamma")
 
 
-def test_without_a_director_nobody_leads() -> None:
-    it = site("beta", waits=True)
+def test_no_master_is_elected_without_a_reachable_director() -> None:
+    it = make_cluster("beta", waits=True)
     it.peers["beta"].heartbeats = False
     it.seconds(1)
-    it.turn(it.peers["gamma"].fetched())
+    it.handle_input(it.peers["gamma"].fetched())
     it.seconds(20)
     assert it.core.view().master is None
     found = [line for line in it.core.view().warnings if "directors" in line]
@@ -122,8 +122,8 @@ def test_without_a_director_nobody_leads() -> None:
     ]
 
 
-def test_an_operator_is_told_where_to_order() -> None:
-    it = site("beta", waits=True)
+def test_command_on_a_non_director_is_rejected_with_the_names_of_the_directors() -> None:
+    it = make_cluster("beta", waits=True)
     request = it.ask_master("start_application", "shop")
     response = it.response(request)
     assert response is not None
@@ -136,11 +136,13 @@ def test_an_operator_is_told_where_to_order() -> None:
 
 
 @pytest.mark.parametrize(("directors", "through"), [(("beta",), set()), (OTHERS, {"gamma"})])
-def test_nobody_is_heard_through_it(directors: tuple[str, ...], through: set[str]) -> None:
-    """It could tell of beta what it likes."""
-    it = site(LOCAL, *directors)
+def test_only_directors_relay_the_state_of_an_unreachable_host(
+    directors: tuple[str, ...], through: set[str]
+) -> None:
+    """A host that is not a director could otherwise forge the state of beta."""
+    it = make_cluster(LOCAL, *directors)
     gamma = it.peers["gamma"]
-    gamma.heartbeat = replace(gamma.heartbeat, heard=(LOCAL, "beta"))
+    gamma.heartbeat = replace(gamma.heartbeat, reachable=(LOCAL, "beta"))
     it.peers["beta"].heartbeats = False
     it.seconds(10)
     assert it.state("beta").name == "RUNNING"
@@ -149,22 +151,26 @@ def test_nobody_is_heard_through_it(directors: tuple[str, ...], through: set[str
 
 @pytest.mark.parametrize(("directors", "state"), [((), "SILENT"), (("gamma",), "RUNNING")])
 def test_members_alone_keep_no_dead_host_alive(directors: tuple[str, ...], state: str) -> None:
-    it = Managed(ranks(web=1), peers=(*OTHERS, "delta"), directors=(LOCAL, *directors))
-    it.obey()
+    it = ManagedCluster(ranks(web=1), peers=(*OTHERS, "delta"), directors=(LOCAL, *directors))
+    it.execute_all()
     for name in ("gamma", "delta"):
-        it.peers[name].heartbeat = replace(it.peers[name].heartbeat, heard=(LOCAL, "beta"))
+        it.peers[name].heartbeat = replace(it.peers[name].heartbeat, reachable=(LOCAL, "beta"))
     it.peers["beta"].heartbeats = False
     it.seconds(int(ONE_AGAINST_TWO_S) + 10)
     assert it.state("beta").name == state
 
 
-def test_it_tells_nothing_of_the_past_of_others() -> None:
-    it = site(LOCAL, "beta")
+def test_event_history_of_other_hosts_is_dropped_if_a_non_director_sends_it() -> None:
+    it = make_cluster(LOCAL, "beta")
     body = ProcessEvent("shop", "web", S.RUNNING, True, 1, 7, "beta")
-    told = PastReceived("gamma", Past(1, "beta", (("b1", 2**62),), (PastEvent(1, body),)))
-    assert it.core._coordinator.directors.filter(told) == PastReceived("gamma", Past(1, "beta"))
+    history = HistoryReceived(
+        "gamma", EventHistory(1, "beta", (("b1", 2**62),), (PublishedEvent(1, body),))
+    )
+    assert it.core._coordinator.directors.filter(history) == HistoryReceived(
+        "gamma", EventHistory(1, "beta")
+    )
     for right in (
-        replace(told, address="beta"),
-        PastReceived("gamma", Past(1, "gamma", (("b1", 3),))),
+        replace(history, address="beta"),
+        HistoryReceived("gamma", EventHistory(1, "gamma", (("b1", 3),))),
     ):
         assert it.core._coordinator.directors.filter(right) == right

@@ -1,4 +1,4 @@
-"""Whom one votes for, row by row, and that agents of one view come to one master."""
+"""Tests the voting rules, and that agents with the same view elect the same master."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ RANK = ["alpha", "beta", "gamma", "delta"].index
 
 
 def voter(text: str) -> Voter:
-    """Return what one says: `name`, `name->candidate@epoch`, `name*@epoch` for a master.
+    """Parse a voter: `name`, `name->candidate@epoch`, or `name*@epoch` for a master.
 
-    `obeyed=N` at the end says what it has obeyed, `follows` that it obeys whom it votes for, and
-    `alone` that it hears nobody. All boots are 1.
+    Optional suffixes: `obeyed=N` is the highest epoch that it has followed, `follows` means that it
+    follows its candidate, and `alone` means that it has no quorum. All incarnations are "1".
     """
     text, *facts = text.split()
     name, arrow, vote = text.partition("->")
@@ -33,44 +33,51 @@ def voter(text: str) -> Voter:
     )
 
 
-#: me, usable peers, the highest epoch seen, may a new one begin -> my vote
+#: Test ID, local voter, usable peers, highest epoch, may start an election, expected vote.
 CHOICES = [
-    ("alone, and others are expected", "beta", [], 0, False, None),
-    ("alone, and nobody is expected", "beta", [], 0, True, "beta@1"),
+    ("no vote while peers are expected", "beta", [], 0, False, None),
+    ("single host votes for itself", "beta", [], 0, True, "beta@1"),
     ("the first in list order", "gamma", ["alpha", "beta"], 0, True, "alpha@1"),
     ("in a new epoch", "gamma", ["beta"], 4, True, "beta@5"),
     ("a master is followed at once", "beta", ["gamma*@3"], 3, False, "gamma@3"),
-    ("a master stays, whoever is first", "gamma*@3", ["alpha", "beta"], 3, True, "gamma@3"),
-    ("a joiner's vote unseats nobody", "alpha*@1", ["beta->beta@2"], 2, True, "alpha@1"),
+    ("master stays despite list order", "gamma*@3", ["alpha", "beta"], 3, True, "gamma@3"),
+    ("joining host keeps the master", "alpha*@1", ["beta->beta@2"], 2, True, "alpha@1"),
     ("of two masters the higher epoch", "alpha*@1", ["beta*@2"], 2, True, "beta@2"),
     ("of two masters of one epoch the first", "beta*@2", ["alpha*@2"], 2, True, "alpha@2"),
-    ("a vote of another is joined", "alpha", ["beta->beta@2"], 2, False, "beta@2"),
-    ("a vote for who is not usable is void", "alpha", ["beta->gamma@2"], 2, True, "alpha@3"),
-    ("my own vote counts as others' do", "alpha->alpha@2", ["beta->beta@2"], 2, True, "alpha@2"),
-    ("who obeyed a later master", "alpha obeyed=4", ["beta*@3"], 4, True, "alpha@5"),
-    ("makes the earlier one begin anew", "beta*@3", ["alpha->alpha@5 obeyed=4"], 5, True, "beta@6"),
-    ("whom nobody follows", "alpha*@1", ["beta->alpha@1", "gamma*@9"], 9, True, "alpha@1"),
-    ("does not lead its followers", "beta->alpha@1", ["alpha*@1", "gamma*@9"], 9, True, "alpha@1"),
+    ("joins a peer's vote", "alpha", ["beta->beta@2"], 2, False, "beta@2"),
+    ("unusable candidate is ignored", "alpha", ["beta->gamma@2"], 2, True, "alpha@3"),
+    ("own vote competes equally", "alpha->alpha@2", ["beta->beta@2"], 2, True, "alpha@2"),
+    ("rejects master of an older epoch", "alpha obeyed=4", ["beta*@3"], 4, True, "alpha@5"),
+    ("outdated master starts an epoch", "beta*@3", ["alpha->alpha@5 obeyed=4"], 5, True, "beta@6"),
+    ("master ignores a lone claim", "alpha*@1", ["beta->alpha@1", "gamma*@9"], 9, True, "alpha@1"),
     (
-        "nor by what it obeyed",
+        "follower ignores a lone claim",
+        "beta->alpha@1",
+        ["alpha*@1", "gamma*@9"],
+        9,
+        True,
+        "alpha@1",
+    ),
+    (
+        "follower ignores a lone peer's epoch",
         "beta->alpha@1",
         ["alpha*@1", "gamma->gamma@9 obeyed=9"],
         9,
         True,
         "alpha@1",
     ),
-    ("I am one myself", "alpha*@3", ["beta*@2", "gamma->beta@2"], 3, True, None),
-    ("a master that is not heard here", "alpha", ["beta->gamma@2 follows"], 2, True, "gamma@2"),
+    ("lone master steps down", "alpha*@3", ["beta*@2", "gamma->beta@2"], 3, True, None),
+    ("follows an unreachable master", "alpha", ["beta->gamma@2 follows"], 2, True, "gamma@2"),
 ]
 
-#: The same where a quorum of 2 is asked for.
+#: The same columns, with a required quorum of 2.
 QUORUM_CHOICES = [
-    ("alone it votes for nobody", "alpha alone", [], 0, True, None),
-    ("and does not lead any more", "alpha*@3 alone", [], 3, True, None),
-    ("nor begins an epoch", "alpha->beta@3 alone", [], 3, True, None),
-    ("but follows a master that it hears", "alpha alone", ["beta*@3"], 3, True, "beta@3"),
-    ("who is alone is no candidate", "beta", ["alpha alone", "gamma"], 0, True, "beta@1"),
-    ("nor with votes for it", "beta->alpha@1", ["alpha alone"], 1, True, "beta@2"),
+    ("no vote without a quorum", "alpha alone", [], 0, True, None),
+    ("master steps down", "alpha*@3 alone", [], 3, True, None),
+    ("no new epoch", "alpha->beta@3 alone", [], 3, True, None),
+    ("follows a reachable master", "alpha alone", ["beta*@3"], 3, True, "beta@3"),
+    ("candidate needs a quorum", "beta", ["alpha alone", "gamma"], 0, True, "beta@1"),
+    ("even if it has votes", "beta->alpha@1", ["alpha alone"], 1, True, "beta@2"),
 ]
 
 
@@ -79,7 +86,9 @@ QUORUM_CHOICES = [
     [row[1:] for row in CHOICES],
     ids=[row[0] for row in CHOICES],
 )
-def test_a_vote(me: str, peers: list[str], epoch: int, may_elect: bool, vote: str | None) -> None:
+def test_vote_follows_the_election_rules(
+    me: str, peers: list[str], epoch: int, may_elect: bool, vote: str | None
+) -> None:
     chosen = choose(
         voter(me), [voter(p) for p in peers], rank=RANK, epoch=epoch, may_elect=may_elect
     )
@@ -91,7 +100,7 @@ def test_a_vote(me: str, peers: list[str], epoch: int, may_elect: bool, vote: st
     [row[1:] for row in QUORUM_CHOICES],
     ids=[row[0] for row in QUORUM_CHOICES],
 )
-def test_a_vote_where_a_quorum_is_asked_for(
+def test_vote_follows_the_election_rules_with_a_required_quorum(
     me: str, peers: list[str], epoch: int, may_elect: bool, vote: str | None
 ) -> None:
     others = [voter(p) for p in peers]
@@ -99,12 +108,12 @@ def test_a_vote_where_a_quorum_is_asked_for(
     assert chosen == (voter(f"me->{vote}").vote if vote is not None else None)
 
 
-def test_nobody_wins_without_the_quorum() -> None:
+def test_candidate_cannot_win_without_a_quorum() -> None:
     assert wins(voter("alpha*@1"), [])
     assert not wins(voter("alpha*@1 alone"), [])
 
 
-def test_a_vote_ends_with_the_agent_that_it_is_for() -> None:
+def test_vote_is_discarded_when_the_candidates_agent_restarts() -> None:
     me = voter("alpha->beta@1")
     beta = replace(voter("beta"), incarnation="2")
     chosen = choose(me, [beta], rank=RANK, epoch=1, may_elect=True)
@@ -116,16 +125,18 @@ WINS = [
     ("all of them", "alpha->alpha@1", ["beta->alpha@1", "gamma->alpha@1"], True),
     ("not all of them", "alpha->alpha@1", ["beta->alpha@1", "gamma"], False),
     ("an older vote", "alpha->alpha@2", ["beta->alpha@1"], False),
-    ("who leads goes on", "alpha*@1", ["beta"], True),
-    ("who votes for another does not", "alpha->beta@1", ["beta->beta@1"], False),
-    ("nobody without a vote", "alpha", [], False),
+    ("master stays", "alpha*@1", ["beta"], True),
+    ("own vote is for a peer", "alpha->beta@1", ["beta->beta@1"], False),
+    ("no win without a vote", "alpha", [], False),
 ]
 
 
 @pytest.mark.parametrize(
     ("me", "peers", "won"), [row[1:] for row in WINS], ids=[row[0] for row in WINS]
 )
-def test_who_leads(me: str, peers: list[str], won: bool) -> None:
+def test_candidate_wins_only_with_the_votes_of_all_peers(
+    me: str, peers: list[str], won: bool
+) -> None:
     assert wins(voter(me), [voter(p) for p in peers]) == won
 
 
@@ -137,10 +148,10 @@ def test_who_leads(me: str, peers: list[str], won: bool) -> None:
     ),
     st.randoms(use_true_random=False),
 )
-def test_agents_of_one_view_come_to_one_master(
+def test_agents_with_the_same_view_converge_on_one_master(
     begins: list[tuple[tuple[int, int] | None, bool]], rng: Random
 ) -> None:
-    """From any votes and claims, in any order of hearing, within a few rounds of beats."""
+    """They converge within a few heartbeat rounds, from any votes and in any order."""
     names = ["alpha", "beta", "gamma", "delta"][: len(begins)]
     voters = {}
     for name, (begin, leads) in zip(names, begins, strict=True):
@@ -161,8 +172,8 @@ def test_agents_of_one_view_come_to_one_master(
     ][:1]
 
 
-def test_two_masters_agree_on_who_stays_though_one_does_not_hear_a_follower() -> None:
-    """Else each would outbid the other without end."""
+def test_two_masters_agree_on_the_winner_even_if_one_cannot_reach_a_follower() -> None:
+    """Otherwise each would keep starting a higher epoch than the other."""
     first = Vote(1, "alpha", "1")
     second = Vote(2, "beta", "1")
     alpha = Voter("alpha", "1", first, leads=True, counts=2)

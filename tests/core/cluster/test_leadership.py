@@ -1,4 +1,4 @@
-"""Semantics, section 4: the master that is obeyed, and what the Supvisors state follows."""
+"""Tests the choice of the master and the Supvisors state (semantics, section 4)."""
 
 from __future__ import annotations
 
@@ -20,24 +20,24 @@ def states(outputs: list[Output]) -> list[str]:
 
 
 def follower(state: SupvisorsState = SupvisorsState.OPERATION) -> Stage:
-    """Return alpha that joins beta, which leads in epoch 7."""
+    """Return alpha after it has joined beta, the master in epoch 7."""
     it = stage("beta", met=False)
     beta = it.peers["beta"]
     beta.heartbeat = replace(
-        beta.heartbeat, vote=Vote(7, "beta", "1"), leads=True, obeyed=7, state=state
+        beta.heartbeat, vote=Vote(7, "beta", "1"), leads=True, followed_epoch=7, state=state
     )
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
-    it.turn(beta.fetched())
+    it.handle_input(beta.fetched())
     return it
 
 
-def test_the_first_of_the_list_leads_once_all_vote_for_it() -> None:
+def test_first_listed_host_becomes_master_once_all_vote_for_it() -> None:
     it = stage("beta", "gamma", met=False)
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     for peer in it.peers.values():
-        it.turn(peer.fetched())
+        it.handle_input(peer.fetched())
     it.seconds(1)
     assert of(SendHeartbeat, it.outputs)[-1].heartbeat.vote == Vote(1, LOCAL, "1")
     assert it.core.view().master is None
@@ -50,12 +50,12 @@ def test_the_first_of_the_list_leads_once_all_vote_for_it() -> None:
     assert of(SendHeartbeat, it.outputs)[-1].heartbeat.leads
 
 
-def test_nobody_is_elected_while_somebody_is_waited_for() -> None:
+def test_no_vote_is_cast_while_waiting_for_a_host_at_startup() -> None:
     it = stage("beta", "gamma", limits=PeerLimits(synchro_timeout_s=4.0), met=False)
     it.peers["gamma"].heartbeats = False
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
-    it.turn(it.peers["beta"].fetched())
+    it.handle_input(it.peers["beta"].fetched())
     it.seconds(1)
     assert of(SendHeartbeat, it.outputs)[-1].heartbeat.vote is None
     assert it.core.view().warnings[0] == "no master: waiting for gamma"
@@ -63,13 +63,13 @@ def test_nobody_is_elected_while_somebody_is_waited_for() -> None:
     assert of(SendHeartbeat, it.outputs)[-1].heartbeat.vote == Vote(1, LOCAL, "1")
 
 
-def test_a_follower_shows_its_masters_state_by_the_masters_way() -> None:
+def test_follower_passes_through_each_state_to_reach_the_masters_state() -> None:
     it = follower()
     assert it.core.view().master == "beta"
     assert states(it.outputs) == ["INITIALIZATION", "DEPLOYMENT", "OPERATION"]
 
 
-def test_a_follower_waits_with_its_master() -> None:
+def test_follower_stays_in_initialization_as_long_as_its_master_does() -> None:
     it = follower(SupvisorsState.INITIALIZATION)
     assert it.core.view().master == "beta"
     assert states(it.outputs) == ["INITIALIZATION"]
@@ -80,7 +80,7 @@ def test_a_follower_waits_with_its_master() -> None:
     assert states(it.outputs) == ["INITIALIZATION", "DEPLOYMENT"]
 
 
-def test_the_loss_of_the_master_leads_through_initialization_to_the_next() -> None:
+def test_loss_of_the_master_leads_through_initialization_to_a_new_master() -> None:
     it = follower()
     it.peers["beta"].heartbeats = False
     it.forget()
@@ -90,7 +90,7 @@ def test_the_loss_of_the_master_leads_through_initialization_to_the_next() -> No
     assert it.core.view().epoch == 8
 
 
-def test_a_master_that_meets_one_of_a_higher_epoch_follows_it_without_a_flap() -> None:
+def test_master_follows_a_master_of_a_higher_epoch_without_changing_state() -> None:
     it = stage("beta", "gamma")
     it.elect("beta", 2)
     it.seconds(1)
@@ -99,19 +99,23 @@ def test_a_master_that_meets_one_of_a_higher_epoch_follows_it_without_a_flap() -
 
 
 @pytest.mark.parametrize("leads", [True, False])
-def test_nobody_becomes_master_by_its_own_word(leads: bool) -> None:
+def test_peer_cannot_become_master_by_claiming_it(leads: bool) -> None:
     it = stage("beta", "gamma")
     gamma = it.peers["gamma"]
-    gamma.heartbeat = replace(gamma.heartbeat, vote=Vote(9, "gamma", "1"), leads=leads, obeyed=9)
+    gamma.heartbeat = replace(
+        gamma.heartbeat, vote=Vote(9, "gamma", "1"), leads=leads, followed_epoch=9
+    )
     for _ in range(8):
         it.seconds(1)
         assert it.core.view().master == LOCAL
         its = of(SendHeartbeat, it.outputs)[-1].heartbeat.vote
-        it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, vote=its, obeyed=its.epoch)
+        it.peers["beta"].heartbeat = replace(
+            it.peers["beta"].heartbeat, vote=its, followed_epoch=its.epoch
+        )
     assert states(it.outputs) == []
 
 
-def test_who_is_alone_leads_no_more_and_begins_no_epoch() -> None:
+def test_host_without_a_quorum_steps_down_and_starts_no_new_epoch() -> None:
     it = stage("beta", "gamma")
     for peer in it.peers.values():
         peer.heartbeats = False
@@ -120,15 +124,17 @@ def test_who_is_alone_leads_no_more_and_begins_no_epoch() -> None:
     assert (it.core.view().master, it.core.view().epoch) == (None, 0)
     beta = it.peers["beta"]
     beta.heartbeats = True
-    beta.heartbeat = replace(beta.heartbeat, vote=Vote(2, "gamma", "1"), obeyed=2, follows=True)
+    beta.heartbeat = replace(
+        beta.heartbeat, vote=Vote(2, "gamma", "1"), followed_epoch=2, follows=True
+    )
     it.seconds(1)
-    it.turn(beta.fetched())
+    it.handle_input(beta.fetched())
     it.seconds(3)
-    said = of(SendHeartbeat, it.outputs)[-1].heartbeat
-    assert (said.vote, said.leads) == (Vote(2, "gamma", "1"), False), "it follows whom they have"
+    sent = of(SendHeartbeat, it.outputs)[-1].heartbeat
+    assert (sent.vote, sent.leads) == (Vote(2, "gamma", "1"), False), "it follows whom they have"
 
 
-def test_the_restart_of_an_agent_that_the_quorum_needs_unseats_nobody() -> None:
+def test_master_survives_the_restart_of_an_agent_that_the_quorum_needs() -> None:
     it = stage("beta", "gamma")
     it.peers["gamma"].heartbeats = False
     it.seconds(8)
@@ -136,7 +142,7 @@ def test_the_restart_of_an_agent_that_the_quorum_needs_unseats_nobody() -> None:
     voted = beta.heartbeat
     beta.boot = "2"
     beta.number = 0
-    beta.heartbeat = replace(voted, vote=None, obeyed=0, heard=())
+    beta.heartbeat = replace(voted, vote=None, followed_epoch=0, reachable=())
     it.seconds(1)
     beta.heartbeat = voted
     it.seconds(8)
@@ -144,25 +150,25 @@ def test_the_restart_of_an_agent_that_the_quorum_needs_unseats_nobody() -> None:
     assert states(it.outputs) == []
     beta.boot = "3"
     beta.number = 0
-    beta.heartbeat = replace(voted, heard=())  # it never hears us
+    beta.heartbeat = replace(voted, reachable=())  # it never receives our heartbeats
     it.seconds(3)
     assert states(it.outputs) == ["INITIALIZATION"]
 
 
 def two_masters(*followers: str) -> Stage:
-    """Return alpha that led alone, as a quorum of 1 lets it, and meets beta with its followers."""
+    """Return the master alpha (quorum 1) as it meets the master beta and its followers."""
     names = ("beta", "gamma", "delta")
     it = stage(*names, quorum=1)
     for name, peer in it.peers.items():
         theirs = Vote(7, "beta", "1") if name in ("beta", *followers) else Vote(1, LOCAL, "1")
         peer.heartbeat = replace(
-            peer.heartbeat, vote=theirs, leads=name == "beta", obeyed=theirs.epoch
+            peer.heartbeat, vote=theirs, leads=name == "beta", followed_epoch=theirs.epoch
         )
     it.forget()
     return it
 
 
-def test_of_two_masters_that_meet_the_first_stays_where_as_many_follow() -> None:
+def test_first_listed_of_two_masters_stays_if_they_have_equally_many_followers() -> None:
     it = two_masters("gamma")
     it.seconds(3)
     assert it.core.view().master == LOCAL
@@ -170,47 +176,47 @@ def test_of_two_masters_that_meet_the_first_stays_where_as_many_follow() -> None
     assert states(it.outputs) == []
 
 
-def test_of_two_masters_that_meet_the_one_that_more_follow_stays() -> None:
+def test_master_with_more_followers_stays_when_two_masters_meet() -> None:
     it = two_masters("gamma", "delta")
     it.seconds(5)
     assert it.core.view().master == "beta"
-    assert max(said.heartbeat.vote.epoch for said in of(SendHeartbeat, it.outputs)) == 7
+    assert max(sent.heartbeat.vote.epoch for sent in of(SendHeartbeat, it.outputs)) == 7
     assert states(it.outputs) == []
 
 
-def test_mastership_ends_with_the_agent_that_had_it() -> None:
+def test_mastership_ends_when_the_masters_agent_restarts() -> None:
     it = follower()
     beta = it.peers["beta"]
     beta.boot = "2"
     beta.number = 0
-    beta.heartbeat = replace(beta.heartbeat, vote=None, leads=False, obeyed=0, heard=())
+    beta.heartbeat = replace(beta.heartbeat, vote=None, leads=False, followed_epoch=0, reachable=())
     it.seconds(1)
     assert it.core.view().master == LOCAL
     assert it.core.view().epoch == 8
 
 
-def test_lists_of_another_order_still_give_one_master() -> None:
+def test_vote_is_cast_even_if_the_address_lists_differ_in_order() -> None:
     it = stage("beta", met=False)
     digests = replace(it.peers["beta"].heartbeat.digests, addresses="another order")
     it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, digests=digests)
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
-    it.turn(it.peers["beta"].fetched())
+    it.handle_input(it.peers["beta"].fetched())
     it.seconds(1)
     assert of(SendHeartbeat, it.outputs)[-1].heartbeat.vote == Vote(1, LOCAL, "1")
 
 
-def test_an_agent_alone_leads_at_once() -> None:
+def test_single_host_has_no_master_before_it_is_started() -> None:
     it = Stage(Core([LOCAL], LOCAL), {})
     assert it.core.view().master is None
 
 
-def test_a_vote_for_an_address_that_nobody_knows_does_no_harm() -> None:
+def test_vote_for_an_unknown_host_is_ignored() -> None:
     it = stage("beta", "gamma", met=False)
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(tap(LOCAL).loaded())
     beta = it.peers["beta"]
     beta.heartbeat = replace(beta.heartbeat, vote=Vote(5, "nobody", "x"), follows=True)
     it.seconds(1)
-    it.turn(beta.fetched())
+    it.handle_input(beta.fetched())
     it.seconds(2)
     assert it.core.view().master is None

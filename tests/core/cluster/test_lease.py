@@ -1,4 +1,4 @@
-"""The lease, as tables: what the bucket does, and what a director makes of it."""
+"""Tests how a director acquires, renews and releases the master lease in a fake NATS bucket."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.core.roles import Key, director
 from tests.core.stage import LOCAL, of, shared_of
 
 OTHER = LeaseValue("beta", "b", 7)
-#: What becomes of an operation: its result, or None for no answer.
+#: Performs or fails an operation, and returns its result, or None for no response.
 Fate = Callable[[Key, LeaseOutput], LeaseResult | None]
 
 
@@ -44,12 +44,12 @@ def silence(_key: Key, _operation: LeaseOutput) -> None:
 
 
 class Bench:
-    """A lease that is woken when it wants to be, and its bucket.
+    """Drives a `Lease` against a fake bucket, waking it at each of its deadlines.
 
     Attributes:
-        fates: of the next writes, one each; `fate` is that of all other operations.
-        writes: when each was sent, and what it was.
-        terms: when the token that is held changed, and to which; None for no lease.
+        fates: how the next writes are handled, one entry each. `fate` handles all other operations.
+        writes: each write, with the time at which it was sent.
+        terms: each change of the held token, with its time. None means that no lease is held.
     """
 
     def __init__(self, key: Key | None = None, rank: int = 0, epoch: int = 0) -> None:
@@ -87,19 +87,21 @@ class Bench:
         raise AssertionError("the lease wants to be woken for ever")
 
     def perform(self) -> bool:
-        operations = [o for o in self.shared.outbox.take() if isinstance(o, ReadLease | WriteLease)]
+        operations = [
+            o for o in self.shared.outbox.drain() if isinstance(o, ReadLease | WriteLease)
+        ]
         for operation in operations:
             fate = self.fate
             if isinstance(operation, WriteLease):
                 self.writes.append((self.now, operation))
                 fate = self.fates.pop(0) if self.fates else fate
             if (result := fate(self.key, operation)) is not None:
-                self.lease.hear(result)
+                self.lease.handle_result(result)
         return bool(operations)
 
 
 def holder() -> Bench:
-    """Return a lease that is held with token 1, and was renewed at `CONFIRM_S`."""
+    """Return a lease that is held with token 1 and was renewed at `CONFIRM_S`."""
     bench = Bench().run(1.0)
     assert bench.terms == [(CONFIRM_S, 1)]
     return bench
@@ -117,7 +119,7 @@ def holder() -> Bench:
         pytest.param(Key(1, OTHER), 0, 20, TTL_S, 21, id="a token below the epoch"),
     ],
 )
-def test_a_key_is_taken_and_confirmed(
+def test_free_or_expired_lease_is_acquired_and_then_confirmed(
     key: Key, rank: int, epoch: int, taken_s: float, token: int
 ) -> None:
     bench = Bench(key, rank, epoch).run(30.0)
@@ -125,7 +127,7 @@ def test_a_key_is_taken_and_confirmed(
     assert bench.terms == [(bench.writes[1][0], token)]
 
 
-def test_a_key_that_is_renewed_is_never_taken() -> None:
+def test_lease_that_its_holder_renews_is_never_taken_over() -> None:
     bench = Bench(Key(9, OTHER))
     for _ in range(10):
         bench.run(TTL_S - 1.0).key.revision += 1
@@ -139,7 +141,7 @@ def _is_overtaken(key: Key, operation: LeaseOutput) -> LeaseResult:
 
 
 @pytest.mark.parametrize("before", [0, 1], ids=["the taking write", "the confirming write"])
-def test_a_refused_write_gives_no_lease(before: int) -> None:
+def test_lease_is_not_acquired_if_a_write_is_refused(before: int) -> None:
     bench = Bench()
     bench.fates = [*[Key.perform] * before, _is_overtaken]
     assert bench.run(TTL_S - 1.0).terms == []
@@ -154,7 +156,7 @@ def test_a_refused_renewal_ends_the_lease_at_once() -> None:
 
 @pytest.mark.parametrize("fate", [applied_and_failed, applied_in_silence, failed, silence])
 @pytest.mark.parametrize("before", [0, 1, 2], ids=["taking", "confirming", "renewing"])
-def test_one_write_without_an_outcome_costs_no_lease(fate: Fate, before: int) -> None:
+def test_lease_survives_one_write_with_an_unknown_outcome(fate: Fate, before: int) -> None:
     bench = Bench()
     bench.fates = [*[Key.perform] * before, fate]
     assert bench.run(30.0).tokens == [1]
@@ -162,33 +164,33 @@ def test_one_write_without_an_outcome_costs_no_lease(fate: Fate, before: int) ->
 
 
 @pytest.mark.parametrize("fate", [applied_and_failed, applied_in_silence, failed, silence])
-def test_a_holder_steps_down_before_anybody_may_take_the_key(fate: Fate) -> None:
+def test_holder_steps_down_before_the_lease_can_expire_for_others(fate: Fate) -> None:
     bench = holder()
     bench.fates = [fate] * 200  # reads go on
     assert bench.run(30.0).terms[1:] == [(CONFIRM_S + HOLD_S, None)]
     assert HOLD_S * 1.4 < TTL_S
 
 
-def test_the_time_of_a_lease_counts_from_the_sending() -> None:
+def test_lease_duration_is_measured_from_when_the_write_was_sent() -> None:
     bench = holder()
     bench.fate = silence
     sent_s, write = bench.run(RENEW_S).writes[-1]
-    bench.lease.hear(bench.key.perform(write))
+    bench.lease.handle_result(bench.key.perform(write))
     assert bench.now > sent_s
     assert bench.run(30.0).terms[1:] == [(sent_s + HOLD_S, None)]
 
 
-def test_an_answer_after_its_time_renews_nothing() -> None:
+def test_late_response_does_not_renew_the_lease() -> None:
     bench = holder()
     bench.fates = [silence]
     bench.fate = silence
     _, write = bench.run(5.0).writes[-1]
-    bench.lease.hear(bench.key.perform(write))
+    bench.lease.handle_result(bench.key.perform(write))
     assert bench.run(30.0).terms[1:] == [(CONFIRM_S + HOLD_S, None)]
 
 
 @pytest.mark.parametrize("stale", [OTHER, LeaseValue("", "", 7), LeaseValue(LOCAL, "1", 6)])
-def test_a_stale_read_gives_no_lease(stale: LeaseValue) -> None:
+def test_stale_read_does_not_lead_to_acquiring_the_lease(stale: LeaseValue) -> None:
     def reads_the_past(key: Key, operation: LeaseOutput) -> LeaseResult:
         return (Key(8, stale) if isinstance(operation, ReadLease) else key).perform(operation)
 
@@ -201,7 +203,7 @@ def test_a_stale_read_gives_no_lease(stale: LeaseValue) -> None:
     assert bench.key == Key(9, OTHER)
 
 
-def test_the_own_key_is_taken_again_at_once_after_an_outage() -> None:
+def test_holder_reacquires_its_own_lease_immediately_after_an_outage() -> None:
     bench = holder()
     bench.fate = failed
     back_s = bench.run(60.0).now
@@ -211,13 +213,13 @@ def test_the_own_key_is_taken_again_at_once_after_an_outage() -> None:
 
 
 @pytest.mark.parametrize(
-    "anew",
+    "recreated",
     [Key(), Key(1, LeaseValue("beta", "b", 1))],
-    ids=["bucket made anew", "revision lower than known"],
+    ids=["recreated bucket", "revision lower than known"],
 )
-def test_another_bucket_ends_the_lease_and_lets_no_token_fall(anew: Key) -> None:
+def test_recreated_bucket_ends_the_lease_and_the_token_still_increases(recreated: Key) -> None:
     bench = Bench(Key(90, LeaseValue("", "", 7))).run(1.0)
-    bench.key = anew
+    bench.key = recreated
     assert bench.run(30.0).tokens == [8, None, 9]
     (_, (ended_s, _), (taken_s, _)) = bench.terms
     assert ended_s == CONFIRM_S + RENEW_S
@@ -229,35 +231,35 @@ def test_another_bucket_ends_the_lease_and_lets_no_token_fall(anew: Key) -> None
     [(Key(), Key()), (Key(2, OTHER), Key(2, LeaseValue("gamma", "c", 8)))],
     ids=["missing again", "the same revision"],
 )
-def test_a_director_that_slept_watches_another_bucket_anew(before: Key, after: Key) -> None:
+def test_suspended_director_waits_a_full_ttl_on_a_recreated_bucket(before: Key, after: Key) -> None:
     bench = Bench(before, epoch=7).run(1.0)
     bench.key = after
     bench.shared.clock.advance(100.0)
     assert bench.run(30.0).writes[0][0] >= 100.0 + TTL_S
 
 
-def test_a_higher_epoch_is_outbid() -> None:
+def test_holder_raises_its_token_above_a_higher_known_epoch() -> None:
     bench = holder()
     bench.epoch = 40
     assert bench.run(1.0).tokens == [1, None, 41]
 
 
-def test_a_director_that_is_unfit_gives_the_key_back_and_takes_none() -> None:
+def test_ineligible_director_releases_the_lease_and_does_not_reacquire_it() -> None:
     bench = holder()
     bench.may_hold = False
     assert bench.run(30.0).terms[1:] == [(1.0, None)]
     assert bench.key == Key(3, LeaseValue("", "", 1))
 
 
-def test_an_agent_resigns_as_it_ends() -> None:
-    stage = director(Topology.HUB)
+def test_agent_releases_the_lease_when_it_exits() -> None:
+    stage = director(Topology.NATS)
     outputs = stage.core.handle(stage.now, AgentLeaving())
     (write,) = of(WriteLease, outputs)
     assert (write.revision, write.value) == (stage.key.revision, LeaseValue("", "", 1))
-    assert [said.heartbeat.leads for said in of(SendHeartbeat, outputs)] == [False]
+    assert [sent.heartbeat.leads for sent in of(SendHeartbeat, outputs)] == [False]
 
 
-def test_only_a_holder_resigns() -> None:
+def test_resign_does_nothing_unless_the_lease_is_held() -> None:
     bench = Bench(Key(9, OTHER)).run(1.0)
     bench.lease.resign()
     assert not bench.perform()
@@ -268,19 +270,19 @@ def test_only_a_holder_resigns() -> None:
     [Wake(), LocalTick(LOCAL, 1, 1), MasterRequest(2, Request("shutdown"))],
     ids=["wake", "tick", "request"],
 )
-def test_a_frozen_holder_gives_no_order_at_its_first_input(first: Input) -> None:
-    stage = director(Topology.HUB)
-    stage.turn(MasterRequest(1, Request("shutdown")))
+def test_holder_that_was_frozen_past_its_lease_sends_no_commands(first: Input) -> None:
+    stage = director(Topology.NATS)
+    stage.handle_input(MasterRequest(1, Request("shutdown")))
     while not of(SendCall, stage.seconds(1)):
         assert stage.now < 20
     stage.key.value, stage.key.revision = OTHER, stage.key.revision + 1
     stage.now = stage.core._lease.renewed_s + HOLD_S  # type: ignore[union-attr]
-    # an order that waits for its answer is not repeated either
+    # A command that is waiting for its response must not be retried either.
     for pending in stage.core._coordinator.calls._pending.values():
         pending.deadline_s = stage.now + 1.0
-    outputs = stage.turn(first)
+    outputs = stage.handle_input(first)
     assert of(SendCall, outputs) + of(RunLocal, outputs) == []
-    assert not any(said.heartbeat.leads for said in of(SendHeartbeat, outputs))
+    assert not any(sent.heartbeat.leads for sent in of(SendHeartbeat, outputs))
     assert stage.core.view().master is None
 
 

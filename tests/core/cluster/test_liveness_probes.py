@@ -1,4 +1,4 @@
-"""Supervisords that live without their agents: nothing of them is taken for lost."""
+"""Tests that a host is not declared lost while its supervisord responds to liveness probes."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
 from supvisors.core.inputs import ProbeReport
-from supvisors.core.messages import Away, Fence, HostLost, Vote
+from supvisors.core.messages import AbsentPeer, Fence, HostLost, Vote
 from supvisors.core.outputs import AppendRecord, MonitorProbes, ProbeTarget, SendHeartbeat
 from supvisors.model import AddressState as A
 from supvisors.model import ProcessState as S
@@ -16,18 +16,18 @@ from tests.core.stage import LOCAL, Stage, changed, of, stage
 from tests.core.taps import tap
 
 
-def witnessed(*names: str) -> Stage:
-    """Return alpha, who leads; `web` runs on gamma, and every supervisord has a witness."""
+def with_probes(*names: str) -> Stage:
+    """Return the master alpha, with `web` on gamma and a probe secret for every peer."""
     it = stage("beta", *names, "gamma")
     for name, peer in it.peers.items():
-        peer.heartbeat = replace(peer.heartbeat, witness=f"secret of {name}")
-    it.turn(changed(it.peers["gamma"], "web", S.RUNNING, wall_ns=5))
+        peer.heartbeat = replace(peer.heartbeat, probe_secret=f"secret of {name}")
+    it.handle_input(changed(it.peers["gamma"], "web", S.RUNNING, wall_ns=5))
     it.seconds(2)
     return it
 
 
 def fall_silent(it: Stage, name: str) -> None:
-    """Let an agent end without a word, and nobody else hear it."""
+    """Stop a peer's heartbeats without a leave notice, and clear the outputs."""
     it.peers[name].heartbeats = False
     it.forget()
 
@@ -37,8 +37,8 @@ def lost(it: Stage) -> list[str]:
     return [record.address for record in records if isinstance(record, HostLost)]
 
 
-def test_the_master_holds_a_connection_to_each_and_asks_who_is_not_heard() -> None:
-    it = witnessed()
+def test_master_connects_to_all_probe_ports_and_probes_only_unreachable_hosts() -> None:
+    it = with_probes()
     held = ProbeTarget("beta", "secret of beta"), ProbeTarget("gamma", "secret of gamma")
     assert of(MonitorProbes, it.outputs)[-1] == MonitorProbes(held)
     fall_silent(it, "gamma")
@@ -47,48 +47,50 @@ def test_the_master_holds_a_connection_to_each_and_asks_who_is_not_heard() -> No
 
 
 def third_in_line() -> Stage:
-    """Return alpha as the last of the list: beta leads, and gamma comes next."""
+    """Return alpha as the last listed host; beta is the master and gamma its successor."""
     it = stage("beta", "gamma", met=False, is_last=True)
     vote = Vote(2, "beta", "1")
     for name, peer in it.peers.items():
-        peer.heartbeat = replace(peer.heartbeat, witness=f"secret of {name}", vote=vote, obeyed=2)
+        peer.heartbeat = replace(
+            peer.heartbeat, probe_secret=f"secret of {name}", vote=vote, followed_epoch=2
+        )
     it.peers["beta"].heartbeat = replace(
-        it.peers["beta"].heartbeat, leads=True, heard=("gamma", LOCAL)
+        it.peers["beta"].heartbeat, leads=True, reachable=("gamma", LOCAL)
     )
-    it.turn(tap(LOCAL).loaded())
+    it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     for peer in it.peers.values():
-        it.turn(peer.fetched())
+        it.handle_input(peer.fetched())
     it.seconds(2)
     assert it.core.view().master == "beta"
     return it
 
 
-def test_who_neither_leads_nor_comes_next_attends_nobody() -> None:
+def test_only_the_master_and_its_successor_monitor_liveness_probes() -> None:
     it = third_in_line()
     assert of(MonitorProbes, it.outputs) == []
     it.peers["gamma"].heartbeats = False
     it.seconds(6)
-    assert of(MonitorProbes, it.outputs)[-1].held, "nobody comes before it any more"
+    assert of(MonitorProbes, it.outputs)[-1].targets, "nobody comes before it any more"
 
 
-def test_a_host_whose_witness_answers_is_silent_and_not_lost() -> None:
-    it = witnessed()
+def test_host_that_responds_to_probes_is_silent_but_not_lost() -> None:
+    it = with_probes()
     fall_silent(it, "gamma")
     for _ in range(30):
         it.seconds(1)
-        it.turn(ProbeReport("gamma", "lives", "1", "stopped"))
+        it.handle_input(ProbeReport("gamma", "lives", "1", "stopped"))
     assert it.state("gamma") is A.SILENT
     assert lost(it) == []
     assert (it.process().state, it.process().addresses) == (S.RUNNING, ("gamma",))
 
 
-def test_a_witness_that_falls_silent_is_judged_by_the_limit() -> None:
-    it = witnessed()
+def test_host_that_stops_responding_to_probes_is_lost_after_the_inactivity_limit() -> None:
+    it = with_probes()
     fall_silent(it, "gamma")
     for _ in range(10):
         it.seconds(1)
-        it.turn(ProbeReport("gamma", "lives", "1", "stopped"))
+        it.handle_input(ProbeReport("gamma", "lives", "1", "stopped"))
     it.seconds(4)
     assert lost(it) == []
     it.seconds(2)
@@ -97,17 +99,17 @@ def test_a_witness_that_falls_silent_is_judged_by_the_limit() -> None:
 
 
 def test_a_supervisord_that_dies_without_its_agent_is_lost_at_once() -> None:
-    it = witnessed()
+    it = with_probes()
     fall_silent(it, "gamma")
     for _ in range(10):
         it.seconds(1)
-        it.turn(ProbeReport("gamma", "lives", "1", "stopped"))
-    it.turn(ProbeReport("gamma", "gone"))
+        it.handle_input(ProbeReport("gamma", "lives", "1", "stopped"))
+    it.handle_input(ProbeReport("gamma", "gone"))
     assert lost(it) == ["gamma"]
 
 
 def test_a_host_without_power_is_lost_at_the_inactivity_limit() -> None:
-    it = witnessed()
+    it = with_probes()
     fall_silent(it, "gamma")
     it.seconds(4)
     assert lost(it) == []
@@ -115,24 +117,24 @@ def test_a_host_without_power_is_lost_at_the_inactivity_limit() -> None:
     assert lost(it) == ["gamma"]
 
 
-def test_the_next_in_line_tells_the_master_of_a_witness_before_any_verdict() -> None:
+def test_successor_reports_probe_results_to_the_master_before_the_host_is_silent() -> None:
     it = third_in_line()
     fall_silent(it, "gamma")
     it.seconds(3)
     assert ProbeTarget("gamma", "secret of gamma", ask=True) in [
-        held for output in of(MonitorProbes, it.outputs) for held in output.held
+        held for output in of(MonitorProbes, it.outputs) for held in output.targets
     ]
-    it.turn(ProbeReport("gamma", "lives", "1", "stopped"))
-    assert of(SendHeartbeat, it.seconds(1))[-1].heartbeat.away == (Away("gamma", "stopped"),)
+    it.handle_input(ProbeReport("gamma", "lives", "1", "stopped"))
+    assert of(SendHeartbeat, it.seconds(1))[-1].heartbeat.away == (AbsentPeer("gamma", "stopped"),)
 
 
 @pytest.mark.parametrize("goes_on", [False, True])
-def test_a_witness_that_only_a_peer_reaches_counts_for_a_time(goes_on: bool) -> None:
-    """The agent of gamma is down, and so is the line between gamma and the master."""
-    it = witnessed()
+def test_probe_result_from_a_single_peer_delays_the_loss_for_a_limited_time(goes_on: bool) -> None:
+    """The agent on gamma is down, and so is the link between gamma and the master."""
+    it = with_probes()
     fall_silent(it, "gamma")
     beta = it.peers["beta"]
-    beta.heartbeat = replace(beta.heartbeat, away=(Away("gamma", "stopped"),))
+    beta.heartbeat = replace(beta.heartbeat, away=(AbsentPeer("gamma", "stopped"),))
     it.seconds(30)
     assert lost(it) == []
     assert any("but its supervisord is alive" in each for each in it.core.view().warnings)
@@ -153,12 +155,12 @@ def test_follower_applies_an_early_automatic_fence_once_the_host_is_silent(cause
     assert it.state("gamma") is A.RUNNING
     fall_silent(it, "gamma")
     if cause == "supervisord died":
-        master.heartbeat = replace(master.heartbeat, heard=(LOCAL,))
+        master.heartbeat = replace(master.heartbeat, reachable=(LOCAL,))
         it.seconds(1)
-        it.turn(ProbeReport("gamma", "gone"))
+        it.handle_input(ProbeReport("gamma", "gone"))
     elif cause == "agent is orphaned":
-        it.turn(gamma.ticked(1, orphaned=True))
+        it.handle_input(gamma.ticked(1, orphaned=True))
     else:
-        it.turn(gamma.ticked(1, leaving="supervisord"))
+        it.handle_input(gamma.ticked(1, leaving="supervisord"))
     it.seconds(3)
     assert it.state("gamma") is A.ISOLATING

@@ -1,4 +1,4 @@
-"""Semantics, section 3: beats and their absence, checks, good-byes, fences."""
+"""Tests heartbeats, host checks, leave notices and fences (semantics, section 3)."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ FENCED = Fence("beta", 0, True, LOCAL)
 
 
 def silent(stage: Stage, *names: str) -> None:
-    """Let peers fall silent, and the others hear them no more."""
+    """Stop the heartbeats of the given peers."""
     for name in names:
         stage.peers[name].heartbeats = False
 
@@ -34,25 +34,25 @@ def silent(stage: Stage, *names: str) -> None:
 def test_a_peer_is_checked_and_runs_once_its_list_is_loaded() -> None:
     it = stage("beta", met=False)
     beta = it.peers["beta"]
-    outputs = it.turn(beta.ticked(1_000))
+    outputs = it.handle_input(beta.ticked(1_000))
     assert published(outputs, "beta") == ["CHECKING"]
     assert of(FetchStream, outputs) == [FetchStream("beta", "1", whole=True)]
-    assert published(it.turn(beta.fetched()), "beta") == ["RUNNING"]
-    assert of(FetchStream, it.turn(beta.ticked(2_000))) == []
+    assert published(it.handle_input(beta.fetched()), "beta") == ["RUNNING"]
+    assert of(FetchStream, it.handle_input(beta.ticked(2_000))) == []
 
 
-def test_a_peer_that_has_no_list_yet_is_not_asked() -> None:
+def test_snapshot_is_not_requested_from_a_peer_that_is_not_ready() -> None:
     it = stage("beta", met=False)
-    assert of(FetchStream, it.turn(it.peers["beta"].ticked(1_000, ready=False))) == []
-    assert of(FetchStream, it.turn(it.peers["beta"].ticked(2_000))) != []
+    assert of(FetchStream, it.handle_input(it.peers["beta"].ticked(1_000, ready=False))) == []
+    assert of(FetchStream, it.handle_input(it.peers["beta"].ticked(2_000))) != []
 
 
-def test_a_list_that_does_not_come_fails_the_check_which_is_tried_again() -> None:
+def test_check_fails_and_is_retried_if_the_snapshot_does_not_arrive() -> None:
     it = stage("beta", met=False)
     assert published(it.seconds(7), "beta")[:4] == ["CHECKING", "SILENT", "CHECKING"][:4]
 
 
-def test_who_never_came_is_silent_after_the_synchro_timeout() -> None:
+def test_host_that_never_connects_is_silent_after_the_synchro_timeout() -> None:
     it = stage("beta", "gamma", limits=PeerLimits(synchro_timeout_s=3.0), met=False)
     silent(it, "beta")
     outputs = it.seconds(2)
@@ -68,7 +68,7 @@ def test_a_peer_is_silent_after_the_inactivity_limit(ticks: int) -> None:
     assert published(it.seconds(1), "beta")[-1] == "SILENT"
 
 
-def test_a_deadline_is_set_for_the_judgement() -> None:
+def test_core_schedules_a_wake_up_for_the_inactivity_limit() -> None:
     it = stage("beta")
     received_s = it.now
     silent(it, "beta")
@@ -78,10 +78,10 @@ def test_a_deadline_is_set_for_the_judgement() -> None:
     assert due_s <= received_s + 5
 
 
-def test_a_peer_that_another_hears_is_not_judged_but_followed_through_that() -> None:
+def test_unreachable_peer_is_followed_through_a_host_that_can_reach_it() -> None:
     it = stage("beta", "gamma")
     silent(it, "beta")
-    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, heard=(LOCAL, "beta"))
+    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, reachable=(LOCAL, "beta"))
     outputs = it.seconds(9)
     assert "SILENT" not in published(outputs, "beta")
     assert (
@@ -93,20 +93,20 @@ def test_a_peer_that_another_hears_is_not_judged_but_followed_through_that() -> 
     assert of(FetchStream, outputs)[-1] == FetchStream("beta", "1", whole=False, via="gamma")
     assert any("gamma can reach it" in warning for warning in it.core.view().warnings)
 
-    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, heard=(LOCAL,))
+    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, reachable=(LOCAL,))
     assert published(it.seconds(1), "beta")[-1] == "SILENT"
 
 
 @pytest.mark.parametrize(
     ("others", "believed_s"), [((), ONE_AGAINST_ONE_S), (("delta",), ONE_AGAINST_TWO_S)]
 )
-def test_a_peer_that_lies_keeps_a_dead_host_alive_for_a_time_only(
+def test_single_peer_can_keep_an_unreachable_host_alive_only_for_a_limited_time(
     others: tuple[str, ...], believed_s: float
 ) -> None:
     it = stage("beta", "gamma", *others)
     silent(it, "beta")
     it.peers["gamma"].heartbeat = replace(
-        it.peers["gamma"].heartbeat, heard=(LOCAL, "beta", *others)
+        it.peers["gamma"].heartbeat, reachable=(LOCAL, "beta", *others)
     )
     assert "SILENT" not in published(it.seconds(int(believed_s) - 2), "beta")
     assert any(" will be declared lost in" in warning for warning in it.core.view().warnings)
@@ -118,32 +118,32 @@ def test_a_peer_that_lies_keeps_a_dead_host_alive_for_a_time_only(
     ]
 
 
-def test_two_peers_are_believed_as_long_as_they_hear_a_host() -> None:
+def test_unreachable_host_stays_alive_as_long_as_two_peers_can_reach_it() -> None:
     it = stage("beta", "gamma", "delta")
     silent(it, "beta")
     for name in ("gamma", "delta"):
-        it.peers[name].heartbeat = replace(it.peers[name].heartbeat, heard=(LOCAL, "beta"))
+        it.peers[name].heartbeat = replace(it.peers[name].heartbeat, reachable=(LOCAL, "beta"))
     assert "SILENT" not in published(it.seconds(int(ONE_AGAINST_TWO_S) + 60), "beta")
-    it.peers["delta"].heartbeat = replace(it.peers["delta"].heartbeat, heard=(LOCAL,))
+    it.peers["delta"].heartbeat = replace(it.peers["delta"].heartbeat, reachable=(LOCAL,))
     assert "SILENT" not in published(it.seconds(60), "beta"), "the time begins when one is left"
 
 
-def test_what_a_relay_tells_of_a_restarted_peer_is_taken() -> None:
+def test_relayed_snapshot_of_a_restarted_peer_is_accepted() -> None:
     it = stage("beta", "gamma")
     silent(it, "beta")
-    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, heard=(LOCAL, "beta"))
+    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, reachable=(LOCAL, "beta"))
     it.seconds(7)
     beta = it.peers["beta"]
     beta.boot = "2"
-    it.turn(beta.fetched())
-    it.turn(changed(beta, "web", S.RUNNING, wall_ns=9))
+    it.handle_input(beta.fetched())
+    it.handle_input(changed(beta, "web", S.RUNNING, wall_ns=9))
     assert it.process().addresses == ("beta",)
 
 
-def test_a_pause_of_ours_is_nobodys_death() -> None:
+def test_local_pause_does_not_mark_peers_as_silent() -> None:
     it = stage("beta")
     it.now += 60.0
-    outputs = it.turn(LocalTick(LOCAL, 1, 1))
+    outputs = it.handle_input(LocalTick(LOCAL, 1, 1))
     assert ("the agent was unresponsive for a while (suspended, or starved of CPU)") in reasons(
         outputs
     )
@@ -152,59 +152,59 @@ def test_a_pause_of_ours_is_nobodys_death() -> None:
     assert published(it.seconds(6), "beta")[-1] == "SILENT"
 
 
-def test_an_agent_that_says_good_bye_is_not_judged_within_its_grace() -> None:
+def test_leaving_agent_is_not_marked_silent_during_its_grace_period() -> None:
     it = stage("beta")
     silent(it, "beta")
-    it.turn(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
+    it.handle_input(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
     assert "SILENT" not in published(it.seconds(14), "beta")
     assert published(it.seconds(2), "beta")[-1] == "SILENT"
 
 
-def test_nobody_says_for_himself_that_he_is_never_to_be_judged() -> None:
+def test_grace_period_in_a_leave_notice_is_capped() -> None:
     it = stage("beta")
     silent(it, "beta")
-    it.turn(it.peers["beta"].ticked(1, leaving="agent", grace_s=2**63 - 1))
+    it.handle_input(it.peers["beta"].ticked(1, leaving="agent", grace_s=2**63 - 1))
     assert published(it.seconds(65), "beta")[-1] == "SILENT"
 
 
-def test_a_peer_that_another_waits_for_is_not_judged_either() -> None:
-    """Its good-bye may have been heard by one of us only."""
+def test_leaving_agent_is_reported_as_reachable_during_its_grace_period() -> None:
+    """The leave notice may have reached only one of the hosts."""
     it = stage("beta", "gamma")
     silent(it, "beta")
-    it.turn(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
+    it.handle_input(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
     it.seconds(9)
-    assert "beta" in of(SendHeartbeat, it.outputs)[-1].heartbeat.heard
+    assert "beta" in of(SendHeartbeat, it.outputs)[-1].heartbeat.reachable
     it.seconds(9)
-    assert "beta" not in of(SendHeartbeat, it.outputs)[-1].heartbeat.heard
+    assert "beta" not in of(SendHeartbeat, it.outputs)[-1].heartbeat.reachable
 
 
-def test_a_supervisord_that_says_good_bye_is_silent_at_once_and_stays_so() -> None:
+def test_host_is_silent_from_its_supervisord_leave_notice_until_it_restarts() -> None:
     it = stage("beta")
     beta = it.peers["beta"]
     late = beta.ticked(1)
-    assert published(it.turn(beta.ticked(1, leaving="supervisord")), "beta") == ["SILENT"]
-    assert it.turn(late) == []
-    assert it.turn(beta.ticked(2)) == []
+    assert published(it.handle_input(beta.ticked(1, leaving="supervisord")), "beta") == ["SILENT"]
+    assert it.handle_input(late) == []
+    assert it.handle_input(beta.ticked(2)) == []
     beta.boot = "2"
-    assert published(it.turn(beta.ticked(3)), "beta") == ["CHECKING"]
+    assert published(it.handle_input(beta.ticked(3)), "beta") == ["CHECKING"]
 
 
-def test_beats_that_come_late_or_twice_change_nothing() -> None:
+def test_late_or_duplicate_heartbeats_are_ignored() -> None:
     it = stage("beta")
     late = it.peers["beta"].ticked(1_000)
     newer = it.peers["beta"].ticked(2_000)
-    it.turn(newer)
-    assert it.turn(late) == []
-    assert it.turn(newer) == []
+    it.handle_input(newer)
+    assert it.handle_input(late) == []
+    assert it.handle_input(newer) == []
 
 
 def test_an_agent_that_was_started_again_is_loaded_again_and_stays_running() -> None:
     it = stage("beta")
     it.peers["beta"].boot = "2"
     it.peers["beta"].number = 0
-    outputs = it.turn(it.peers["beta"].ticked(1))
+    outputs = it.handle_input(it.peers["beta"].ticked(1))
     assert of(FetchStream, outputs) == [FetchStream("beta", "2", whole=True)]
-    it.turn(it.peers["beta"].fetched())
+    it.handle_input(it.peers["beta"].fetched())
     assert published(it.outputs, "beta") == []
     assert it.state("beta") is AddressState.RUNNING
 
@@ -212,36 +212,36 @@ def test_an_agent_that_was_started_again_is_loaded_again_and_stays_running() -> 
 # --- fences ----------------------------------------------------------------------------------
 
 
-def test_an_operators_fence_is_saved_cuts_the_link_and_is_spread() -> None:
+def test_manual_fence_is_saved_closes_the_link_and_is_propagated() -> None:
     it = stage("beta", "gamma")
-    outputs = it.turn(SetFence("beta", True))
+    outputs = it.handle_input(SetFence("beta", True))
     assert [o for o in outputs if isinstance(o, PersistFences | CutLink)] == [
         PersistFences((FENCED,)),
         CutLink("beta"),
     ]
     assert published(outputs, "beta") == ["ISOLATING"]
-    assert published(it.turn(LinkCut("beta")), "beta") == ["ISOLATED"]
+    assert published(it.handle_input(LinkCut("beta")), "beta") == ["ISOLATED"]
     it.seconds(1)
     assert of(SendHeartbeat, it.outputs)[-1].heartbeat.fences == (FENCED,)
 
 
-def test_what_an_isolated_address_says_changes_nothing_and_is_counted() -> None:
+def test_messages_from_an_isolated_host_are_dropped_and_counted() -> None:
     it = stage("beta", "gamma")
-    it.turn(SetFence("beta", True))
-    it.turn(LinkCut("beta"))
+    it.handle_input(SetFence("beta", True))
+    it.handle_input(LinkCut("beta"))
     before = it.core.view()
     beta = it.peers["beta"]
     for input_ in (beta.ticked(1), beta.fetched(), changed(beta, "web", S.RUNNING)):
-        it.turn(input_)
+        it.handle_input(input_)
     after = it.core.view()
     assert (after.addresses, after.processes) == (before.addresses, before.processes)
     assert dict(after.dropped)["beta"] == 3
 
 
-def test_a_fence_that_a_peer_tells_of_is_obeyed_and_saved() -> None:
+def test_fence_reported_by_a_peer_is_applied_and_saved() -> None:
     it = stage("beta", "gamma")
     fence = Fence("beta", 3, True, "gamma")
-    outputs = it.turn(it.peers["gamma"].ticked(1, fences=(fence,)))
+    outputs = it.handle_input(it.peers["gamma"].ticked(1, fences=(fence,)))
     assert of(PersistFences, outputs) == [PersistFences((fence,))]
     assert of(CutLink, outputs) == [CutLink("beta")]
 
@@ -252,52 +252,52 @@ def test_a_fence_outlives_a_restart() -> None:
     assert it.state("beta") is AddressState.ISOLATING
 
 
-def test_unfence_joins_the_link_and_lets_the_peer_in() -> None:
+def test_unfence_restores_the_link_and_readmits_the_peer() -> None:
     it = stage("beta", fences=[FENCED], met=False)
-    it.turn(LinkCut("beta"))
-    outputs = it.turn(SetFence("beta", False))
+    it.handle_input(LinkCut("beta"))
+    outputs = it.handle_input(SetFence("beta", False))
     assert of(RestoreLink, outputs) == [RestoreLink("beta")]
     assert published(outputs, "beta") == ["UNKNOWN"]
-    assert published(it.turn(it.peers["beta"].ticked(1)), "beta") == ["CHECKING"]
+    assert published(it.handle_input(it.peers["beta"].ticked(1)), "beta") == ["CHECKING"]
 
 
 def test_isolation_is_mutual_and_ends_when_the_other_side_lifts_its_fence() -> None:
     it = stage("beta")
     naming = (Fence(LOCAL, 0, True, "beta"),)
     beta = it.peers["beta"]
-    assert published(it.turn(beta.ticked(1, fences=naming)), "beta") == ["ISOLATED"]
-    assert published(it.turn(beta.ticked(2, fences=naming)), "beta") == []
+    assert published(it.handle_input(beta.ticked(1, fences=naming)), "beta") == ["ISOLATED"]
+    assert published(it.handle_input(beta.ticked(2, fences=naming)), "beta") == []
     silent(it, "beta")
     it.seconds(1)
     assert of(SendHeartbeat, it.outputs)[-1].heartbeat.fences == ()
     lifted = (Fence(LOCAL, 1, False, "beta"),)
-    outputs = it.turn(beta.ticked(3, fences=lifted))
+    outputs = it.handle_input(beta.ticked(3, fences=lifted))
     assert published(outputs, "beta") == ["UNKNOWN", "CHECKING"]
 
 
-def test_nobody_isolates_himself() -> None:
+def test_host_cannot_fence_itself() -> None:
     it = stage("beta", "gamma")
-    it.turn(SetFence(LOCAL, True))
+    it.handle_input(SetFence(LOCAL, True))
     assert it.state(LOCAL) is AddressState.RUNNING
     assert it.core.view().fences == ()
 
 
-def test_auto_fence_fences_who_is_silent_but_not_who_said_good_bye() -> None:
+def test_auto_fence_fences_silent_hosts_but_not_hosts_that_shut_down() -> None:
     it = stage("beta", "gamma", "delta", limits=PeerLimits(auto_fence=True))
     silent(it, "beta", "gamma")
     absent = Absence("gamma", True, 1, "gamma")
-    it.turn(it.peers["gamma"].ticked(1, leaving="supervisord", absences=(absent,)))
+    it.handle_input(it.peers["gamma"].ticked(1, leaving="supervisord", absences=(absent,)))
     it.seconds(6)
     assert it.core.view().fences == (replace(FENCED, auto=True),)
     assert it.state("gamma") is AddressState.SILENT
 
 
-def test_what_another_side_holds_against_a_peer_that_runs_here_does_not_count() -> None:
+def test_automatic_fence_from_a_peer_is_ignored_while_the_host_is_running() -> None:
     it = stage("beta", "gamma")
     auto = Fence("beta", 0, True, "gamma", auto=True)
-    it.turn(it.peers["gamma"].ticked(1, fences=(auto,)))
+    it.handle_input(it.peers["gamma"].ticked(1, fences=(auto,)))
     assert it.state("beta") is AddressState.RUNNING
     silent(it, "beta")
     it.seconds(6)
-    it.turn(it.peers["gamma"].ticked(9_000, fences=(auto,)))
+    it.handle_input(it.peers["gamma"].ticked(9_000, fences=(auto,)))
     assert it.state("beta") is AddressState.ISOLATING

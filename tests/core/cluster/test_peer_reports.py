@@ -1,4 +1,4 @@
-"""The short form of beats, and when the long one is written."""
+"""Tests the short form of heartbeats, and when the long form is sent instead."""
 
 from __future__ import annotations
 
@@ -16,23 +16,23 @@ OURS = Digests("list", "options", options=("tick_period = 1",))
 
 
 def modern() -> Stage:
-    """Return alpha among peers of this version, which hear everybody."""
+    """Return alpha among peers that send short heartbeats and can reach every host."""
     it = stage("beta", "gamma", digests=OURS)
     for peer in it.peers.values():
-        peer.heartbeat = replace(peer.heartbeat, heard=(), peers=PeerSets())
+        peer.heartbeat = replace(peer.heartbeat, reachable=(), peers=PeerSets())
     it.seconds(1)
     return it
 
 
-def next_beat(it: Stage) -> Heartbeat:
+def next_heartbeat(it: Stage) -> Heartbeat:
     it.seconds(1)
     heartbeat: Heartbeat = of(SendHeartbeat, it.seconds(1))[-1].heartbeat
     return heartbeat
 
 
-def test_among_its_like_a_beat_names_nobody() -> None:
-    heartbeat = next_beat(modern())
-    assert (heartbeat.heard, heartbeat.running, heartbeat.digests.options, heartbeat.peers) == (
+def test_heartbeat_omits_host_names_if_all_peers_have_the_same_configuration() -> None:
+    heartbeat = next_heartbeat(modern())
+    assert (heartbeat.reachable, heartbeat.running, heartbeat.digests.options, heartbeat.peers) == (
         (),
         (),
         (),
@@ -40,15 +40,17 @@ def test_among_its_like_a_beat_names_nobody() -> None:
     )
 
 
-def test_a_host_that_is_not_heard_is_told_by_its_index() -> None:
+def test_short_heartbeat_reports_an_unreachable_host_by_index() -> None:
     it = modern()
     it.peers["gamma"].heartbeats = False
     it.seconds(7)
     assert it.state("gamma") is A.RUNNING, "beta does not say that it misses gamma"
-    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, peers=PeerSets(unheard="2"))
-    heartbeat = next_beat(it)
+    it.peers["beta"].heartbeat = replace(
+        it.peers["beta"].heartbeat, peers=PeerSets(unreachable="2")
+    )
+    heartbeat = next_heartbeat(it)
     assert it.state("gamma") is A.SILENT
-    assert (heartbeat.peers, heartbeat.away) == (PeerSets(unheard="2", silent="2"), ())
+    assert (heartbeat.peers, heartbeat.away) == (PeerSets(unreachable="2", silent="2"), ())
 
 
 @pytest.mark.parametrize(
@@ -58,17 +60,19 @@ def test_a_host_that_is_not_heard_is_told_by_its_index() -> None:
         {"digests": replace(OURS, settings="other")},
     ],
 )
-def test_one_peer_of_another_kind_gets_all_names(changes: dict[str, object]) -> None:
+def test_heartbeat_lists_host_names_if_a_peer_has_another_configuration(
+    changes: dict[str, object],
+) -> None:
     it = modern()
     gamma = it.peers["gamma"]
-    gamma.heartbeat = replace(gamma.heartbeat, heard=(LOCAL,), **changes)  # type: ignore[arg-type]
-    heartbeat = next_beat(it)
-    assert (heartbeat.heard, heartbeat.running) == (("beta", "gamma"), (LOCAL, "beta", "gamma"))
+    gamma.heartbeat = replace(gamma.heartbeat, reachable=(LOCAL,), **changes)  # type: ignore[arg-type]
+    heartbeat = next_heartbeat(it)
+    assert (heartbeat.reachable, heartbeat.running) == (("beta", "gamma"), (LOCAL, "beta", "gamma"))
     assert heartbeat.digests == OURS
 
 
-def test_indexes_of_another_list_say_nothing() -> None:
-    """That peer may not have us in its list, and then misses nobody."""
+def test_indexes_from_a_peer_with_another_address_list_are_ignored() -> None:
+    """That peer's list may not contain this host, so its empty sets prove nothing."""
     it = modern()
     gamma = it.peers["gamma"]
     gamma.heartbeat = replace(gamma.heartbeat, digests=replace(OURS, addresses="other"))
@@ -76,18 +80,18 @@ def test_indexes_of_another_list_say_nothing() -> None:
     assert any("gamma does not receive" in each for each in it.core.view().warnings)
 
 
-def test_indexes_beyond_the_list_are_passed_over() -> None:
+def test_out_of_range_host_indexes_are_ignored() -> None:
     it = modern()
     sets = PeerSets("99999", "x" + "f" * 99, "7", "7", "7")
     it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, peers=sets)
-    assert next_beat(it).peers == PeerSets()
+    assert next_heartbeat(it).peers == PeerSets()
 
 
-def test_registers_of_absence_are_told_until_all_have_them() -> None:
+def test_absence_records_are_sent_until_all_peers_have_them() -> None:
     it = modern()
-    it.turn(SetAbsence("gamma"))
+    it.handle_input(SetAbsence("gamma"))
     for peer in it.peers.values():
-        heartbeat = next_beat(it)
+        heartbeat = next_heartbeat(it)
         assert [register.address for register in heartbeat.absences] == ["gamma"]
         peer.heartbeat = replace(peer.heartbeat, absences_sum=heartbeat.absences_sum)
-    assert next_beat(it).absences == ()
+    assert next_heartbeat(it).absences == ()

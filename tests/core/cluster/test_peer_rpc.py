@@ -1,4 +1,4 @@
-"""Semantics, section 4, commands: done at most once, one outcome each, and who is refused."""
+"""Tests that calls between peers run at most once and have one result (semantics, section 4)."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.cluster.peer_rpc import (
-    AGAIN_S,
     MANY_CALLS,
     REMEMBERED_MAX,
-    SLOW_AGAIN_S,
+    RETRY_S,
+    SLOW_RETRY_S,
     TIMEOUT_S,
     PeerCalls,
 )
@@ -26,7 +26,7 @@ CALL = Call("beta-b-1", "stop", "shop:web", "", None, "a", 7, TIMEOUT_S)
 
 
 class Made:
-    """The calls of alpha, of agent `a`, which said beat 7 at time 100."""
+    """The `PeerCalls` of alpha, with incarnation `a`, which sent heartbeat 7 at time 100."""
 
     def __init__(self) -> None:
         shared = shared_of("beta")
@@ -45,11 +45,11 @@ class Made:
 
     def outputs(self) -> list[Output]:
         return [
-            o for o in self.outbox.take() if isinstance(o, SendCall | RunLocal | SendCallResult)
+            o for o in self.outbox.drain() if isinstance(o, SendCall | RunLocal | SendCallResult)
         ]
 
     def ask(self, address: Address, now: float = 100.0) -> str:
-        self.at(now).ask(address, "stop", "shop:web", "", self.outcomes.append)
+        self.at(now).call(address, "stop", "shop:web", "", self.outcomes.append)
         (output,) = self.outputs()
         assert isinstance(output, SendCall | RunLocal)
         return output.call.call_id if isinstance(output, SendCall) else output.call_id
@@ -60,16 +60,16 @@ class Made:
         return self.outputs()
 
 
-def test_a_call_for_ourselves_goes_to_our_supervisord() -> None:
+def test_local_call_goes_to_the_local_supervisord() -> None:
     made = Made()
     number = made.ask(made.local)
     made.calls.done(CallResult(number))
     assert made.outcomes == [CallResult(number)]
 
 
-def test_a_call_for_a_peer_carries_what_it_is_judged_by() -> None:
+def test_call_to_a_peer_carries_the_master_vote_incarnation_and_timeout() -> None:
     made = Made()
-    made.calls.ask(BETA, "start", "shop:web", "-x", made.outcomes.append, Vote(3, "m", "b"))
+    made.calls.call(BETA, "start", "shop:web", "-x", made.outcomes.append, Vote(3, "m", "b"))
     (output,) = made.outputs()
     assert output == SendCall(
         "beta", Call("alpha-a-1", "start", "shop:web", "-x", Vote(3, "m", "b"), "b", 0, TIMEOUT_S)
@@ -81,38 +81,38 @@ def test_each_call_has_one_outcome() -> None:
     first = made.ask(BETA)
     second = made.ask(BETA)
     assert first != second
-    made.at(101.0).answered(BETA, CallResult(first, "FAILED", "why"))
-    made.at(101.0).answered(BETA, CallResult(first))
+    made.at(101.0).handle_result(BETA, CallResult(first, "FAILED", "why"))
+    made.at(101.0).handle_result(BETA, CallResult(first))
     made.at(100.0 + TIMEOUT_S).expire()
     assert [(a.call_id, a.fault) for a in made.outcomes] == [(first, "FAILED"), (second, "FAILED")]
     assert "the command may or may not have been executed" in made.outcomes[1].text
-    made.at(106.0).answered(BETA, CallResult(second))
+    made.at(106.0).handle_result(BETA, CallResult(second))
     assert len(made.outcomes) == 2
     assert made.calls.due_s is None
 
 
-def test_the_answer_of_another_peer_does_not_count() -> None:
+def test_response_from_the_wrong_peer_is_ignored() -> None:
     made = Made()
     number = made.ask(BETA)
-    made.at(101.0).answered(Address("gamma", 2), CallResult(number))
+    made.at(101.0).handle_result(Address("gamma", 2), CallResult(number))
     assert made.outcomes == []
-    made.at(101.0).answered(BETA, CallResult(number))
+    made.at(101.0).handle_result(BETA, CallResult(number))
     assert made.outcomes == [CallResult(number)]
 
 
-def test_a_call_without_an_answer_is_repeated_under_its_id() -> None:
-    """It comes too early for a peer that has just been started again, or its answer is lost."""
+def test_call_without_a_response_is_retried_with_the_same_id() -> None:
+    """The peer may have just restarted, or its response may have been lost."""
     made = Made()
     number = made.ask(BETA)
-    for now in (100.0 + AGAIN_S, 100.0 + 2 * AGAIN_S):
+    for now in (100.0 + RETRY_S, 100.0 + 2 * RETRY_S):
         assert made.calls.due_s == now
         made.at(now).expire()
         assert [o.call.call_id for o in made.outputs() if isinstance(o, SendCall)] == [number]
-    made.at(101.1).answered(BETA, CallResult(number))
+    made.at(101.1).handle_result(BETA, CallResult(number))
     assert (made.outcomes, made.calls.due_s) == ([CallResult(number)], None)
 
 
-def test_what_a_peer_asks_is_done_once_and_answered() -> None:
+def test_duplicate_call_is_executed_once_and_gets_the_cached_result() -> None:
     made = Made()
     assert (made.asked(CALL), made.accepted) == ([], [CALL])
     assert made.asked(CALL) == []
@@ -134,7 +134,9 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("call", "now", "obeys", "why"), REFUSED)
-def test_what_is_not_done_yet(call: Call, now: float, obeys: Vote | None, why: str) -> None:
+def test_stale_call_or_call_from_the_wrong_master_is_rejected_as_retryable(
+    call: Call, now: float, obeys: Vote | None, why: str
+) -> None:
     made = Made()
     (output,) = made.asked(call, now, obeys)
     assert made.accepted == []
@@ -145,28 +147,28 @@ def test_what_is_not_done_yet(call: Call, now: float, obeys: Vote | None, why: s
     assert output.answer.not_yet
 
 
-def test_the_master_that_is_obeyed_is_not_refused() -> None:
+def test_call_from_the_current_master_is_accepted() -> None:
     assert Made().at(101.0).accept(BETA, replace(CALL, leader=GAMMAS), GAMMAS)
 
 
-def test_who_is_not_known_yet_asks_again_until_the_deadline() -> None:
+def test_temporarily_rejected_call_is_retried_until_the_deadline() -> None:
     made = Made()
     beta = Address("beta", 1, state=AddressState.RUNNING, incarnation="b")
     first = made.ask(beta)
-    made.at(100.1).answered(beta, CallResult(first, "FAILED", "not now", not_yet=True))
-    assert (made.outcomes, made.calls.due_s) == ([], 100.1 + AGAIN_S)
+    made.at(100.1).handle_result(beta, CallResult(first, "FAILED", "not now", not_yet=True))
+    assert (made.outcomes, made.calls.due_s) == ([], 100.1 + RETRY_S)
     beta.incarnation = "its next one"
-    made.at(100.1 + AGAIN_S).expire()
+    made.at(100.1 + RETRY_S).expire()
     (output,) = made.outputs()
     assert isinstance(output, SendCall)
     assert output.call.call_id != first
     assert output.call.agent_boot == "its next one"
     last = CallResult(output.call.call_id, "FAILED", "not now", not_yet=True)
-    made.at(100.0 + TIMEOUT_S).answered(beta, last)
+    made.at(100.0 + TIMEOUT_S).handle_result(beta, last)
     assert made.outcomes == [last]
 
 
-def test_who_is_not_running_is_refused() -> None:
+def test_call_from_a_host_that_is_not_running_is_rejected() -> None:
     made = Made()
     assert not made.at(101.0).accept(replace_state(AddressState.SILENT), CALL, None)
     (output,) = made.outputs()
@@ -178,21 +180,21 @@ def replace_state(state: AddressState) -> Address:
     return Address("beta", 1, state=state, incarnation="b")
 
 
-def test_what_is_remembered_of_calls_is_bounded() -> None:
+def test_cache_of_call_results_is_bounded() -> None:
     made = Made()
     for number in range(REMEMBERED_MAX + 5):
         made.asked(replace(CALL, call_id=str(number), heartbeat=6))
-    assert len(made.calls._answers) == REMEMBERED_MAX
+    assert len(made.calls._results) == REMEMBERED_MAX
 
 
 @pytest.mark.parametrize("runs", [True, False])
-def test_a_core_does_what_a_running_peer_asks(runs: bool) -> None:
+def test_core_executes_calls_only_from_running_peers(runs: bool) -> None:
     it = stage("beta")
     if not runs:
         it.peers["beta"].heartbeats = False
         it.seconds(6)
     heartbeat = of(SendHeartbeat, it.seconds(1))[-1].heartbeat.number
-    it.turn(CallReceived("beta", replace(CALL, agent_boot="1", heartbeat=heartbeat)))
+    it.handle_input(CallReceived("beta", replace(CALL, agent_boot="1", heartbeat=heartbeat)))
     assert bool(of(RunLocal, it.outputs)) == runs
     assert bool(of(SendCallResult, it.outputs)) != runs
 
@@ -202,7 +204,7 @@ def test_calls_are_repeated_less_often_while_many_wait() -> None:
     beta = Address("beta", 1, state=AddressState.RUNNING, incarnation="b")
     for _ in range(2 * MANY_CALLS):
         made.ask(beta)
-    made.outbox.take()
-    for tenth in range(1, round(10 * SLOW_AGAIN_S)):
+    made.outbox.drain()
+    for tenth in range(1, round(10 * SLOW_RETRY_S)):
         made.at(100 + tenth / 10).expire()
-    assert len(of(SendCall, made.outbox.take())) == MANY_CALLS  # the first ones, once
+    assert len(of(SendCall, made.outbox.drain())) == MANY_CALLS  # the first ones, once

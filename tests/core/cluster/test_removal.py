@@ -10,21 +10,23 @@ from supvisors.core.messages import Request
 from supvisors.core.operators.removal import ONLY_DEAD
 from supvisors.core.outputs import CutLink, RosterChanged, RunLocal
 from supvisors.model import ProcessState
-from tests.core.linked import Linked
+from tests.core.linked import LinkedCluster
 from tests.core.stage import of
 
 DIRECTORS = ("d1", "d2", "d3")
 
 
-def star(*members: str) -> Linked:
-    return Linked(*DIRECTORS, *members, directors=DIRECTORS, is_star=True, consoles=("desk",))
+def star(*members: str) -> LinkedCluster:
+    return LinkedCluster(
+        *DIRECTORS, *members, directors=DIRECTORS, is_star=True, consoles=("desk",)
+    )
 
 
-def is_told(cluster: Linked, name: str) -> bool:
+def reports_removal(cluster: LinkedCluster, name: str) -> bool:
     return any(f"{name} was removed" in line for line in cluster.view(name).warnings)
 
 
-def remove(cluster: Linked, *names: str, argument: str = "") -> str:
+def remove(cluster: LinkedCluster, *names: str, argument: str = "") -> str:
     return cluster.ask("d2", Request("remove_address", names, argument=argument))
 
 
@@ -32,7 +34,7 @@ def test_a_removed_member_reports_its_removal_until_it_is_added_again() -> None:
     cluster = star("m1", "m2")
     assert remove(cluster, "m1") == ""
     cluster.seconds(20)
-    assert (is_told(cluster, "m1"), is_told(cluster, "m2")) == (True, False)
+    assert (reports_removal(cluster, "m1"), reports_removal(cluster, "m2")) == (True, False)
     assert cluster.add("d3", "m1") == ""
     cluster.seconds(8)
     assert cluster.view("m1").warnings == ()
@@ -40,15 +42,15 @@ def test_a_removed_member_reports_its_removal_until_it_is_added_again() -> None:
 
 
 def test_a_host_that_was_down_at_its_removal_does_not_elect_itself() -> None:
-    cluster = Linked("alpha", "beta")
+    cluster = LinkedCluster("alpha", "beta")
     cluster.nodes["beta"].is_up = False
     cluster.seconds(30)
     assert cluster.remove("alpha", "beta") == ""
     cluster.seconds(10)
     cluster.start("beta")
-    cluster.turn("beta", RemovalReported("alpha"))
+    cluster.handle_input("beta", RemovalReported("alpha"))
     cluster.seconds(30)
-    assert is_told(cluster, "beta")
+    assert reports_removal(cluster, "beta")
     assert cluster.view("beta").master is None
     assert not of(RunLocal, cluster.nodes["beta"].outputs)
     assert cluster.add("alpha", "beta") == ""
@@ -58,7 +60,7 @@ def test_a_host_that_was_down_at_its_removal_does_not_elect_itself() -> None:
 
 def test_two_removed_hosts_that_return_together_both_report_their_removal() -> None:
     removed = ("m1", "m2")
-    cluster = Linked(*DIRECTORS, *removed)
+    cluster = LinkedCluster(*DIRECTORS, *removed)
     for name in removed:
         cluster.nodes[name].is_up = False
     cluster.seconds(10)
@@ -66,21 +68,21 @@ def test_two_removed_hosts_that_return_together_both_report_their_removal() -> N
     cluster.seconds(6)
     for name in removed:
         cluster.start(name)
-        cluster.turn(name, RemovalReported("d1"))
+        cluster.handle_input(name, RemovalReported("d1"))
     cluster.seconds(5)
-    assert all(is_told(cluster, name) for name in removed)
+    assert all(reports_removal(cluster, name) for name in removed)
 
 
 def test_the_report_of_a_host_with_an_old_roster_does_not_unseat_the_master() -> None:
-    cluster = Linked(*DIRECTORS)
-    cluster.turn("d1", RemovalReported("d3"))
+    cluster = LinkedCluster(*DIRECTORS)
+    cluster.handle_input("d1", RemovalReported("d3"))
     assert cluster.agree(*DIRECTORS) == "d1"
 
 
 @pytest.mark.parametrize("is_star", [False, True])
 def test_a_fence_survives_remove_and_add(is_star: bool) -> None:
-    cluster = star("desk") if is_star else Linked(*DIRECTORS, "desk")
-    cluster.turn("d1", SetFence("desk", fenced=True))
+    cluster = star("desk") if is_star else LinkedCluster(*DIRECTORS, "desk")
+    cluster.handle_input("d1", SetFence("desk", fenced=True))
     cluster.seconds(2)
     assert remove(cluster, "desk") == ""
     cluster.start("d3")
@@ -92,8 +94,8 @@ def test_a_fence_survives_remove_and_add(is_star: bool) -> None:
         assert cluster.nodes[name].core.standing("desk") is Standing.FENCED
         links = [o for o in cluster.nodes[name].outputs if isinstance(o, CutLink | RosterChanged)]
         assert links[-1] == CutLink("desk")
-    assert not is_told(cluster, "desk")
-    cluster.turn("d1", SetFence("desk", fenced=False))
+    assert not reports_removal(cluster, "desk")
+    cluster.handle_input("d1", SetFence("desk", fenced=False))
     cluster.seconds(10)
     assert all(cluster.states(name)["desk"] == "RUNNING" for name in DIRECTORS)
 
@@ -109,7 +111,7 @@ def test_a_director_that_missed_the_exclusion_of_a_console_never_admits_it(
     if standing is Standing.REMOVED:
         assert remove(cluster, "desk") == ""
     else:
-        cluster.turn("d1", SetFence("desk", fenced=True))
+        cluster.handle_input("d1", SetFence("desk", fenced=True))
     cluster.start("d3")
     for _ in range(5):
         assert cluster.nodes["d3"].core.standing("desk") is not Standing.ADMITTED
@@ -119,10 +121,12 @@ def test_a_director_that_missed_the_exclusion_of_a_console_never_admits_it(
 
 def test_dead_members_are_removed_in_one_change_or_not_at_all() -> None:
     cluster = star("m1", "m2", "alive", "fenced")
-    cluster.turn("m1", cluster.nodes["m1"].tap.change("shop", "web", ProcessState.RUNNING, pid=7))
+    cluster.handle_input(
+        "m1", cluster.nodes["m1"].tap.change("shop", "web", ProcessState.RUNNING, pid=7)
+    )
     cluster.seconds(2)
     assert "shop:web may still be running on m1" in remove(cluster, "m2", "m1")
-    cluster.turn("d1", SetFence("fenced", fenced=True))
+    cluster.handle_input("d1", SetFence("fenced", fenced=True))
     cluster.nodes["m1"].is_up = False
     cluster.seconds(20)
     cluster.nodes["m2"].is_up = False
@@ -140,7 +144,7 @@ def test_dead_members_are_removed_in_one_change_or_not_at_all() -> None:
 
 
 def test_a_removal_that_would_lose_the_quorum_is_rejected() -> None:
-    cluster = Linked(*DIRECTORS)
+    cluster = LinkedCluster(*DIRECTORS)
     assert "too few running hosts" in remove(cluster, "d2", "d3")
     cluster.nodes["d3"].is_up = False
     cluster.seconds(20)

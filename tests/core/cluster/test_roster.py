@@ -1,4 +1,4 @@
-"""Addresses come and go while all agents run."""
+"""Tests adding and removing hosts while all agents are running."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from supvisors.core.outputs import (
     WriteLease,
 )
 from supvisors.model import ExtraArgs, ProcessState, SupvisorsState, Topology
-from tests.core.linked import Linked, entry
+from tests.core.linked import LinkedCluster, entry
 from tests.core.roles import Key
 from tests.core.stage import of
 from tests.core.taps import tap
@@ -37,215 +37,221 @@ from tests.core.taps import tap
 THREE = ("alpha", "beta", "gamma")
 
 
-def masters(site: Linked, name: str) -> int:
-    """Return how often a host has had another master, or none."""
-    return sum(each.reason == "master changed" for each in of(LogEntry, site.nodes[name].outputs))
+def masters(cluster: LinkedCluster, name: str) -> int:
+    """Return how often the master has changed on a host, including to no master."""
+    return sum(
+        each.reason == "master changed" for each in of(LogEntry, cluster.nodes[name].outputs)
+    )
 
 
-def run_web(site: Linked, name: str, state: ProcessState = ProcessState.RUNNING) -> None:
-    site.turn(name, site.nodes[name].tap.change("shop", "web", state, pid=7))
+def run_web(cluster: LinkedCluster, name: str, state: ProcessState = ProcessState.RUNNING) -> None:
+    cluster.handle_input(name, cluster.nodes[name].tap.change("shop", "web", state, pid=7))
 
 
-def test_a_site_that_never_changes_tells_nothing_of_a_roster() -> None:
-    site = Linked(*THREE)
-    assert site.agree(*THREE) == "alpha"
-    assert not any(of(RosterChanged, node.outputs) for node in site.nodes.values())
+def test_unchanged_cluster_emits_no_roster_changes() -> None:
+    cluster = LinkedCluster(*THREE)
+    assert cluster.agree(*THREE) == "alpha"
+    assert not any(of(RosterChanged, node.outputs) for node in cluster.nodes.values())
 
 
 @pytest.mark.parametrize("at", THREE[:2])
-def test_an_address_is_added_at_any_host_and_kept_by_all(at: str) -> None:
-    site = Linked(*THREE)
-    before = masters(site, "gamma")
-    site.join(at, "delta")
-    assert site.agree(*THREE, "delta") == "alpha"
-    (roster,) = {node.roster for node in site.nodes.values()}
+def test_host_added_through_any_host_is_saved_in_every_roster(at: str) -> None:
+    cluster = LinkedCluster(*THREE)
+    before = masters(cluster, "gamma")
+    cluster.join(at, "delta")
+    assert cluster.agree(*THREE, "delta") == "alpha"
+    (roster,) = {node.roster for node in cluster.nodes.values()}
     assert [(each.name, each.slot) for each in roster] == [
         (name, slot) for slot, name in enumerate((*THREE, "delta"))
     ]
-    assert masters(site, "gamma") == before
+    assert masters(cluster, "gamma") == before
 
 
 @pytest.mark.parametrize("names", [THREE[:1], THREE[:2], THREE])
-def test_addresses_that_are_not_started_yet_cost_no_quorum(names: tuple[str, ...]) -> None:
-    site = Linked(*names)
-    before = [masters(site, name) for name in names]
+def test_added_hosts_that_have_not_started_do_not_count_for_the_quorum(
+    names: tuple[str, ...],
+) -> None:
+    cluster = LinkedCluster(*names)
+    before = [masters(cluster, name) for name in names]
     for number in range(5):
-        assert site.add(names[-1], f"new{number}") == ""
-    site.seconds(30)
-    assert [masters(site, name) for name in names] == before
-    assert all(site.view(name).has_quorum for name in names)
+        assert cluster.add(names[-1], f"new{number}") == ""
+    cluster.seconds(30)
+    assert [masters(cluster, name) for name in names] == before
+    assert all(cluster.view(name).has_quorum for name in names)
 
 
-def test_a_single_host_grows() -> None:
-    site = Linked("alpha")
-    site.join("alpha", "beta")
-    site.join("beta", "gamma")
-    assert site.agree(*THREE) == "alpha"
+def test_single_host_cluster_can_grow_to_three_hosts() -> None:
+    cluster = LinkedCluster("alpha")
+    cluster.join("alpha", "beta")
+    cluster.join("beta", "gamma")
+    assert cluster.agree(*THREE) == "alpha"
 
 
 def test_a_new_address_counts_for_the_quorum_once_it_runs() -> None:
-    site = Linked(*THREE)
+    cluster = LinkedCluster(*THREE)
     for name in ("delta", "epsilon"):
-        site.join("alpha", name)
+        cluster.join("alpha", name)
     for name in ("gamma", "delta", "epsilon"):
-        site.nodes[name].is_up = False
-    site.seconds(10)
-    assert site.view("alpha").master is None, "two of five"
+        cluster.nodes[name].is_up = False
+    cluster.seconds(10)
+    assert cluster.view("alpha").master is None, "two of five"
 
 
 @pytest.mark.parametrize("at", THREE)
-def test_a_removed_address_is_listed_no_more_and_says_so(at: str) -> None:
-    site = Linked(*THREE)
-    assert site.remove(at, "gamma") == ""
-    site.seconds(30)
-    assert site.agree("alpha", "beta") == "alpha"
-    assert of(PublishRemoval, site.nodes["beta"].outputs)
-    assert site.view("gamma").master is None
-    assert "gamma was removed from the cluster" in site.view("gamma").warnings[0]
+def test_removed_host_is_unlisted_and_warns_about_its_removal(at: str) -> None:
+    cluster = LinkedCluster(*THREE)
+    assert cluster.remove(at, "gamma") == ""
+    cluster.seconds(30)
+    assert cluster.agree("alpha", "beta") == "alpha"
+    assert of(PublishRemoval, cluster.nodes["beta"].outputs)
+    assert cluster.view("gamma").master is None
+    assert "gamma was removed from the cluster" in cluster.view("gamma").warnings[0]
 
 
-def test_a_removed_host_never_leads_though_two_need_no_quorum() -> None:
-    site = Linked("alpha", "beta")
-    assert site.remove("alpha", "beta") == ""
+def test_host_removed_from_a_two_host_cluster_never_becomes_master() -> None:
+    cluster = LinkedCluster("alpha", "beta")
+    assert cluster.remove("alpha", "beta") == ""
     for _ in range(2):
-        site.seconds(30)
-        assert site.view("beta").master is None
-        assert site.agree("alpha") == "alpha"
-        site.start("beta")
-    assert not of(RunLocal, site.nodes["beta"].outputs)
+        cluster.seconds(30)
+        assert cluster.view("beta").master is None
+        assert cluster.agree("alpha") == "alpha"
+        cluster.start("beta")
+    assert not of(RunLocal, cluster.nodes["beta"].outputs)
 
 
 @pytest.mark.parametrize("names", [THREE[:2], THREE, (*THREE, "delta")])
 @pytest.mark.parametrize("at", THREE[:2])
 def test_the_master_removes_itself(names: tuple[str, ...], at: str) -> None:
-    site = Linked(*names)
-    assert site.remove(at, "alpha") == ""
-    assert site.view("alpha").master != "alpha"
-    site.seconds(10)
-    assert site.agree(*names[1:]) == "beta"
-    assert site.view("alpha").master is None
+    cluster = LinkedCluster(*names)
+    assert cluster.remove(at, "alpha") == ""
+    assert cluster.view("alpha").master != "alpha"
+    cluster.seconds(10)
+    assert cluster.agree(*names[1:]) == "beta"
+    assert cluster.view("alpha").master is None
 
 
 @pytest.mark.parametrize("after_s", [0, 30])
-def test_an_address_that_is_added_again_has_its_old_place(after_s: int) -> None:
-    site = Linked(*THREE)
-    site.remove("alpha", "beta")
-    site.join("alpha", "delta")
-    site.seconds(after_s)
-    assert site.add("gamma", "beta") == ""
-    site.seconds(8)
-    assert site.agree(*THREE, "delta") == "alpha"
-    assert list(site.states("delta")) == [*THREE, "delta"]
+def test_readded_host_gets_its_old_roster_slot(after_s: int) -> None:
+    cluster = LinkedCluster(*THREE)
+    cluster.remove("alpha", "beta")
+    cluster.join("alpha", "delta")
+    cluster.seconds(after_s)
+    assert cluster.add("gamma", "beta") == ""
+    cluster.seconds(8)
+    assert cluster.agree(*THREE, "delta") == "alpha"
+    assert list(cluster.states("delta")) == [*THREE, "delta"]
 
 
-def test_another_key_replaces_the_one_of_an_address() -> None:
-    site = Linked(*THREE)
-    assert site.add("beta", "gamma", key="another") == ""
-    site.agree(*THREE)
-    last: RosterChanged = of(RosterChanged, site.nodes["beta"].outputs)[-1]
+def test_adding_an_existing_host_with_a_new_key_replaces_its_key() -> None:
+    cluster = LinkedCluster(*THREE)
+    assert cluster.add("beta", "gamma", key="another") == ""
+    cluster.agree(*THREE)
+    last: RosterChanged = of(RosterChanged, cluster.nodes["beta"].outputs)[-1]
     assert [each.key for each in last.changed if each.name == "gamma"] == ["another"]
 
 
-def test_what_the_master_refuses() -> None:
-    site = Linked(*THREE)
-    assert "is already in use by the running host gamma (port 65001)" in site.add(
+def test_master_rejects_invalid_roster_changes() -> None:
+    cluster = LinkedCluster(*THREE)
+    assert "is already in use by the running host gamma (port 65001)" in cluster.add(
         "beta", "gamma", host="elsewhere"
     )
-    assert "gamma already uses ports" in site.add("beta", "x", host="gamma", port=65001 + PORT_SPAN)
+    assert "gamma already uses ports" in cluster.add(
+        "beta", "x", host="gamma", port=65001 + PORT_SPAN
+    )
     only_new = Request("add_address", ("gamma",), argument=ONLY_NEW, entry=entry("gamma"))
-    assert "the name gamma is already in use" in site.ask("beta", only_new)
-    assert "is not a host of this cluster" in site.remove("beta", "nobody")
-    run_web(site, "gamma")
-    assert "shop:web may still be running on gamma" in site.remove("beta", "gamma")
-    assert not any(of(RosterChanged, node.outputs) for node in site.nodes.values())
-    assert "the last host" in Linked("alpha").remove("alpha", "alpha")
+    assert "the name gamma is already in use" in cluster.ask("beta", only_new)
+    assert "is not a host of this cluster" in cluster.remove("beta", "nobody")
+    run_web(cluster, "gamma")
+    assert "shop:web may still be running on gamma" in cluster.remove("beta", "gamma")
+    assert not any(of(RosterChanged, node.outputs) for node in cluster.nodes.values())
+    assert "the last host" in LinkedCluster("alpha").remove("alpha", "alpha")
 
 
 def test_only_directors_change_the_roster_and_none_of_them_is_removed() -> None:
-    site = Linked(*THREE, directors=("alpha", "beta"))
-    assert "cannot send commands" in site.add("gamma", "delta")
-    assert "beta is a director" in site.remove("alpha", "beta")
-    site.nodes["gamma"].is_up = False
+    cluster = LinkedCluster(*THREE, directors=("alpha", "beta"))
+    assert "cannot send commands" in cluster.add("gamma", "delta")
+    assert "beta is a director" in cluster.remove("alpha", "beta")
+    cluster.nodes["gamma"].is_up = False
     forged = [replace(entry(name, n), stamp=2**60) for n, name in enumerate((*THREE, "mallory"))]
-    site.start("gamma", forged)
-    site.seconds(5)
-    assert list(site.states("alpha")) == list(THREE)
+    cluster.start("gamma", forged)
+    cluster.seconds(5)
+    assert list(cluster.states("alpha")) == list(THREE)
 
 
-def test_a_lost_host_is_removed() -> None:
-    site = Linked(*THREE)
-    run_web(site, "gamma")
-    site.nodes["gamma"].is_up = False
-    assert "may still be running on gamma" in site.remove("alpha", "gamma")
-    site.seconds(30)
-    assert site.remove("beta", "gamma") == ""
-    (warning,) = site.view("alpha").warnings
+def test_lost_host_can_be_removed() -> None:
+    cluster = LinkedCluster(*THREE)
+    run_web(cluster, "gamma")
+    cluster.nodes["gamma"].is_up = False
+    assert "may still be running on gamma" in cluster.remove("alpha", "gamma")
+    cluster.seconds(30)
+    assert cluster.remove("beta", "gamma") == ""
+    (warning,) = cluster.view("alpha").warnings
     assert warning.startswith("shop:web is STOPPED: its host gamma was lost")
-    assert site.ask("alpha", Request("stop_process", ("shop:web",))) == ""
-    site.agree("alpha", "beta")
-    site.join("beta", "delta")
-    site.agree("alpha", "beta", "delta")
-    site.start("gamma")  # with the roster of before
-    site.seconds(30)
-    assert site.view("gamma").master is None
+    assert cluster.ask("alpha", Request("stop_process", ("shop:web",))) == ""
+    cluster.agree("alpha", "beta")
+    cluster.join("beta", "delta")
+    cluster.agree("alpha", "beta", "delta")
+    cluster.start("gamma")  # with its old roster
+    cluster.seconds(30)
+    assert cluster.view("gamma").master is None
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])
 def test_a_host_that_was_down_learns_of_the_changes(is_restarted: bool) -> None:
-    site = Linked(*THREE, "delta")
-    site.nodes["gamma"].is_up = False
-    site.seconds(10)
-    site.join("alpha", "epsilon")
-    assert site.remove("alpha", "delta") == ""
-    site.nodes["gamma"].is_up = True
+    cluster = LinkedCluster(*THREE, "delta")
+    cluster.nodes["gamma"].is_up = False
+    cluster.seconds(10)
+    cluster.join("alpha", "epsilon")
+    assert cluster.remove("alpha", "delta") == ""
+    cluster.nodes["gamma"].is_up = True
     if is_restarted:
-        site.start("gamma")
-    site.seconds(10)
-    assert site.agree(*THREE, "epsilon") == "alpha"
-    assert site.nodes["gamma"].roster == site.nodes["alpha"].roster
+        cluster.start("gamma")
+    cluster.seconds(10)
+    assert cluster.agree(*THREE, "epsilon") == "alpha"
+    assert cluster.nodes["gamma"].roster == cluster.nodes["alpha"].roster
 
 
-def test_the_next_master_goes_on_with_the_roster() -> None:
-    site = Linked(*THREE)
-    site.join("alpha", "delta")
-    site.nodes["alpha"].is_up = False
-    site.seconds(10)
-    site.join("delta", "epsilon")
-    site.start("alpha")
-    site.seconds(10)
-    assert site.agree(*THREE, "delta", "epsilon") == "beta"
+def test_new_master_continues_to_manage_the_roster() -> None:
+    cluster = LinkedCluster(*THREE)
+    cluster.join("alpha", "delta")
+    cluster.nodes["alpha"].is_up = False
+    cluster.seconds(10)
+    cluster.join("delta", "epsilon")
+    cluster.start("alpha")
+    cluster.seconds(10)
+    assert cluster.agree(*THREE, "delta", "epsilon") == "beta"
 
 
 def test_a_host_that_has_lost_its_roster_gets_it_again() -> None:
-    site = Linked(*THREE)
-    site.remove("alpha", "beta")
-    site.join("alpha", "delta")
-    site.start("delta", [entry(name, n) for n, name in enumerate(("alpha", "gamma", "delta"))])
-    site.seconds(10)
-    assert site.agree("alpha", "gamma", "delta") == "alpha"
-    assert site.nodes["delta"].roster == site.nodes["alpha"].roster
+    cluster = LinkedCluster(*THREE)
+    cluster.remove("alpha", "beta")
+    cluster.join("alpha", "delta")
+    cluster.start("delta", [entry(name, n) for n, name in enumerate(("alpha", "gamma", "delta"))])
+    cluster.seconds(10)
+    assert cluster.agree("alpha", "gamma", "delta") == "alpha"
+    assert cluster.nodes["delta"].roster == cluster.nodes["alpha"].roster
 
 
-def test_a_star_gets_a_member_and_loses_one() -> None:
-    site = Linked(*THREE, "m1", directors=THREE, is_star=True)
-    site.join("beta", "m2")
-    assert site.remove("gamma", "m1") == ""
-    site.seconds(10)
+def test_members_can_be_added_to_and_removed_from_a_star() -> None:
+    cluster = LinkedCluster(*THREE, "m1", directors=THREE, is_star=True)
+    cluster.join("beta", "m2")
+    assert cluster.remove("gamma", "m1") == ""
+    cluster.seconds(10)
     for name in THREE:
-        assert site.states(name) == dict.fromkeys((*THREE, "m2"), "RUNNING")
-        assert site.view(name).warnings == ()
-    assert site.view("m2").master == "alpha"
-    assert site.view("m1").master is None
+        assert cluster.states(name) == dict.fromkeys((*THREE, "m2"), "RUNNING")
+        assert cluster.view(name).warnings == ()
+    assert cluster.view("m2").master == "alpha"
+    assert cluster.view("m1").master is None
 
 
-def test_the_master_limits_arguments_once_the_site_has_several_machines() -> None:
-    site = Linked("alpha")
-    site.turn("alpha", ExtraArgsChanged(ExtraArgs.LOCAL))
+def test_master_restricts_extra_arguments_when_the_policy_changes_to_local() -> None:
+    cluster = LinkedCluster("alpha")
+    cluster.handle_input("alpha", ExtraArgsChanged(ExtraArgs.LOCAL))
     wanted = Request("start_process", ("shop:web",), argument="--more")
-    assert "accepts extra arguments only on the host" in site.ask("alpha", wanted)
+    assert "accepts extra arguments only on the host" in cluster.ask("alpha", wanted)
 
 
-def test_registers_merge_to_the_same_in_any_order() -> None:
+def test_roster_entries_converge_in_any_merge_order() -> None:
     one = replace(entry("beta", 1), stamp=5, by="alpha")
     written = (one, replace(one, by="gamma", removed=True), replace(one, stamp=4, key="old"))
     for order in permutations(written):
@@ -255,33 +261,37 @@ def test_registers_merge_to_the_same_in_any_order() -> None:
         assert roster.all() == (written[1],)
 
 
-def test_the_master_of_a_hub_admits_all_new_members_in_one_change_and_follows_moves() -> None:
-    options = CoreOptions(quorum=None, directors=("alpha",), topology=Topology.HUB)
+def test_nats_master_admits_new_members_in_one_change_and_tracks_their_endpoints() -> None:
+    options = CoreOptions(quorum=None, directors=("alpha",), topology=Topology.NATS)
     core = Core(["alpha"], "alpha", options, incarnation="1")
     core.handle(0, Started(roster=(entry("alpha"),)))
     core.handle(0, NatsLink(is_up=True))
     core.handle(0, tap().loaded())
     key = Key()
 
-    def turn(now: float, input_: Input) -> list[Output]:
+    def handle_input(now: float, input_: Input) -> list[Output]:
         outputs = core.handle(now, input_)
         for asked in (*of(ReadLease, outputs), *of(WriteLease, outputs)):
-            outputs += turn(now, key.perform(asked))
+            outputs += handle_input(now, key.perform(asked))
         return outputs
 
     for now in range(1, 30):
-        turn(now, LocalTick("alpha", now * 1000, now * 1000))
+        handle_input(now, LocalTick("alpha", now * 1000, now * 1000))
     assert core.view().master == "alpha"
     heartbeat = Heartbeat(1, SupvisorsState.INITIALIZATION)
     members = [f"m{number:02}" for number in range(50)]
     for name in (*members, "Alpha", "m" * 250):
-        turn(29, HeartbeatReceived(name, 0, 0, "1", replace(heartbeat, endpoint=(name, 65001))))
-    turn(29, HeartbeatReceived("nowhere", 0, 0, "1", heartbeat))
-    (changed,) = of(RosterChanged, turn(30, LocalTick("alpha", 30_000, 30_000)))
+        handle_input(
+            29, HeartbeatReceived(name, 0, 0, "1", replace(heartbeat, endpoint=(name, 65001)))
+        )
+    handle_input(29, HeartbeatReceived("nowhere", 0, 0, "1", heartbeat))
+    (changed,) = of(RosterChanged, handle_input(30, LocalTick("alpha", 30_000, 30_000)))
     assert [each.name for each in changed.entries] == ["alpha", *members]
     assert sum("cannot join the cluster" in line for line in core.view().warnings) == 2
     assert core.view().master == "alpha"
 
-    turn(30, HeartbeatReceived("m07", 0, 0, "2", replace(heartbeat, endpoint=("moved", 65011))))
-    (changed,) = of(RosterChanged, turn(31, LocalTick("alpha", 31_000, 31_000)))
+    handle_input(
+        30, HeartbeatReceived("m07", 0, 0, "2", replace(heartbeat, endpoint=("moved", 65011)))
+    )
+    (changed,) = of(RosterChanged, handle_input(31, LocalTick("alpha", 31_000, 31_000)))
     assert [(e.name, e.host, e.port) for e in changed.changed] == [("m07", "moved", 65011)]

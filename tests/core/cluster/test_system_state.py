@@ -1,4 +1,4 @@
-"""The table of the Supvisors state, row by row."""
+"""Tests every transition of the Supvisors state."""
 
 from __future__ import annotations
 
@@ -44,14 +44,16 @@ def begun() -> SystemState:
     return SystemState(Outbox())
 
 
-def test_the_first_state() -> None:
+def test_initial_state_is_initialization() -> None:
     assert begun().state is SupvisorsState.INITIALIZATION
 
 
 @pytest.mark.parametrize(
     ("state", "trigger"), list(itertools.product(SupvisorsState, StateTrigger))
 )
-def test_every_pair_of_state_and_trigger(state: SupvisorsState, trigger: StateTrigger) -> None:
+def test_system_state_transitions_match_the_table(
+    state: SupvisorsState, trigger: StateTrigger
+) -> None:
     system = begun()
     system.state = state
     after = MOVES.get((state.name, trigger.name), state.name)
@@ -60,12 +62,12 @@ def test_every_pair_of_state_and_trigger(state: SupvisorsState, trigger: StateTr
     assert system.state.name == after
 
 
-def test_what_a_good_bye_means() -> None:
+def test_leave_modes_map_to_the_shutdown_and_reload_triggers() -> None:
     assert LEAVING["shutdown"] is StateTrigger.SHUTDOWN_BEGAN
     assert LEAVING["reload"] is StateTrigger.RELOAD_BEGAN
 
 
-#: From a follower's state to its master's; pairs that are not listed have no way.
+#: The triggers that lead from a follower's state to its master's. Other pairs have no path.
 WAYS = {
     ("INITIALIZATION", "DEPLOYMENT"): ["ASSEMBLED"],
     ("INITIALIZATION", "OPERATION"): ["ASSEMBLED", "STARTS_DONE"],
@@ -98,7 +100,7 @@ WAYS = {
 
 
 @pytest.mark.parametrize(("state", "goal"), list(itertools.product(SupvisorsState, SupvisorsState)))
-def test_a_follower_goes_its_masters_way_row_by_row(
+def test_follower_reaches_the_masters_state_through_valid_transitions(
     state: SupvisorsState, goal: SupvisorsState
 ) -> None:
     triggers = way(state, goal)

@@ -1,4 +1,4 @@
-"""What this agent missed is asked for and told late, in order, once; the rest is a gap."""
+"""Tests that missed events are fetched and published once and in order, or reported as a gap."""
 
 from __future__ import annotations
 
@@ -7,79 +7,79 @@ from collections.abc import Sequence
 import pytest
 
 from supvisors.core.ingest.event_sequencer import HELD_MAX, RETURN_S, TIMEOUT_S, TRIES_MAX
-from supvisors.core.inputs import PastReceived, Started
-from supvisors.core.messages import Past, PastEvent
-from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Output, Publish
+from supvisors.core.inputs import HistoryReceived, Started
+from supvisors.core.messages import EventHistory, PublishedEvent
+from supvisors.core.outputs import EventGap, EventsBegin, FetchHistory, Output, Publish
 from supvisors.model import BY_AUTOSTART, AddressState, ProcessEvent, ProcessInfo
 from supvisors.model import ProcessState as S
 from tests.core.stage import Stage, changed, of, stage
 
 
 def numbers(outputs: Sequence[Output], address: str = "beta") -> list[int]:
-    """Return the numbers of the events of an address that were told."""
+    """Return the numbers of the published events of an address."""
     sources = [output.source for output in outputs if isinstance(output, Publish) and output.source]
     return [number for name, _, number in sources if name == address]
 
 
 def asked(outputs: Sequence[Output]) -> list[tuple[str, str, str, int]]:
-    """Return who was asked for what: peer, address, boot and number after which."""
-    wanted = [(o.address, o.wanted) for o in of(FetchPast, outputs)]
+    """Return each history request as (peer, address, boot, last known event number)."""
+    wanted = [(o.address, o.wanted) for o in of(FetchHistory, outputs)]
     return [(peer, w.address, w.boot, w.after) for peer, w in wanted]
 
 
-def answer(it: Stage, *events: int, lives: tuple[tuple[str, int], ...] = ()) -> list[Output]:
-    """Let the peer that was asked last tell these events."""
-    last = of(FetchPast, it.outputs)[-1]
+def answer(it: Stage, *events: int, incarnations: tuple[tuple[str, int], ...] = ()) -> list[Output]:
+    """Respond to the last history request with the given event numbers."""
+    last = of(FetchHistory, it.outputs)[-1]
     wanted = last.wanted
-    told = tuple(
-        PastEvent(n, ProcessEvent("shop", "web", S.RUNNING, True, 0, 0, wanted.address))
+    events_seen = tuple(
+        PublishedEvent(n, ProcessEvent("shop", "web", S.RUNNING, True, 0, 0, wanted.address))
         for n in events
     )
-    past = Past(wanted.number, wanted.address, lives, told)
-    return it.turn(PastReceived(last.address, past))
+    past = EventHistory(wanted.number, wanted.address, incarnations, events_seen)
+    return it.handle_input(HistoryReceived(last.address, past))
 
 
 def miss(it: Stage, count: int, peer: str = "beta") -> None:
-    """Let events happen that nobody hears."""
+    """Produce events on a peer without delivering them."""
     for _ in range(count):
         it.peers[peer].tap.change("shop", "web", S.RUNNING)
 
 
 def load(it: Stage, peer: str = "beta") -> list[Output]:
-    """Let the list of a peer come again."""
-    return it.turn(it.peers[peer].fetched())
+    """Deliver a new process snapshot of a peer."""
+    return it.handle_input(it.peers[peer].fetched())
 
 
-def test_what_was_missed_is_asked_of_whose_it_is_and_told_before_what_is_newer() -> None:
+def test_missed_events_are_fetched_from_their_host_and_published_before_newer_ones() -> None:
     it = stage("beta", "gamma")
     beta = it.peers["beta"]
-    assert numbers(it.turn(changed(beta, "web", S.RUNNING))) == [1]
+    assert numbers(it.handle_input(changed(beta, "web", S.RUNNING))) == [1]
     miss(it, 2)
-    outputs = it.turn(changed(beta, "web", S.RUNNING))
+    outputs = it.handle_input(changed(beta, "web", S.RUNNING))
     assert asked(outputs) == [("beta", "beta", "b1", 1)]
     assert numbers(outputs) == []
-    assert numbers(it.turn(changed(beta, "web", S.RUNNING))) == []
+    assert numbers(it.handle_input(changed(beta, "web", S.RUNNING))) == []
     assert numbers(answer(it, 2, 3)) == [2, 3, 4, 5]
-    assert numbers(it.turn(changed(beta, "web", S.RUNNING))) == [6]
+    assert numbers(it.handle_input(changed(beta, "web", S.RUNNING))) == [6]
 
 
 def test_the_state_of_a_process_does_not_wait_for_its_events() -> None:
     it = stage("beta")
     miss(it, 1)
-    it.turn(changed(it.peers["beta"], "web", S.FATAL))
+    it.handle_input(changed(it.peers["beta"], "web", S.FATAL))
     assert it.process().state is S.FATAL
 
 
-def test_an_answer_that_overlaps_is_told_once() -> None:
+def test_overlapping_history_response_publishes_each_event_once() -> None:
     it = stage("beta")
     miss(it, 3)
     load(it)
-    it.turn(changed(it.peers["beta"], "web", S.RUNNING))
+    it.handle_input(changed(it.peers["beta"], "web", S.RUNNING))
     assert numbers(answer(it, 1, 2, 3, 4)) == [1, 2, 3, 4]
-    assert numbers(it.turn(changed(it.peers["beta"], "web", S.RUNNING))) == [5]
+    assert numbers(it.handle_input(changed(it.peers["beta"], "web", S.RUNNING))) == [5]
 
 
-def test_page_after_page_is_asked_for() -> None:
+def test_missed_events_are_fetched_page_by_page() -> None:
     it = stage("beta")
     miss(it, 4)
     load(it)
@@ -88,7 +88,7 @@ def test_page_after_page_is_asked_for() -> None:
     assert asked(answer(it, 3, 4)) == []
 
 
-def test_the_others_are_asked_for_what_its_own_agent_does_not_have() -> None:
+def test_other_peers_are_queried_for_events_that_the_origin_no_longer_has() -> None:
     it = stage("beta", "gamma")
     miss(it, 4)
     load(it)
@@ -99,7 +99,7 @@ def test_the_others_are_asked_for_what_its_own_agent_does_not_have() -> None:
     assert numbers(answer(it, 3, 4)) == [3, 4]
 
 
-def test_what_nobody_has_is_a_gap() -> None:
+def test_events_that_no_host_has_are_reported_as_a_gap() -> None:
     it = stage("beta", "gamma")
     miss(it, 4)
     load(it)
@@ -110,16 +110,16 @@ def test_what_nobody_has_is_a_gap() -> None:
     assert numbers(answer(it, 3)) == [3]
 
 
-def test_a_gap_ends_where_a_live_event_waits() -> None:
+def test_gap_ends_at_the_first_buffered_live_event() -> None:
     it = stage("beta")
     miss(it, 2)
-    it.turn(changed(it.peers["beta"], "web", S.RUNNING))
+    it.handle_input(changed(it.peers["beta"], "web", S.RUNNING))
     outputs = answer(it)
     assert of(EventGap, outputs) == [EventGap("beta", "b1", 1, 2)]
     assert numbers(outputs) == [3]
 
 
-def test_who_does_not_answer_is_asked_again_and_no_gap_is_told_before() -> None:
+def test_history_request_is_retried_before_a_gap_is_reported() -> None:
     it = stage("beta")
     miss(it, 1)
     load(it)
@@ -128,73 +128,75 @@ def test_who_does_not_answer_is_asked_again_and_no_gap_is_told_before() -> None:
         it.seconds(1)
         count += 1
     assert count >= TRIES_MAX * TIMEOUT_S
-    assert len(of(FetchPast, it.outputs)) == TRIES_MAX
+    assert len(of(FetchHistory, it.outputs)) == TRIES_MAX
 
 
-def test_an_answer_of_somebody_else_or_to_another_question_counts_for_nothing() -> None:
+def test_history_response_from_the_wrong_peer_or_request_is_ignored() -> None:
     it = stage("beta", "gamma")
     miss(it, 1)
     load(it)
-    question = of(FetchPast, it.outputs)[-1].wanted
-    event = PastEvent(1, ProcessEvent("shop", "web", S.RUNNING, True, 0, 0, "beta"))
+    question = of(FetchHistory, it.outputs)[-1].wanted
+    event = PublishedEvent(1, ProcessEvent("shop", "web", S.RUNNING, True, 0, 0, "beta"))
     for peer, number in (("gamma", question.number), ("beta", question.number + 1)):
-        assert it.turn(PastReceived(peer, Past(number, "beta", (), (event,)))) == []
+        assert (
+            it.handle_input(HistoryReceived(peer, EventHistory(number, "beta", (), (event,)))) == []
+        )
     assert numbers(answer(it, 1)) == [1]
 
 
-def test_the_lives_of_a_supervisord_that_were_missed_are_told_one_after_the_other() -> None:
+def test_missed_supervisord_incarnations_are_published_in_order() -> None:
     it = stage("beta")
     beta = it.peers["beta"]
-    it.turn(changed(beta, "web", S.RUNNING))
+    it.handle_input(changed(beta, "web", S.RUNNING))
     beta.tap.boot = "b3"
     beta.tap.seq = 0
     beta.tap.number = 0
     miss(it, 1)
     assert asked(load(it)) == [("beta", "beta", "b1", 1)]
-    it.turn(changed(beta, "web", S.STOPPED))
-    lives = (("b3", 2), ("b2", 1), ("b1", 2))
-    outputs = answer(it, 2, lives=lives)
+    it.handle_input(changed(beta, "web", S.STOPPED))
+    incarnations = (("b3", 2), ("b2", 1), ("b1", 2))
+    outputs = answer(it, 2, incarnations=incarnations)
     assert asked(outputs) == [("beta", "beta", "b2", 0)]
-    assert asked(answer(it, 1, lives=lives)) == [("beta", "beta", "b3", 0)]
-    answer(it, 1, lives=lives)
-    told = [o.source for o in it.outputs if isinstance(o, Publish) and o.source]
-    assert told == [("beta", boot, n) for boot, n in [("b1", 1), ("b1", 2), ("b2", 1)]] + [
+    assert asked(answer(it, 1, incarnations=incarnations)) == [("beta", "beta", "b3", 0)]
+    answer(it, 1, incarnations=incarnations)
+    events_seen = [o.source for o in it.outputs if isinstance(o, Publish) and o.source]
+    assert events_seen == [("beta", boot, n) for boot, n in [("b1", 1), ("b1", 2), ("b2", 1)]] + [
         ("beta", "b3", 1),
         ("beta", "b3", 2),
     ]
 
 
-def test_more_lives_than_are_told_apart_are_told_all_the_same() -> None:
+def test_events_of_many_missed_incarnations_are_all_published() -> None:
     it = stage("beta")
     beta = it.peers["beta"]
-    it.turn(changed(beta, "web", S.RUNNING))
+    it.handle_input(changed(beta, "web", S.RUNNING))
     beta.tap.boot = "b9"
     beta.tap.seq = 0
     beta.tap.number = 0
     miss(it, 1)
     load(it)
-    lives = tuple((f"b{n}", 1) for n in range(9, 0, -1))
-    outputs = answer(it, lives=lives)
+    incarnations = tuple((f"b{n}", 1) for n in range(9, 0, -1))
+    outputs = answer(it, incarnations=incarnations)
     while asked(outputs):
-        outputs = answer(it, 1, lives=lives)
-    told = [o.source for o in it.outputs if isinstance(o, Publish) and o.source]
-    assert told == [("beta", f"b{n}", 1) for n in range(1, 10)]
+        outputs = answer(it, 1, incarnations=incarnations)
+    events_seen = [o.source for o in it.outputs if isinstance(o, Publish) and o.source]
+    assert events_seen == [("beta", f"b{n}", 1) for n in range(1, 10)]
 
 
-def test_the_end_of_a_host_that_is_gone_is_asked_of_the_others() -> None:
+def test_last_events_of_a_lost_host_are_fetched_from_other_peers() -> None:
     it = stage("beta", "gamma")
-    it.turn(changed(it.peers["beta"], "web", S.RUNNING))
+    it.handle_input(changed(it.peers["beta"], "web", S.RUNNING))
     it.peers["beta"].heartbeats = False
     it.seconds(20)
     assert asked(it.outputs)[0] == ("gamma", "beta", "b1", 1)
-    assert numbers(answer(it, 2, 3, lives=(("b1", 3),))) == [2, 3]
+    assert numbers(answer(it, 2, 3, incarnations=(("b1", 3),))) == [2, 3]
     it.forget()
     it.seconds(20)
     assert asked(it.outputs) == []
 
 
 def lose(it: Stage) -> None:
-    """Let beta be gone, of whom two events are known and had by nobody else."""
+    """Make beta silent, with two missed events that no other host has."""
     miss(it, 2)
     load(it)
     it.peers["beta"].heartbeats = False
@@ -204,7 +206,7 @@ def lose(it: Stage) -> None:
     it.seconds(60)
 
 
-def test_what_only_a_host_that_is_gone_has_is_told_when_it_returns() -> None:
+def test_events_that_only_a_lost_host_has_are_published_when_it_returns() -> None:
     it = stage("beta", "gamma")
     lose(it)
     it.peers["beta"].heartbeats = True
@@ -214,16 +216,16 @@ def test_what_only_a_host_that_is_gone_has_is_told_when_it_returns() -> None:
     assert numbers(answer(it, 1, 2)) == [1, 2]
 
 
-def test_who_does_not_return_is_not_waited_for_without_end() -> None:
+def test_gap_is_reported_if_a_lost_host_does_not_return_in_time() -> None:
     it = stage("beta", "gamma")
     lose(it)
     it.seconds(int(RETURN_S))
     assert of(EventGap, it.outputs) == [EventGap("beta", "b1", 1, 2)]
 
 
-def test_an_agent_goes_on_where_its_journal_ends() -> None:
+def test_restarted_agent_resumes_after_the_last_event_in_its_journal() -> None:
     it = stage("beta", met=False)
-    it = stage("beta", told={"beta": [("b1", 3), ("b0", 9)]})
+    it = stage("beta", journal_incarnations={"beta": [("b1", 3), ("b0", 9)]})
     miss(it, 5)
     assert asked(load(it)) == [("beta", "beta", "b1", 3)]
     assert numbers(answer(it, 4, 5)) == [4, 5]
@@ -233,10 +235,10 @@ def test_an_agent_goes_on_where_its_journal_ends() -> None:
     ("cause", "ago_s", "is_ours"),
     [("automatic start of shop", 1, True), ("an operator", 60, False), (BY_AUTOSTART, 1, False)],
 )
-def test_before_the_first_meeting_counts_what_was_ordered_in_the_life_of_this_agent(
+def test_first_snapshot_backfills_only_starts_commanded_since_this_agent_started(
     cause: str, ago_s: int, is_ours: bool
 ) -> None:
-    """The master may meet a host first, and start its programs."""
+    """The master may reach a host and start its programs before this agent reaches it."""
     it = stage("beta", met=False)
     beta = it.peers["beta"]
     it.seconds(2)
@@ -247,21 +249,21 @@ def test_before_the_first_meeting_counts_what_was_ordered_in_the_life_of_this_ag
     if cause != BY_AUTOSTART:
         assert beta.tap.command("start", "shop:web", None)
     ordered = beta.tap.change("shop", "web", S.STARTING, wall_ns=wall_ns, cause=cause)
-    outputs = it.turn(beta.fetched(recent=(ordered,)))
+    outputs = it.handle_input(beta.fetched(recent=(ordered,)))
     assert asked(outputs) == ([("beta", "beta", "b1", 1)] if is_ours else [])
     assert of(EventsBegin, outputs) == [EventsBegin("beta", "b1", 1 if is_ours else 2)]
 
 
-def test_waiting_events_are_bounded_and_those_beyond_are_asked_for() -> None:
+def test_event_buffer_is_bounded_and_the_overflow_is_fetched_later() -> None:
     it = stage("beta")
     beta = it.peers["beta"]
     miss(it, 1)
     for _ in range(HELD_MAX + 5):
-        it.turn(changed(beta, "web", S.RUNNING))
+        it.handle_input(changed(beta, "web", S.RUNNING))
     outputs = answer(it, 1)
     assert numbers(outputs) == list(range(1, HELD_MAX + 2))
     assert asked(outputs) == [("beta", "beta", "b1", HELD_MAX + 1)]
 
 
-def test_started_without_a_journal_nothing_is_known() -> None:
-    assert Started().told == {}
+def test_started_input_has_no_journal_incarnations_by_default() -> None:
+    assert Started().journal_incarnations == {}

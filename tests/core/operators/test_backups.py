@@ -10,7 +10,7 @@ from supvisors.core.inputs import MasterRequest, Started
 from supvisors.core.messages import Backup, Fence, Request, RosterEntry
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.model import ProcessRule, RunningFailureStrategy
-from tests.core.managed import Managed
+from tests.core.managed import ManagedCluster
 
 WEB: Final = "shop:web"
 TOOL: Final = "shop:tool"
@@ -18,23 +18,25 @@ TOOL: Final = "shop:tool"
 OLD_NS: Final = 10**15
 
 
-def rebuilt() -> Managed:
+def rebuilt() -> ManagedCluster:
     """Return a cluster without history, in which WEB runs on beta."""
     web = ProcessRule(
         addresses=("beta", "gamma"),
         start_sequence=1,
         running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
     )
-    cluster = Managed({WEB: web, TOOL: ProcessRule()})
-    cluster.obey()
+    cluster = ManagedCluster({WEB: web, TOOL: ProcessRule()})
+    cluster.execute_all()
     assert cluster.where(WEB) == ("beta",)
     return cluster
 
 
-def restore(cluster: Managed, **content: Any) -> list[str]:
+def restore(cluster: ManagedCluster, **content: Any) -> list[str]:
     """Restore a backup, and return the starts and stops that follow."""
-    cluster.turn(MasterRequest(99, Request("restore", backup=Backup(1, 2, **content)), wait=False))
-    return cluster.live(3)
+    cluster.handle_input(
+        MasterRequest(99, Request("restore", backup=Backup(1, 2, **content)), wait=False)
+    )
+    return cluster.run_for(3)
 
 
 def start(name: str) -> DesiredState:
@@ -47,8 +49,8 @@ def test_a_start_is_restored_unless_the_program_is_running() -> None:
 
 def test_a_stop_stays_even_if_the_restored_start_has_a_higher_timestamp() -> None:
     cluster = rebuilt()
-    cluster.wish("stopped", WEB)
-    cluster.obey()
+    cluster.set_intent("stopped", WEB)
+    cluster.execute_all()
     assert restore(cluster, desired=(start("shop"), start(WEB))) == []
 
 
@@ -56,8 +58,8 @@ def test_a_restored_drain_moves_nothing_but_keeps_new_runs_away() -> None:
     cluster = rebuilt()
     drain = DesiredState("", "beta", stop=Cause(OLD_NS, CauseKind.DRAIN, address="beta"))
     assert restore(cluster, desired=(drain,)) == []
-    cluster.turn(MasterRequest(100, Request("restart_process", (WEB,))))
-    assert cluster.live(3) == [f"stop {WEB} at beta", f"start {WEB} at gamma"]
+    cluster.handle_input(MasterRequest(100, Request("restart_process", (WEB,))))
+    assert cluster.run_for(3) == [f"stop {WEB} at beta", f"start {WEB} at gamma"]
 
 
 def test_a_host_is_not_fenced_if_its_program_would_start_elsewhere() -> None:
@@ -76,9 +78,9 @@ def test_nothing_starts_before_a_restored_host_has_reported() -> None:
 
 
 def test_restored_fences_never_cost_the_quorum() -> None:
-    cluster = Managed({TOOL: ProcessRule()})
+    cluster = ManagedCluster({TOOL: ProcessRule()})
     restore(cluster, fences=(Fence("beta", 0, True), Fence("gamma", 0, True)))
-    cluster.live(10)
+    cluster.run_for(10)
     assert [fence.address for fence in cluster.core.view().fences] == ["beta"]
     assert cluster.core.view().master == "alpha"
 
@@ -89,14 +91,14 @@ def test_a_stop_that_a_start_of_the_application_has_ended_is_not_restored() -> N
         WEB: ProcessRule(start_sequence=1),
         TOOL: ProcessRule(start_sequence=2, wait_exit=True),
     }
-    lost = Managed(rules)
-    lost.live(2)
-    lost.wish("stopped", WEB)
-    lost.live(2)
+    lost = ManagedCluster(rules)
+    lost.run_for(2)
+    lost.set_intent("stopped", WEB)
+    lost.run_for(2)
     lost.ask_master("start_application", "shop")
-    assert lost.live(2) == [f"start {WEB} at alpha"]
-    cluster = Managed(rules)
-    cluster.live(2)
+    assert lost.run_for(2) == [f"start {WEB} at alpha"]
+    cluster = ManagedCluster(rules)
+    cluster.run_for(2)
     assert restore(cluster, desired=lost.core.backups.make().desired) == []
 
 
@@ -110,7 +112,7 @@ def test_a_host_is_not_restored_if_its_machine_has_another_name_now(former: Rost
     roster = tuple(
         RosterEntry(name, slot, name, 65000, f"KEY-{name}") for slot, name in enumerate(names)
     )
-    cluster = Managed({TOOL: ProcessRule()}, started=Started(roster=roster))
-    cluster.live(2)
+    cluster = ManagedCluster({TOOL: ProcessRule()}, started=Started(roster=roster))
+    cluster.run_for(2)
     assert restore(cluster, roster=(former,), desired=(start(TOOL),)) == [f"start {TOOL} at alpha"]
     assert tuple(each.address_name for each in cluster.core.view().addresses) == names

@@ -1,4 +1,4 @@
-"""Operators' orders: where they go, and the one response that each has."""
+"""Tests where direct start and stop commands are sent, and that each has one response."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from supvisors.core.messages import CallResult, Request
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.outputs import CompleteRequest, Output, RunLocal, SendCall
 from supvisors.model import ProcessState as S
-from tests.core.managed import Managed, ranks
+from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, Stage, changed, of, stage
 from tests.core.taps import Tap
 
 
-class Site:
+class TwoHosts:
     """Alpha and beta, on both of which web runs."""
 
     def __init__(self) -> None:
@@ -39,18 +39,20 @@ class Site:
             "shop", "web", state, wall_ns=self.wall_ns, expected=expected, again=again
         )
         assert isinstance(input_, ProcessChanged)
-        return self.it.turn(input_)
+        return self.it.handle_input(input_)
 
     def beta(self, state: S) -> list[Output]:
         self.wall_ns += 1
-        return self.it.turn(changed(self.it.peers["beta"], "web", state, wall_ns=self.wall_ns))
+        return self.it.handle_input(
+            changed(self.it.peers["beta"], "web", state, wall_ns=self.wall_ns)
+        )
 
     def order(
-        self, verb: str, wait: bool, argument: str = ""
+        self, action: str, wait: bool, argument: str = ""
     ) -> tuple[list[RunLocal], list[SendCall]]:
         start = DirectCommand(9, ("shop:web",), argument, wait)
         stop = MasterRequest(9, Request("stop_process", ("shop:web",)), wait)
-        outputs = self.it.turn(start if verb == "start" else stop)
+        outputs = self.it.handle_input(start if action == "start" else stop)
         return of(RunLocal, outputs), of(SendCall, outputs)
 
     def responses(self) -> list[CompleteRequest]:
@@ -58,77 +60,77 @@ class Site:
 
     def stopped_by_both(self, wait: bool) -> None:
         (do,), (ask,) = self.order("stop", wait)
-        self.it.turn(LocalResult(do.call_id))
-        self.it.turn(CallResultReceived("beta", CallResult(ask.call.call_id)))
+        self.it.handle_input(LocalResult(do.call_id))
+        self.it.handle_input(CallResultReceived("beta", CallResult(ask.call.call_id)))
 
 
-def test_a_stop_goes_wherever_the_process_is() -> None:
-    (do,), (ask,) = Site().order("stop", wait=False)
-    assert (do.verb, do.namespec) == ("stop", "shop:web")
-    assert (ask.address, ask.call.verb, ask.call.namespec) == ("beta", "stop", "shop:web")
+def test_stop_is_sent_to_every_host_that_runs_the_process() -> None:
+    (do,), (ask,) = TwoHosts().order("stop", wait=False)
+    assert (do.action, do.namespec) == ("stop", "shop:web")
+    assert (ask.address, ask.call.action, ask.call.namespec) == ("beta", "stop", "shop:web")
     assert ask.call.leader is None
 
 
 def test_a_stop_reaches_what_supervisor_is_about_to_start_again() -> None:
-    site = Site()
-    site.beta(S.STOPPING)
-    site.beta(S.STOPPED)
-    site.change(S.EXITED, expected=False, again=True)
-    (do,), asks = site.order("stop", wait=False)
-    assert (do.verb, do.namespec, asks) == ("stop", "shop:web", [])
+    cluster = TwoHosts()
+    cluster.beta(S.STOPPING)
+    cluster.beta(S.STOPPED)
+    cluster.change(S.EXITED, expected=False, again=True)
+    (do,), asks = cluster.order("stop", wait=False)
+    assert (do.action, do.namespec, asks) == ("stop", "shop:web", [])
 
 
-def test_without_wait_it_is_answered_when_all_have_taken_it() -> None:
-    site = Site()
-    (do,), (ask,) = site.order("stop", wait=False)
-    site.it.turn(LocalResult(do.call_id))
-    assert site.responses() == []
-    site.it.turn(CallResultReceived("beta", CallResult(ask.call.call_id)))
-    assert site.responses() == [CompleteRequest(9)]
+def test_stop_without_wait_completes_when_all_hosts_have_accepted_it() -> None:
+    cluster = TwoHosts()
+    (do,), (ask,) = cluster.order("stop", wait=False)
+    cluster.it.handle_input(LocalResult(do.call_id))
+    assert cluster.responses() == []
+    cluster.it.handle_input(CallResultReceived("beta", CallResult(ask.call.call_id)))
+    assert cluster.responses() == [CompleteRequest(9)]
 
 
-def test_with_wait_it_is_answered_when_it_is_over_everywhere() -> None:
-    site = Site()
-    site.stopped_by_both(wait=True)
-    site.change(S.STOPPING)
-    site.beta(S.STOPPING)
-    site.change(S.STOPPED)
-    assert site.responses() == []
-    site.beta(S.STOPPED)
-    assert site.responses() == [CompleteRequest(9)]
+def test_stop_with_wait_completes_when_the_process_has_stopped_everywhere() -> None:
+    cluster = TwoHosts()
+    cluster.stopped_by_both(wait=True)
+    cluster.change(S.STOPPING)
+    cluster.beta(S.STOPPING)
+    cluster.change(S.STOPPED)
+    assert cluster.responses() == []
+    cluster.beta(S.STOPPED)
+    assert cluster.responses() == [CompleteRequest(9)]
 
 
-def test_a_refusal_of_one_is_the_response() -> None:
-    site = Site()
-    (do,), (ask,) = site.order("stop", wait=True)
-    site.it.turn(LocalResult(do.call_id, "FAILED", "shop:web"))
-    site.it.turn(CallResultReceived("beta", CallResult(ask.call.call_id)))
-    assert site.responses() == [CompleteRequest(9, "FAILED", "shop:web")]
+def test_error_from_one_host_fails_the_request() -> None:
+    cluster = TwoHosts()
+    (do,), (ask,) = cluster.order("stop", wait=True)
+    cluster.it.handle_input(LocalResult(do.call_id, "FAILED", "shop:web"))
+    cluster.it.handle_input(CallResultReceived("beta", CallResult(ask.call.call_id)))
+    assert cluster.responses() == [CompleteRequest(9, "FAILED", "shop:web")]
 
 
-def test_a_peer_that_does_not_answer_is_named() -> None:
-    site = Site()
-    (do,), _ = site.order("stop", wait=True)
-    site.it.turn(LocalResult(do.call_id))
-    site.it.seconds(TIMEOUT_S + 1)
-    (response,) = site.responses()
+def test_timeout_error_names_the_peer_that_did_not_respond() -> None:
+    cluster = TwoHosts()
+    (do,), _ = cluster.order("stop", wait=True)
+    cluster.it.handle_input(LocalResult(do.call_id))
+    cluster.it.seconds(TIMEOUT_S + 1)
+    (response,) = cluster.responses()
     assert response.fault == "FAILED"
     assert "beta did not respond" in response.text
 
 
-def test_nothing_to_stop() -> None:
-    site = Site()
-    for each in (site.change, site.beta):
+def test_stop_of_a_stopped_process_succeeds_without_commands() -> None:
+    cluster = TwoHosts()
+    for each in (cluster.change, cluster.beta):
         each(S.STOPPING)
         each(S.STOPPED)
-    assert site.order("stop", wait=True) == ([], [])
-    (response,) = site.responses()
+    assert cluster.order("stop", wait=True) == ([], [])
+    (response,) = cluster.responses()
     assert response == CompleteRequest(9)
 
 
 def test_a_start_is_local_and_carries_its_arguments() -> None:
-    (do,), asks = Site().order("start", wait=True, argument="-v")
-    assert (do.verb, do.argument, asks) == ("start", "-v", [])
+    (do,), asks = TwoHosts().order("start", wait=True, argument="-v")
+    assert (do.action, do.argument, asks) == ("start", "-v", [])
 
 
 @pytest.mark.parametrize(
@@ -140,46 +142,48 @@ def test_a_start_is_local_and_carries_its_arguments() -> None:
         (S.STOPPED, True, "ABNORMAL_TERMINATION"),
     ],
 )
-def test_how_a_start_that_is_waited_for_ends(state: S, expected: bool, fault: str) -> None:
-    site = Site()
-    site.change(S.STOPPING)
-    site.change(S.STOPPED)
-    (do,), _ = site.order("start", wait=True)
-    site.it.turn(LocalResult(do.call_id))
+def test_start_with_wait_succeeds_or_fails_with_the_final_process_state(
+    state: S, expected: bool, fault: str
+) -> None:
+    cluster = TwoHosts()
+    cluster.change(S.STOPPING)
+    cluster.change(S.STOPPED)
+    (do,), _ = cluster.order("start", wait=True)
+    cluster.it.handle_input(LocalResult(do.call_id))
     for under_way in (S.STARTING, S.BACKOFF, S.STARTING):
-        site.change(under_way)
-    assert site.responses() == []
-    site.change(state, expected)
-    (response,) = site.responses()
+        cluster.change(under_way)
+    assert cluster.responses() == []
+    cluster.change(state, expected)
+    (response,) = cluster.responses()
     assert response.fault == fault
     assert bool(response.text) == bool(fault)
 
 
-def test_nobody_waits_for_ever() -> None:
-    site = Site()
-    site.stopped_by_both(wait=True)
-    site.it.seconds(round(LIMIT_S) + 1)
-    (response,) = site.responses()
+def test_direct_command_with_wait_times_out() -> None:
+    cluster = TwoHosts()
+    cluster.stopped_by_both(wait=True)
+    cluster.it.seconds(round(LIMIT_S) + 1)
+    (response,) = cluster.responses()
     assert response.fault == "FAILED"
     assert "timed out after" in response.text
 
 
 def test_a_process_that_is_removed_meanwhile_has_stopped() -> None:
-    site = Site()
-    site.stopped_by_both(wait=True)
-    site.it.turn(site.tap.remove("shop"))
-    site.beta(S.STOPPED)
-    assert site.responses() == [CompleteRequest(9)]
+    cluster = TwoHosts()
+    cluster.stopped_by_both(wait=True)
+    cluster.it.handle_input(cluster.tap.remove("shop"))
+    cluster.beta(S.STOPPED)
+    assert cluster.responses() == [CompleteRequest(9)]
 
 
-def test_a_stop_whose_wish_the_master_does_not_keep_says_so() -> None:
-    it = Managed(ranks(web=1))
-    it.obey()
+def test_stop_fails_if_the_master_does_not_confirm_the_intent() -> None:
+    it = ManagedCluster(ranks(web=1))
+    it.execute_all()
     it.elect("beta", 5)
     it.seconds(1)
-    it.turn(MasterRequest(50, Request("stop_process", ("shop:web",))))
-    it.mute.add("")  # what is asked of the master
-    it.obey()
+    it.handle_input(MasterRequest(50, Request("stop_process", ("shop:web",))))
+    it.mute.add("")  # drop the request to the master
+    it.execute_all()
     assert it.response(50) is None
     it.seconds(TIMEOUT_S + 1)
     response = it.response(50)
@@ -188,15 +192,15 @@ def test_a_stop_whose_wish_the_master_does_not_keep_says_so() -> None:
     assert "but the master has not confirmed it" in response.text
 
 
-def test_a_stop_is_over_when_a_list_shows_the_next_run() -> None:
-    site = Site()
-    site.stopped_by_both(wait=True)
-    site.change(S.STOPPING)
-    site.change(S.STOPPED)
-    site.beta(S.STOPPING)
-    assert site.responses() == []
-    beta = site.it.peers["beta"]
-    for state in (S.STOPPED, S.STARTING, S.RUNNING):  # nothing of this is heard
+def test_stop_completes_when_a_snapshot_shows_the_next_run() -> None:
+    cluster = TwoHosts()
+    cluster.stopped_by_both(wait=True)
+    cluster.change(S.STOPPING)
+    cluster.change(S.STOPPED)
+    cluster.beta(S.STOPPING)
+    assert cluster.responses() == []
+    beta = cluster.it.peers["beta"]
+    for state in (S.STOPPED, S.STARTING, S.RUNNING):  # none of these events is delivered
         beta.tap.change("shop", "web", state)
-    site.it.turn(beta.fetched())
-    assert site.responses() == [CompleteRequest(9)]
+    cluster.it.handle_input(beta.fetched())
+    assert cluster.responses() == [CompleteRequest(9)]

@@ -5,26 +5,26 @@ from __future__ import annotations
 from supvisors.core.inputs import CallResultReceived, RemoteQuery
 from supvisors.core.messages import CallResult
 from supvisors.core.outputs import CompleteRequest, SendCall
-from tests.core.managed import Managed
+from tests.core.managed import ManagedCluster
 
 
-def test_parts_with_a_hole_are_no_result() -> None:
-    site = Managed({})
-    outputs = site.turn(RemoteQuery(1, "tail", "beta", "a:b", "stdout 3"))
+def test_multipart_result_completes_only_when_all_parts_have_arrived() -> None:
+    cluster = ManagedCluster({})
+    outputs = cluster.handle_input(RemoteQuery(1, "tail", "beta", "a:b", "stdout 3"))
     (call,) = (each.call for each in outputs if isinstance(each, SendCall))
     for text, before in (("z", 2), ("x", 0), ("c", 2), ("b", 1), ("a", 0)):
-        assert site.response(1) is None
+        assert cluster.response(1) is None
         part = CallResult(call.call_id, result=text, before=before, after=2 - before)
-        site.turn(CallResultReceived("beta", part))
-    assert site.response(1) == CompleteRequest(1, result="abc")
+        cluster.handle_input(CallResultReceived("beta", part))
+    assert cluster.response(1) == CompleteRequest(1, result="abc")
 
 
 def test_a_query_without_a_response_fails_and_names_the_host() -> None:
-    site = Managed({})
-    site.mute = {""}
-    site.turn(RemoteQuery(1, "statistics", "beta", "", "host"))
-    site.live(6)
-    response = site.response(1)
+    cluster = ManagedCluster({})
+    cluster.mute = {""}
+    cluster.handle_input(RemoteQuery(1, "statistics", "beta", "", "host"))
+    cluster.run_for(6)
+    response = cluster.response(1)
     assert response is not None
     assert response.fault == "FAILED"
     assert "beta" in response.text

@@ -19,9 +19,9 @@ from supvisors.model import (
 )
 from supvisors.model import ProcessState as S
 from supvisors.runs import ACTIVE_PHASES, CONCLUDED_PHASES, Origin, Phase, ProgramReport, Run
+from tests.core.executing import ExecutingCluster
 from tests.core.fixed_rules import FixedRules
-from tests.core.managed import Managed
-from tests.core.obeying import Obeying
+from tests.core.managed import ManagedCluster
 
 DB = "shop:db"
 WEB = "shop:web"
@@ -29,7 +29,7 @@ TOOL = "free:tool"
 PHASES = sorted(set(Phase) - CONCLUDED_PHASES)
 
 
-def star(*, is_console: bool = False) -> Obeying:
+def star(*, is_console: bool = False) -> ExecutingCluster:
     """Return the director alpha, which runs db, and a member, which runs web."""
     strategy = RunningFailureStrategy.STOP_APPLICATION
     rules = {
@@ -37,69 +37,73 @@ def star(*, is_console: bool = False) -> Obeying:
         WEB: ProcessRule(start_sequence=2, addresses=("member", "alpha")),
     }
     consoles = ["member"] * is_console
-    site = Obeying(
+    cluster = ExecutingCluster(
         "alpha", "member", directors=["alpha"], is_star=True, consoles=consoles, rules=rules
     )
-    site.seconds(3)
-    assert site.commands() == [f"start {DB} at alpha", f"start {WEB} at member"]
-    return site
+    cluster.seconds(3)
+    assert cluster.commands() == [f"start {DB} at alpha", f"start {WEB} at member"]
+    return cluster
 
 
-def forge(site: Obeying, namespec: str, origin: Origin, phase: Phase, number: int) -> None:
+def forge(
+    cluster: ExecutingCluster, namespec: str, origin: Origin, phase: Phase, number: int
+) -> None:
     """Let the member report a run in which every number has this value."""
-    tap = site.nodes["member"].tap
+    tap = cluster.nodes["member"].tap
     is_alive = phase in ACTIVE_PHASES
     run = Run(tap.boot, number, origin, number, number, phase, is_alive, True, number)
     reports = (ProgramReport(namespec, number, run),)
-    site.turn("member", ReportsChanged("member", tap.boot, tap.next(), reports))
-    site.seconds(1)
+    cluster.handle_input("member", ReportsChanged("member", tap.boot, tap.next(), reports))
+    cluster.seconds(1)
 
 
-def desired(site: Obeying) -> list[DesiredState]:
-    return [each for each in site.nodes["alpha"].core.table if isinstance(each, DesiredState)]
+def desired(cluster: ExecutingCluster) -> list[DesiredState]:
+    return [each for each in cluster.nodes["alpha"].core.table if isinstance(each, DesiredState)]
 
 
 @pytest.mark.parametrize(("number", "is_console"), [(7, False), (NUMBER_MAX, False), (7, True)])
 def test_a_report_changes_nothing_about_a_program_that_may_not_run_on_the_member(
     number: int, is_console: bool
 ) -> None:
-    site = star(is_console=is_console)
-    table = site.nodes["alpha"].core.table
+    cluster = star(is_console=is_console)
+    table = cluster.nodes["alpha"].core.table
     before = dict(table.stored)
     for origin in Origin:
         for phase in PHASES:
-            forge(site, DB, origin, phase, number)
+            forge(cluster, DB, origin, phase, number)
     # The operator of a console may start anything there, as at a director.
     assert (table.stored == before) != is_console
-    assert is_console or site.commands() == []
+    assert is_console or cluster.commands() == []
 
 
 def test_stopwaitsecs_of_an_excluded_member_does_not_delay_a_self_fenced_failover() -> None:
     rules = {DB: ProcessRule(addresses=("alpha",), self_fence=20)}
-    site = Obeying("alpha", "member", directors=["alpha"], is_star=True, rules=rules)
-    tap = site.nodes["member"].tap
-    site.turn("member", tap.remove("shop"))
+    cluster = ExecutingCluster("alpha", "member", directors=["alpha"], is_star=True, rules=rules)
+    tap = cluster.nodes["member"].tap
+    cluster.handle_input("member", tap.remove("shop"))
     endless = ProcessInfo("shop", "db", S.STOPPED, timing=Timing(1, 3, NUMBER_MAX))
-    site.turn("member", tap.add("shop", [endless]))
-    site.seconds(2)
-    site.request("alpha", "start_process", DB)
-    assignment = site.nodes["alpha"].core.table.get(slot_key(DB))
+    cluster.handle_input("member", tap.add("shop", [endless]))
+    cluster.seconds(2)
+    cluster.request("alpha", "start_process", DB)
+    assignment = cluster.nodes["alpha"].core.table.get(slot_key(DB))
     assert isinstance(assignment, Assignment)
     assert assignment.run.stop_wait_s == 10
 
 
 def test_keep_fails_if_the_master_cannot_stop_the_copy_of_an_excluded_member() -> None:
-    site = star()
-    site.tell(DB, "member", S.STARTING, S.RUNNING)
-    site.turn("alpha", MasterRequest(1, Request("keep", (DB,), address="alpha")))
-    site.seconds(2)
-    (response,) = site.responses("alpha")
-    assert (response.fault, site.where(DB)) == ("FAILED", ["alpha", "member"])
+    cluster = star()
+    cluster.report_states(DB, "member", S.STARTING, S.RUNNING)
+    cluster.handle_input("alpha", MasterRequest(1, Request("keep", (DB,), address="alpha")))
+    cluster.seconds(2)
+    (response,) = cluster.responses("alpha")
+    assert (response.fault, cluster.where(DB)) == ("FAILED", ["alpha", "member"])
     assert f"supvisors stop {DB} --address member" in response.text
 
-    site.turn("alpha", MasterRequest(2, Request("stop_process", (DB,), address="member")))
-    site.seconds(2)
-    assert site.where(DB) == ["alpha"]
+    cluster.handle_input(
+        "alpha", MasterRequest(2, Request("stop_process", (DB,), address="member"))
+    )
+    cluster.seconds(2)
+    assert cluster.where(DB) == ["alpha"]
 
 
 def test_plugin_learns_which_programs_its_host_may_not_run() -> None:
@@ -110,63 +114,63 @@ def test_plugin_learns_which_programs_its_host_may_not_run() -> None:
 
 def test_hint_does_not_advise_to_bring_back_a_removed_host() -> None:
     rules = {DB: ProcessRule(start_sequence=1, addresses=("gamma", "beta"))}
-    site = Obeying("alpha", "beta", "gamma", rules=rules)
-    site.seconds(3)
-    site.nodes["gamma"].is_up = False
-    site.seconds(8)
-    core = site.nodes["alpha"].core
+    cluster = ExecutingCluster("alpha", "beta", "gamma", rules=rules)
+    cluster.seconds(3)
+    cluster.nodes["gamma"].is_up = False
+    cluster.seconds(8)
+    core = cluster.nodes["alpha"].core
     assert "bring gamma back" in " ".join(core.view().warnings)
-    site.request("alpha", "remove_address", "gamma")
-    site.seconds(2)
+    cluster.request("alpha", "remove_address", "gamma")
+    cluster.seconds(2)
     (warning,) = core.view().warnings
     assert warning.endswith(f"Hint: run 'supvisors start {DB}' to start it")
 
 
 @pytest.mark.parametrize("phase", PHASES)
 def test_extreme_numbers_in_a_report_stay_within_its_slot(phase: Phase) -> None:
-    site = star()
-    table = site.nodes["alpha"].core.table
+    cluster = star()
+    table = cluster.nodes["alpha"].core.table
     before = {key: record for key, record in table.stored.items() if key[1] != WEB}
-    forge(site, WEB, Origin.MANUAL, phase, NUMBER_MAX)
+    forge(cluster, WEB, Origin.MANUAL, phase, NUMBER_MAX)
     assert {key: record for key, record in table.stored.items() if key[1] != WEB} == before
-    assert desired(site) == []
-    assert site.where(DB) == ["alpha"]
+    assert desired(cluster) == []
+    assert cluster.where(DB) == ["alpha"]
 
-    site.commands()
-    site.request("alpha", "restart_process", DB)
-    site.seconds(3)
-    commands = [each for each in site.commands() if DB in each]
+    cluster.commands()
+    cluster.request("alpha", "restart_process", DB)
+    cluster.seconds(3)
+    commands = [each for each in cluster.commands() if DB in each]
     assert commands == [f"stop {DB} at alpha", f"start {DB} at alpha"]
-    assert max(each.timestamp for each in desired(site)) < 2 * 10**18
+    assert max(each.timestamp for each in desired(cluster)) < 2 * 10**18
 
 
 @pytest.mark.parametrize("is_console", [False, True])
 def test_a_manual_start_on_a_member_ends_a_stop_only_on_a_console(is_console: bool) -> None:
-    site = star(is_console=is_console)
-    site.request("alpha", "stop_process", WEB)
-    site.seconds(2)
-    assert site.commands() == [f"stop {WEB} at member"]
-    tap = site.nodes["member"].tap
+    cluster = star(is_console=is_console)
+    cluster.request("alpha", "stop_process", WEB)
+    cluster.seconds(2)
+    assert cluster.commands() == [f"stop {WEB} at member"]
+    tap = cluster.nodes["member"].tap
     assert (tap.runs.start_manually(WEB) is None) == is_console
     if is_console:
-        site.tell(WEB, "member", S.STARTING, S.RUNNING)
+        cluster.report_states(WEB, "member", S.STARTING, S.RUNNING)
     else:  # a plugin that ignores its instructions
-        forge(site, WEB, Origin.MANUAL, Phase.RUNNING, tap.wall_ns())
-    site.seconds(2)
-    assert [each.is_stopped for each in desired(site)] == [not is_console]
-    assert site.where(WEB) == ["member"] * is_console
+        forge(cluster, WEB, Origin.MANUAL, Phase.RUNNING, tap.wall_ns())
+    cluster.seconds(2)
+    assert [each.is_stopped for each in desired(cluster)] == [not is_console]
+    assert cluster.where(WEB) == ["member"] * is_console
 
 
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_a_manual_start_counts_once_new_rules_manage_its_program(is_stopped: bool) -> None:
-    it = Managed({}, plain=[TOOL])
-    it.tell(TOOL, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    it = ManagedCluster({}, plain=[TOOL])
+    it.report_states(TOOL, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
     if is_stopped:
-        it.wish("stopped", TOOL)
-        assert it.obey() == [f"stop {TOOL} at beta"]
+        it.set_intent("stopped", TOOL)
+        assert it.execute_all() == [f"stop {TOOL} at beta"]
     rule = ProcessRule(running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS)
     it.apply_rules(FixedRules({TOOL: rule}, {"free": ApplicationRule()}))
-    assert it.live(2) == []
+    assert it.run_for(2) == []
     assert (DesiredState(TOOL).key in it.core.table.stored) != is_stopped
     it.lose("beta")
-    assert it.obey() == ([] if is_stopped else [f"start {TOOL} at alpha"])
+    assert it.execute_all() == ([] if is_stopped else [f"start {TOOL} at alpha"])

@@ -9,7 +9,7 @@ import pytest
 from supvisors.core.outputs import CompleteRequest
 from supvisors.model import ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
-from tests.core.obeying import Obeying
+from tests.core.executing import ExecutingCluster
 
 LOAD = "shop:load"
 WEB = "shop:web"
@@ -19,107 +19,109 @@ RULES = {
 }
 
 
-def loading(rules: dict[str, ProcessRule] = RULES) -> Obeying:
+def loading(rules: dict[str, ProcessRule] = RULES) -> ExecutingCluster:
     """Return a cluster whose master alpha has started the init job."""
-    site = Obeying("alpha", "beta", "gamma", rules=rules)
-    site.seconds(2)
-    assert site.view("beta").master == "alpha"
-    assert [each.split()[1] for each in site.commands()] == [LOAD]
-    return site
+    cluster = ExecutingCluster("alpha", "beta", "gamma", rules=rules)
+    cluster.seconds(2)
+    assert cluster.view("beta").master == "alpha"
+    assert [each.split()[1] for each in cluster.commands()] == [LOAD]
+    return cluster
 
 
-def running() -> Obeying:
-    site = loading()
-    site.tell(LOAD, "gamma", S.EXITED)
-    assert site.commands() == [f"start {WEB} at gamma"]
-    return site
+def running() -> ExecutingCluster:
+    cluster = loading()
+    cluster.report_states(LOAD, "gamma", S.EXITED)
+    assert cluster.commands() == [f"start {WEB} at gamma"]
+    return cluster
 
 
-def lose_master(site: Obeying) -> None:
-    site.nodes["alpha"].is_up = False
-    site.seconds(20)
-    assert site.view("gamma").master == "beta"
+def lose_master(cluster: ExecutingCluster) -> None:
+    cluster.nodes["alpha"].is_up = False
+    cluster.seconds(20)
+    assert cluster.view("gamma").master == "beta"
 
 
 def test_a_running_init_job_is_waited_for() -> None:
-    site = loading()
-    lose_master(site)
-    assert site.commands() == []
-    site.tell(LOAD, "gamma", S.EXITED)
-    assert site.commands() == [f"start {WEB} at gamma"]
+    cluster = loading()
+    lose_master(cluster)
+    assert cluster.commands() == []
+    cluster.report_states(LOAD, "gamma", S.EXITED)
+    assert cluster.commands() == [f"start {WEB} at gamma"]
 
 
 @pytest.mark.parametrize("is_success", [True, False])
-def test_an_init_job_that_ended_without_a_master_counts(is_success: bool) -> None:
-    site = loading()
-    site.nodes["alpha"].is_up = False
-    site.tell(LOAD, "gamma", S.EXITED, expected=is_success)
-    lose_master(site)
-    assert site.commands() == [f"start {WEB} at gamma"] * is_success
+def test_new_master_uses_the_result_of_an_init_job_that_ended_without_a_master(
+    is_success: bool,
+) -> None:
+    cluster = loading()
+    cluster.nodes["alpha"].is_up = False
+    cluster.report_states(LOAD, "gamma", S.EXITED, expected=is_success)
+    lose_master(cluster)
+    assert cluster.commands() == [f"start {WEB} at gamma"] * is_success
 
 
 def test_an_init_job_that_was_lost_with_the_master_runs_again_first() -> None:
-    site = loading({**RULES, LOAD: replace(RULES[LOAD], addresses=("alpha", "beta"))})
-    lose_master(site)
-    assert site.commands() == [f"start {LOAD} at beta"]
+    cluster = loading({**RULES, LOAD: replace(RULES[LOAD], addresses=("alpha", "beta"))})
+    lose_master(cluster)
+    assert cluster.commands() == [f"start {LOAD} at beta"]
 
 
 def test_a_completed_init_job_counts_although_its_host_has_forgotten_it() -> None:
-    site = loading({**RULES, WEB: replace(RULES[WEB], addresses=("beta",))})
-    site.tell(LOAD, "gamma", S.EXITED)
-    assert site.commands() == [f"start {WEB} at beta"]
-    site.nodes["gamma"].tap.reboot("b2")
-    site.start("gamma")
-    site.seconds(5)
-    lose_master(site)
-    assert site.commands() == []
+    cluster = loading({**RULES, WEB: replace(RULES[WEB], addresses=("beta",))})
+    cluster.report_states(LOAD, "gamma", S.EXITED)
+    assert cluster.commands() == [f"start {WEB} at beta"]
+    cluster.nodes["gamma"].tap.reboot("b2")
+    cluster.start("gamma")
+    cluster.seconds(5)
+    lose_master(cluster)
+    assert cluster.commands() == []
 
 
 def test_a_restart_continues_and_its_operator_gets_the_result() -> None:
-    site = running()
-    site.request("gamma", "restart_application", "shop")
-    assert site.commands() == [f"stop {WEB} at gamma", f"start {LOAD} at gamma"]
-    lose_master(site)
-    assert (site.commands(), site.responses("gamma")) == ([], [])
-    site.tell(LOAD, "gamma", S.EXITED)
-    assert site.commands() == [f"start {WEB} at gamma"]
-    assert site.responses("gamma") == [CompleteRequest(1)]
+    cluster = running()
+    cluster.request("gamma", "restart_application", "shop")
+    assert cluster.commands() == [f"stop {WEB} at gamma", f"start {LOAD} at gamma"]
+    lose_master(cluster)
+    assert (cluster.commands(), cluster.responses("gamma")) == ([], [])
+    cluster.report_states(LOAD, "gamma", S.EXITED)
+    assert cluster.commands() == [f"start {WEB} at gamma"]
+    assert cluster.responses("gamma") == [CompleteRequest(1)]
 
 
 @pytest.mark.parametrize("how", ["stop_application", "stop_process", "supervisorctl", "crash"])
-def test_what_is_down_stays_down(how: str) -> None:
-    site = running()
+def test_stopped_or_crashed_program_stays_down_after_a_master_change(how: str) -> None:
+    cluster = running()
     if how == "supervisorctl":
-        site.tell(WEB, "gamma", S.STOPPING, S.STOPPED)
+        cluster.report_states(WEB, "gamma", S.STOPPING, S.STOPPED)
     elif how == "crash":
-        site.tell(WEB, "gamma", S.EXITED, expected=False)
+        cluster.report_states(WEB, "gamma", S.EXITED, expected=False)
     elif how == "stop_process":
-        site.request("beta", "stop_process", WEB)
+        cluster.request("beta", "stop_process", WEB)
     else:
-        site.request("beta", "stop_application", "shop")
-    site.commands()
-    lose_master(site)
-    assert (site.commands(), site.where(WEB)) == ([], [])
+        cluster.request("beta", "stop_application", "shop")
+    cluster.commands()
+    lose_master(cluster)
+    assert (cluster.commands(), cluster.where(WEB)) == ([], [])
 
 
-def test_a_stop_without_a_master_holds() -> None:
-    site = running()
-    site.nodes["alpha"].is_up = False
-    site.request("beta", "stop_process", WEB)
-    assert site.commands() == [f"stop {WEB} at gamma"]
-    lose_master(site)
-    assert site.commands() == []
-    (response,) = site.responses("beta")
+def test_stop_issued_without_a_master_still_applies_under_the_next_master() -> None:
+    cluster = running()
+    cluster.nodes["alpha"].is_up = False
+    cluster.request("beta", "stop_process", WEB)
+    assert cluster.commands() == [f"stop {WEB} at gamma"]
+    lose_master(cluster)
+    assert cluster.commands() == []
+    (response,) = cluster.responses("beta")
     assert "the master has not confirmed it" in response.text
 
 
 def test_the_restart_limit_outlives_the_master() -> None:
     strategy = RunningFailureStrategy.RESTART_PROCESS
-    site = loading({**RULES, WEB: replace(RULES[WEB], running_failure_strategy=strategy)})
-    site.tell(LOAD, "gamma", S.EXITED)
+    cluster = loading({**RULES, WEB: replace(RULES[WEB], running_failure_strategy=strategy)})
+    cluster.report_states(LOAD, "gamma", S.EXITED)
     for _ in range(6):
-        site.tell(WEB, "gamma", S.EXITED, expected=False)
-        site.seconds(9)
-    assert site.commands() == [f"start {WEB} at gamma"] * 6
-    lose_master(site)
-    assert site.commands() == []
+        cluster.report_states(WEB, "gamma", S.EXITED, expected=False)
+        cluster.seconds(9)
+    assert cluster.commands() == [f"start {WEB} at gamma"] * 6
+    lose_master(cluster)
+    assert cluster.commands() == []

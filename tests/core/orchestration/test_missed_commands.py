@@ -1,4 +1,4 @@
-"""What an operator stopped while its host was out of reach stops when that is back."""
+"""Tests that a stop or drain issued while a host is unreachable applies when it reconnects."""
 
 from __future__ import annotations
 
@@ -8,35 +8,35 @@ import pytest
 
 from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, ProcessRule
 from supvisors.model import ProcessState as S
-from tests.core.managed import Managed
+from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL
 
 ON_BETA = ProcessRule(start_sequence=1, addresses=("beta",))
 ON_ALL = ProcessRule(start_sequence=1, single=False)
 
 
-@pytest.mark.parametrize("verb", ["stop", "stop_application"])
-def test_a_stop_is_made_up_for(verb: str) -> None:
-    it = Managed({"shop:web": ON_BETA})
-    it.obey()
+@pytest.mark.parametrize("action", ["stop", "stop_application"])
+def test_missed_stop_is_applied_when_the_host_reconnects(action: str) -> None:
+    it = ManagedCluster({"shop:web": ON_BETA})
+    it.execute_all()
     it.lose("beta")
-    if verb == "stop":
-        it.wish("stopped", "shop:web")
+    if action == "stop":
+        it.set_intent("stopped", "shop:web")
     else:
         it.ask_master("stop_application", "shop")
-    assert it.obey() == []
+    assert it.execute_all() == []
     it.reconnect("beta")
-    assert it.live(2) == ["stop shop:web at beta"]
+    assert it.run_for(2) == ["stop shop:web at beta"]
     assert it.done[-1].cause.startswith("operator alpha#1: stop")
-    assert it.live(20) == []
+    assert it.run_for(20) == []
 
 
-def started_after_the_stop(cause: str) -> Managed:
-    """Return a site to which beta is back, with a run that began after a stop that it missed."""
-    it = Managed({"shop:web": ON_BETA})
-    it.obey()
+def started_after_the_stop(cause: str) -> ManagedCluster:
+    """Return a cluster where beta has reconnected, with a run that began after a missed stop."""
+    it = ManagedCluster({"shop:web": ON_BETA})
+    it.execute_all()
     it.lose("beta")
-    it.wish("stopped", "shop:web")
+    it.set_intent("stopped", "shop:web")
     it.seconds(1)
     tap = it.taps["beta"]
     tap.change("shop", "web", S.EXITED, expected=False, again=cause == BY_AUTORESTART)
@@ -45,59 +45,61 @@ def started_after_the_stop(cause: str) -> Managed:
     return it
 
 
-def test_what_an_operator_started_there_after_his_stop_runs_on() -> None:
-    assert started_after_the_stop(BY_COMMAND).live(20) == []
+def test_manual_start_after_a_missed_stop_keeps_running() -> None:
+    assert started_after_the_stop(BY_COMMAND).run_for(20) == []
 
 
 @pytest.mark.parametrize("cause", [BY_AUTOSTART, BY_AUTORESTART])
-def test_an_automatic_start_after_the_stop_does_not(cause: str) -> None:
-    assert started_after_the_stop(cause).live(20) == ["stop shop:web at beta"]
+def test_automatic_start_after_a_missed_stop_is_stopped(cause: str) -> None:
+    assert started_after_the_stop(cause).run_for(20) == ["stop shop:web at beta"]
 
 
-def test_a_stop_by_supervisors_own_command_concerns_one_host() -> None:
-    it = Managed({"shop:web": ProcessRule(start_sequence=1)})
-    it.obey()
-    it.tell("shop:web", "beta", S.STARTING, S.RUNNING)
+def test_supervisorctl_stop_affects_only_its_own_host() -> None:
+    it = ManagedCluster({"shop:web": ProcessRule(start_sequence=1)})
+    it.execute_all()
+    it.report_states("shop:web", "beta", S.STARTING, S.RUNNING)
     it.seconds(2)
-    it.tell("shop:web", LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    assert it.live(20) == []
+    it.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    assert it.run_for(20) == []
     assert it.where("shop:web") == ("beta",)
 
 
-def test_a_stop_that_is_on_its_way_is_not_ordered_twice() -> None:
-    it = Managed({"shop:web": ON_BETA})
-    it.obey()
-    it.wish("stopped", "shop:web")
+def test_pending_stop_is_not_sent_twice() -> None:
+    it = ManagedCluster({"shop:web": ON_BETA})
+    it.execute_all()
+    it.set_intent("stopped", "shop:web")
     it.seconds(3)
-    assert it.obey() == ["stop shop:web at beta"]
-    assert it.live(20) == []
+    assert it.execute_all() == ["stop shop:web at beta"]
+    assert it.run_for(20) == []
 
 
-def test_where_every_address_has_a_copy_each_is_made_up_for() -> None:
-    it = Managed({"shop:web": ON_ALL})
-    it.obey()
+def test_missed_stop_of_a_replica_is_applied_when_its_host_reconnects() -> None:
+    it = ManagedCluster({"shop:web": ON_ALL})
+    it.execute_all()
     it.lose("beta")
-    it.wish("stopped", "shop:web")
-    assert set(it.obey()) == {f"stop shop:web at {LOCAL}", "stop shop:web at gamma"}
+    it.set_intent("stopped", "shop:web")
+    assert set(it.execute_all()) == {f"stop shop:web at {LOCAL}", "stop shop:web at gamma"}
     it.reconnect("beta")
-    assert it.live(20) == ["stop shop:web at beta"]
+    assert it.run_for(20) == ["stop shop:web at beta"]
 
 
-def test_a_drain_is_made_up_for_where_another_host_fits() -> None:
-    it = Managed({"shop:web": replace(ON_BETA, addresses=("beta", "gamma")), "shop:db": ON_BETA})
-    it.obey()
+def test_missed_drain_moves_the_programs_that_can_run_elsewhere() -> None:
+    it = ManagedCluster(
+        {"shop:web": replace(ON_BETA, addresses=("beta", "gamma")), "shop:db": ON_BETA}
+    )
+    it.execute_all()
     it.lose("beta")
     it.ask_master("drain", "beta")
     it.reconnect("beta")
-    assert it.live(3) == ["stop shop:web at beta", "start shop:web at gamma"]
-    assert it.live(20) == []
+    assert it.run_for(3) == ["stop shop:web at beta", "start shop:web at gamma"]
+    assert it.run_for(20) == []
 
 
-def test_what_an_operator_starts_on_a_drained_host_stays() -> None:
-    it = Managed({"shop:web": ProcessRule(start_sequence=1)})
-    it.obey()
+def test_manual_start_on_a_drained_host_keeps_running() -> None:
+    it = ManagedCluster({"shop:web": ProcessRule(start_sequence=1)})
+    it.execute_all()
     it.ask_master("drain", "beta")
     it.seconds(1)
-    it.tell("shop:web", LOCAL, S.STOPPING, S.STOPPED)
-    it.tell("shop:web", "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
-    assert it.live(20) == []
+    it.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
+    it.report_states("shop:web", "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    assert it.run_for(20) == []

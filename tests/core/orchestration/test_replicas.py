@@ -1,4 +1,4 @@
-"""Where every address has a copy: whoever lacks one gets it, and what concerns one copy alone."""
+"""Tests programs that run one replica on each host."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from supvisors.model import (
 )
 from supvisors.model import ProcessState as S
 from supvisors.model import RunningFailureStrategy as F
-from tests.core.managed import Managed
+from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL
 
 EACH = ProcessRule(start_sequence=1, single=False)
@@ -26,45 +26,45 @@ HOSTS = (LOCAL, "beta", "gamma")
 E = "e:e"
 
 
-def three(rule: ProcessRule = EACH, *, rank: int = 1) -> Managed:
+def three(rule: ProcessRule = EACH, *, rank: int = 1) -> ManagedCluster:
     """Return `e:e`, RUNNING on all three hosts."""
-    it = Managed({E: rule}, {"e": ApplicationRule(rank)})
+    it = ManagedCluster({E: rule}, {"e": ApplicationRule(rank)})
     if not rank:
         it.ask_master("start_application", "e")
-    it.obey()
+    it.execute_all()
     assert it.where(E) == HOSTS
     return it
 
 
-def stop_at(it: Managed, host: str) -> None:
+def stop_at(it: ManagedCluster, host: str) -> None:
     """Let an operator stop the copy of a host with supervisorctl there."""
-    it.tell(E, host, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    it.report_states(E, host, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
 
 
-def failures(it: Managed) -> tuple[bool, bool]:
+def failures(it: ManagedCluster) -> tuple[bool, bool]:
     status = it.application("e")
     return status.major_failure, status.minor_failure
 
 
-def warnings(it: Managed) -> list[str]:
+def warnings(it: ManagedCluster) -> list[str]:
     return [line for line in it.core.view().warnings if E in line]
 
 
-# --- who lacks one -------------------------------------------------------------------------
+# --- missing replicas ----------------------------------------------------------------------
 
 
 def test_a_late_host_gets_its_copy() -> None:
-    it = Managed({E: EACH}, waits=True)
+    it = ManagedCluster({E: EACH}, waits=True)
     gamma = it.peers["gamma"]
     gamma.heartbeats = False
     it.meet()
     it.seconds(16)
-    assert it.obey() == ["start e:e at alpha", "start e:e at beta"]
+    assert it.execute_all() == ["start e:e at alpha", "start e:e at beta"]
     gamma.heartbeats = True
     it.seconds(1)
-    it.turn(gamma.fetched())
+    it.handle_input(gamma.fetched())
     it.seconds(1)
-    assert it.obey() == ["start e:e at gamma"]
+    assert it.execute_all() == ["start e:e at gamma"]
     it.seconds(10)
     assert it.pending() == []
 
@@ -74,11 +74,11 @@ def test_a_late_host_gets_its_copy() -> None:
 def test_a_host_that_is_back_gets_its_copy(rank: int, is_shut_down: bool) -> None:
     it = three(rank=rank)
     if is_shut_down:
-        it.hear("gamma", it.taps["gamma"].leaving("shutdown"))
-        it.tell(E, "gamma", S.STOPPING, S.STOPPED, cause=BY_SHUTDOWN)
+        it.deliver("gamma", it.taps["gamma"].leaving("shutdown"))
+        it.report_states(E, "gamma", S.STOPPING, S.STOPPED, cause=BY_SHUTDOWN)
     it.lose("gamma")
     it.come_back("gamma")
-    assert it.obey() == ["start e:e at gamma"]
+    assert it.execute_all() == ["start e:e at gamma"]
 
 
 @pytest.mark.parametrize("host", [LOCAL, "beta"])
@@ -86,7 +86,7 @@ def test_an_update_of_one_host_starts_its_copy_again(host: str) -> None:
     it = three()
     it.update(host, ["e"], "e")
     it.seconds(1)
-    assert it.obey() == [f"start e:e at {host}"]
+    assert it.execute_all() == [f"start e:e at {host}"]
 
 
 def test_a_second_update_before_the_next_tick_starts_the_copy_again() -> None:
@@ -94,7 +94,7 @@ def test_a_second_update_before_the_next_tick_starts_the_copy_again() -> None:
     for _ in range(2):
         it.update("beta", ["e"], "e")
         it.seconds(1)
-        assert it.obey() == ["start e:e at beta"]
+        assert it.execute_all() == ["start e:e at beta"]
 
 
 def test_a_copy_that_fails_on_a_host_that_is_back_stops_no_other() -> None:
@@ -102,15 +102,15 @@ def test_a_copy_that_fails_on_a_host_that_is_back_stops_no_other() -> None:
     it.lose("gamma")
     it.answers[E] = (S.STARTING, S.FATAL)
     it.come_back("gamma")
-    assert it.obey() == ["start e:e at gamma"]
+    assert it.execute_all() == ["start e:e at gamma"]
     it.seconds(5)
-    assert (it.obey(), it.where(E)) == ([], (LOCAL, "beta"))
+    assert (it.execute_all(), it.where(E)) == ([], (LOCAL, "beta"))
 
 
 def test_a_copy_stays_on_a_drained_host_and_a_host_that_was_drained_gets_one() -> None:
     it = three()
     request = it.ask_master("drain", "gamma")
-    assert it.obey() == []
+    assert it.execute_all() == []
     response = it.response(request)
     assert response is not None
     stays = "e:e stays on gamma: each host runs its own copy"
@@ -118,27 +118,27 @@ def test_a_copy_stays_on_a_drained_host_and_a_host_that_was_drained_gets_one() -
     it.lose("gamma")
     it.come_back("gamma")
     it.seconds(5)
-    assert it.obey() == []
+    assert it.execute_all() == []
     assert (failures(it), warnings(it)) == ((False, False), [])
-    it.wish("auto", "gamma")
+    it.set_intent("auto", "gamma")
     it.seconds(1)
-    assert it.obey() == ["start e:e at gamma"]
+    assert it.execute_all() == ["start e:e at gamma"]
 
 
-def test_a_host_that_does_not_obey_yet_is_asked_when_it_does() -> None:
+def test_replica_starts_only_once_its_host_follows_the_master() -> None:
     it = three()
-    it.wish("drained", "gamma")
+    it.set_intent("drained", "gamma")
     it.come_back("gamma")
     gamma = it.peers["gamma"]
     obedient = gamma.heartbeat
     gamma.heartbeat = replace(gamma.heartbeat, vote=None)
     it.seconds(1)
-    it.wish("auto", "gamma")
+    it.set_intent("auto", "gamma")
     it.seconds(5)
-    assert it.obey() == []
+    assert it.execute_all() == []
     gamma.heartbeat = obedient
     it.seconds(2)
-    assert it.obey() == ["start e:e at gamma"]
+    assert it.execute_all() == ["start e:e at gamma"]
 
 
 def test_a_copy_that_cannot_start_is_tried_once_until_it_is_updated() -> None:
@@ -146,45 +146,45 @@ def test_a_copy_that_cannot_start_is_tried_once_until_it_is_updated() -> None:
     it.refuses["e:e at gamma"] = "NO_FILE"
     it.lose("gamma")
     it.come_back("gamma")
-    assert it.obey() == ["start e:e at gamma"]
+    assert it.execute_all() == ["start e:e at gamma"]
     it.seconds(60)
-    assert it.obey() == []
+    assert it.execute_all() == []
     it.refuses.clear()
     it.update("gamma", ["e"], "e")
     it.seconds(1)
-    assert it.obey() == ["start e:e at gamma"]
+    assert it.execute_all() == ["start e:e at gamma"]
 
 
-def test_a_copy_for_which_there_is_no_room_lacks_with_the_reason() -> None:
+def test_warning_gives_the_loading_when_a_replica_does_not_fit() -> None:
     rules = {E: replace(EACH, expected_loading=60), "f:f": replace(EACH, expected_loading=60)}
-    it = Managed(rules, only={"f:f": ["beta"]})
-    assert "start f:f at beta" not in it.obey()
+    it = ManagedCluster(rules, only={"f:f": ["beta"]})
+    assert "start f:f at beta" not in it.execute_all()
     stop_at(it, "beta")
-    assert it.obey() == ["start f:f at beta"]
+    assert it.execute_all() == ["start f:f at beta"]
     it.ask_master("start_application", "e")
-    assert it.live(5) == []
+    assert it.run_for(5) == []
     assert failures(it) == (False, True)
     (line,) = warnings(it)
     assert "beta is loaded with 60 %, and 60 % more is asked" in line
 
 
-def test_what_nobody_started_is_not_started_by_a_copy_that_somebody_did() -> None:
-    it = Managed({E: EACH}, {"e": ApplicationRule(0)})
-    it.tell(E, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
+def test_manual_start_of_one_replica_does_not_start_the_others() -> None:
+    it = ManagedCluster({E: EACH}, {"e": ApplicationRule(0)})
+    it.report_states(E, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
     it.seconds(10)
     assert it.pending() == []
 
 
 @pytest.mark.parametrize("is_required", [False, True])
-def test_a_copy_that_lacks_is_a_failure_with_a_warning(is_required: bool) -> None:
+def test_missing_replica_is_an_application_failure_with_a_warning(is_required: bool) -> None:
     it = three(replace(EACH, required=is_required))
-    it.tell(E, "beta", S.EXITED, expected=False)  # CONTINUE
+    it.report_states(E, "beta", S.EXITED, expected=False)  # CONTINUE
     it.seconds(5)
-    assert it.obey() == []
+    assert it.execute_all() == []
     assert failures(it) == (is_required, not is_required)
     (line,) = warnings(it)
     assert line.startswith("e:e is EXITED on beta for ")
-    it.tell(E, "beta", S.STARTING, S.RUNNING)
+    it.report_states(E, "beta", S.STARTING, S.RUNNING)
     it.seconds(1)
     assert (failures(it), warnings(it)) == ((False, False), [])
 
@@ -192,55 +192,55 @@ def test_a_copy_that_lacks_is_a_failure_with_a_warning(is_required: bool) -> Non
 def test_a_copy_that_crashes_twice_is_started_again_whatever_others_do() -> None:
     it = three(replace(EACH, running_failure_strategy=F.RESTART_PROCESS))
     for _ in range(2):
-        it.tell(E, "beta", S.EXITED, expected=False)
-        it.tell(E, LOCAL, S.STOPPING, S.STOPPED, S.STARTING, S.RUNNING, cause=BY_COMMAND)
+        it.report_states(E, "beta", S.EXITED, expected=False)
+        it.report_states(E, LOCAL, S.STOPPING, S.STOPPED, S.STARTING, S.RUNNING, cause=BY_COMMAND)
         it.seconds(3)
-        assert "start e:e at beta" in it.obey()
+        assert "start e:e at beta" in it.execute_all()
     assert it.where(E) == HOSTS
 
 
 def test_a_copy_that_crashes_while_another_one_starts_is_repaired() -> None:
     it = three(replace(EACH, running_failure_strategy=F.RESTART_PROCESS))
-    it.tell(E, LOCAL, S.STOPPING, S.STOPPED, S.STARTING, cause=BY_COMMAND)
-    it.tell(E, "beta", S.EXITED, expected=False)
-    it.tell(E, LOCAL, S.RUNNING)
+    it.report_states(E, LOCAL, S.STOPPING, S.STOPPED, S.STARTING, cause=BY_COMMAND)
+    it.report_states(E, "beta", S.EXITED, expected=False)
+    it.report_states(E, LOCAL, S.RUNNING)
     it.seconds(3)
-    assert it.obey() == ["start e:e at beta"]
+    assert it.execute_all() == ["start e:e at beta"]
 
 
 # --- operators -----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("host", [LOCAL, "beta"])
-def test_a_stop_on_one_address_concerns_that_one(host: str) -> None:
+def test_stop_of_one_replica_affects_only_that_host(host: str) -> None:
     it = three()
     stop_at(it, host)
     it.seconds(10)
     assert it.pending() == []
     it.lose("gamma")
     it.come_back("gamma")
-    assert it.obey() == ["start e:e at gamma"]
+    assert it.execute_all() == ["start e:e at gamma"]
     if host != LOCAL:
         it.lose(host)
         it.come_back(host)
         it.seconds(10)
-        assert it.obey() == []
+        assert it.execute_all() == []
 
 
-@pytest.mark.parametrize("verb", ["start_application", "start_process"])
-def test_an_operators_start_starts_what_lacks(verb: str) -> None:
+@pytest.mark.parametrize("action", ["start_application", "start_process"])
+def test_start_command_starts_only_the_missing_replicas(action: str) -> None:
     it = three()
     stop_at(it, LOCAL)
     stop_at(it, "beta")
-    name = "e" if verb == "start_application" else E
-    request = it.ask_master(verb, name)  # type: ignore[arg-type]
-    assert it.obey() == ["start e:e at alpha", "start e:e at beta"]
+    name = "e" if action == "start_application" else E
+    request = it.ask_master(action, name)  # type: ignore[arg-type]
+    assert it.execute_all() == ["start e:e at alpha", "start e:e at beta"]
     assert it.response(request) == CompleteRequest(request)
     stop_at(it, "beta")
     it.seconds(5)
-    assert it.obey() == []
+    assert it.execute_all() == []
     again = it.ask_master("start_application", "e")
-    assert it.obey() == ["start e:e at beta"]
+    assert it.execute_all() == ["start e:e at beta"]
     assert it.response(again) == CompleteRequest(again)
     last = it.ask_master("start_application", "e")
     refused = it.response(last)
@@ -248,36 +248,36 @@ def test_an_operators_start_starts_what_lacks(verb: str) -> None:
     assert refused.text == "e is already running"
 
 
-def test_what_is_stopped_copy_by_copy_stays_so_and_starts_again_on_request() -> None:
+def test_individually_stopped_replicas_stay_stopped_until_a_start_command() -> None:
     it = three()
     for host in HOSTS:
         stop_at(it, host)
     it.seconds(10)
-    assert (it.obey(), it.where(E), warnings(it)) == ([], (), [])
+    assert (it.execute_all(), it.where(E), warnings(it)) == ([], (), [])
     request = it.ask_master("start_process", E)
-    assert it.obey() == [f"start e:e at {name}" for name in HOSTS]
+    assert it.execute_all() == [f"start e:e at {name}" for name in HOSTS]
     assert it.response(request) == CompleteRequest(request)
 
 
-def test_a_start_at_one_supervisord_frees_its_own_copy_alone() -> None:
+def test_supervisorctl_start_resumes_only_the_local_replica() -> None:
     it = three()
-    it.wish("stopped", E)
-    it.obey()
+    it.set_intent("stopped", E)
+    it.execute_all()
     assert it.where(E) == ()
-    it.tell(E, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    it.report_states(E, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
     it.seconds(10)
-    assert it.obey() == []
+    assert it.execute_all() == []
     it.ask_master("start_process", E)
-    assert it.obey() == ["start e:e at beta", "start e:e at gamma"]
+    assert it.execute_all() == ["start e:e at beta", "start e:e at gamma"]
 
 
-def test_a_stop_at_a_fenced_host_concerns_that_host() -> None:
+def test_stop_on_a_host_that_fenced_its_peers_affects_only_its_own_replica() -> None:
     it = three()
     for name in ("beta", "gamma"):
-        it.turn(SetFence(name, fenced=True))
+        it.handle_input(SetFence(name, fenced=True))
     it.seconds(5)
     request = it.ask_master("stop_process", E)
-    assert it.obey() == ["stop e:e at alpha"]
+    assert it.execute_all() == ["stop e:e at alpha"]
     assert it.response(request) == CompleteRequest(request)
     held = {intent.name for intent in it.core.view().intents if intent.wanted == "stopped"}
     assert held == {"e:e at alpha"}
@@ -286,17 +286,21 @@ def test_a_stop_at_a_fenced_host_concerns_that_host() -> None:
 # --- restarts ------------------------------------------------------------------------------
 
 
-def test_a_restart_starts_again_where_it_ran() -> None:
+def test_restart_affects_only_the_replicas_that_were_running() -> None:
     it = three()
     it.ask_master("drain", "beta")
     stop_at(it, "gamma")
-    for verb, name in (("restart_process", E), ("restart_application", "e")):
-        request = it.ask_master(verb, name)  # type: ignore[arg-type]
+    for action, name in (("restart_process", E), ("restart_application", "e")):
+        request = it.ask_master(action, name)  # type: ignore[arg-type]
         places = ("alpha", "beta")
-        assert it.obey() == [f"{v} e:e at {place}" for v in ("stop", "start") for place in places]
+        assert it.execute_all() == [
+            f"{v} e:e at {place}" for v in ("stop", "start") for place in places
+        ]
         assert it.response(request) == CompleteRequest(request)
     request = it.ask_master("rolling_restart", E)
-    assert it.obey() == [f"{v} e:e at {place}" for place in places for v in ("stop", "start")]
+    assert it.execute_all() == [
+        f"{v} e:e at {place}" for place in places for v in ("stop", "start")
+    ]
     assert it.response(request) == CompleteRequest(request)
 
 
@@ -304,5 +308,5 @@ def test_an_autostart_does_not_end_a_stop() -> None:
     it = three()
     stop_at(it, "beta")
     it.come_back("beta")
-    it.tell(E, "beta", S.STARTING, S.RUNNING, cause=BY_AUTOSTART)
-    assert it.live(5) == ["stop e:e at beta"]
+    it.report_states(E, "beta", S.STARTING, S.RUNNING, cause=BY_AUTOSTART)
+    assert it.run_for(5) == ["stop e:e at beta"]

@@ -1,4 +1,4 @@
-"""What operators ask the master for: taken whole, or refused with the reason."""
+"""Tests that the master executes an operator's request or rejects it with a reason."""
 
 from __future__ import annotations
 
@@ -11,47 +11,47 @@ from supvisors.core.messages import RequestAction
 from supvisors.core.outputs import CompleteRequest, SendCall
 from supvisors.model import ApplicationState, ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
-from tests.core.managed import Managed, ranks
+from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 
 
 @pytest.fixture
-def it() -> Managed:
+def it() -> ManagedCluster:
     """Return shop with db and web, in this order, both RUNNING on alpha."""
-    made = Managed(ranks(db=1, web=2))
-    made.obey()
+    made = ManagedCluster(ranks(db=1, web=2))
+    made.execute_all()
     made.forget()
     return made
 
 
-def answered(it: Managed, request: int) -> CompleteRequest:
+def answered(it: ManagedCluster, request: int) -> CompleteRequest:
     response = it.response(request)
     assert response is not None, "it still waits"
     return response
 
 
-def test_an_application_stops_in_reverse_and_stays_stopped(it: Managed) -> None:
+def test_an_application_stops_in_reverse_and_stays_stopped(it: ManagedCluster) -> None:
     request = it.ask_master("stop_application", "shop")
     assert it.application("shop").state is ApplicationState.STOPPING
     assert it.response(request) is None
-    assert it.obey() == ["stop shop:web at alpha", "stop shop:db at alpha"]
+    assert it.execute_all() == ["stop shop:web at alpha", "stop shop:db at alpha"]
     assert answered(it, request).fault == ""
     assert it.application("shop").state is ApplicationState.STOPPED
     assert [i.wanted for i in it.core.view().intents] == ["stopped", "stopped"]
 
 
-def test_a_start_ends_the_wishes_that_forbid_it(it: Managed) -> None:
+def test_start_clears_the_stopped_intents(it: ManagedCluster) -> None:
     it.ask_master("stop_application", "shop")
-    it.obey()
+    it.execute_all()
     request = it.ask_master("start_application", "shop")
-    assert it.obey() == ["start shop:db at alpha", "start shop:web at alpha"]
+    assert it.execute_all() == ["start shop:db at alpha", "start shop:web at alpha"]
     assert answered(it, request).fault == ""
     assert [i.wanted for i in it.core.view().intents] == ["started", "started"]
 
 
-def test_an_application_restarts(it: Managed) -> None:
+def test_application_restart_stops_in_reverse_order_and_starts_in_order(it: ManagedCluster) -> None:
     request = it.ask_master("restart_application", "shop")
-    assert it.obey() == [
+    assert it.execute_all() == [
         "stop shop:web at alpha",
         "stop shop:db at alpha",
         "start shop:db at alpha",
@@ -60,34 +60,34 @@ def test_an_application_restarts(it: Managed) -> None:
     assert answered(it, request).fault == ""
 
 
-def test_without_wait_the_answer_comes_when_it_is_taken(it: Managed) -> None:
+def test_request_without_wait_completes_before_it_is_executed(it: ManagedCluster) -> None:
     request = it.ask_master("restart_process", "shop:web", wait=False)
     assert answered(it, request).fault == ""
-    assert it.obey() == ["stop shop:web at alpha", "start shop:web at alpha"]
+    assert it.execute_all() == ["stop shop:web at alpha", "start shop:web at alpha"]
 
 
-def test_a_start_that_fails_is_told_to_who_waits(it: Managed) -> None:
+def test_failed_start_is_reported_to_the_waiting_caller(it: ManagedCluster) -> None:
     it.answers["shop:web"] = (S.STARTING, S.BACKOFF, S.FATAL)
     request = it.ask_master("restart_process", "shop:web")
-    it.obey()
+    it.execute_all()
     response = answered(it, request)
     assert response.fault == "ABNORMAL_TERMINATION"
     assert response.text.startswith("shop:web: it does not start on alpha, beta, gamma. Hint: ")
 
 
-def test_a_strategy_of_the_request_goes_before_the_rules(it: Managed) -> None:
-    it.tell("shop:web", LOCAL, S.STOPPING, S.STOPPED)
+def test_strategy_in_the_request_overrides_the_rules(it: ManagedCluster) -> None:
+    it.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
     it.core.handle(it.now, it.taps[LOCAL].heartbeat())
     rules = {n: replace(r, expected_loading=10) for n, r in ranks(db=1, web=1).items()}
-    other = Managed(rules)
-    other.obey()
+    other = ManagedCluster(rules)
+    other.execute_all()
     other.ask_master("stop_application", "shop")
-    other.obey()
+    other.execute_all()
     other.ask_master("start_application", "shop", strategy="LESS_LOADED")
-    assert other.obey() == ["start shop:db at alpha", "start shop:web at beta"]
+    assert other.execute_all() == ["start shop:db at alpha", "start shop:web at beta"]
 
 
-REFUSALS: list[tuple[RequestAction, str, str, str]] = [
+REJECTIONS: list[tuple[RequestAction, str, str, str]] = [
     ("start_application", "shop", "ALREADY_STARTED", "is already running"),
     ("start_process", "shop:web", "ALREADY_STARTED", "is already running"),
     ("start_process", "shop:gone", "BAD_NAME", "no host has a process named"),
@@ -96,34 +96,36 @@ REFUSALS: list[tuple[RequestAction, str, str, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("verb", "name", "fault", "text"), REFUSALS)
-def test_what_is_refused(verb: RequestAction, name: str, fault: str, text: str) -> None:
-    it = Managed(ranks(db=1, web=2, tool=0))
-    it.obey()
+@pytest.mark.parametrize(("action", "name", "fault", "text"), REJECTIONS)
+def test_impossible_request_is_rejected_with_a_fault(
+    action: RequestAction, name: str, fault: str, text: str
+) -> None:
+    it = ManagedCluster(ranks(db=1, web=2, tool=0))
+    it.execute_all()
     names = (name,) if name else ()
-    response = answered(it, it.ask_master(verb, *names, strategy="STOP" if not name else ""))
+    response = answered(it, it.ask_master(action, *names, strategy="STOP" if not name else ""))
     assert response.fault == fault
     assert text in response.text
     assert it.pending() == []
 
 
 def test_a_second_start_joins_the_first() -> None:
-    it = Managed(ranks(db=1, web=2))
+    it = ManagedCluster(ranks(db=1, web=2))
     requests = [
         it.ask_master("start_application", "shop"),
         it.ask_master("start_process", "shop:web"),
     ]
-    assert it.obey() == ["start shop:db at alpha", "start shop:web at alpha"]
+    assert it.execute_all() == ["start shop:db at alpha", "start shop:web at alpha"]
     assert [answered(it, request).fault for request in requests] == ["", ""]
 
 
 def test_a_stop_ends_the_start_under_way() -> None:
-    it = Managed(ranks(db=1, web=2))
-    it.obey_first()  # db runs, web is ordered
+    it = ManagedCluster(ranks(db=1, web=2))
+    it.execute_first()  # db runs, and the start of web is pending
     stop = it.ask_master("stop_application", "shop")
-    it.obey()
+    it.execute_all()
     it.seconds(1)
-    it.obey()
+    it.execute_all()
     assert answered(it, stop).fault == ""
     assert it.where("shop:db") == ()
     assert it.where("shop:web") == ()
@@ -131,57 +133,57 @@ def test_a_stop_ends_the_start_under_way() -> None:
     assert it.pending() == []
 
 
-def test_a_start_that_was_lost_is_not_repeated_after_a_stop() -> None:
-    it = Managed({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
-    it.drop_orders()
+def test_lost_start_command_is_not_repeated_after_a_stop() -> None:
+    it = ManagedCluster({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
+    it.drop_commands()
     it.ask_master("stop_application", "shop")
     it.forget()
     it.seconds(3)
-    assert {each.call.verb for each in of(SendCall, it.outputs)} == {"stop"}
+    assert {each.call.action for each in of(SendCall, it.outputs)} == {"stop"}
 
 
-def test_where_nothing_fits_a_start_is_refused_and_each_address_says_why(it: Managed) -> None:
-    it.tell("shop:web", LOCAL, S.STOPPING, S.STOPPED)
+def test_unschedulable_start_is_rejected_with_a_reason_for_each_host(it: ManagedCluster) -> None:
+    it.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
     for name in ("alpha", "beta", "gamma"):
-        it.wish("drained", name)
+        it.set_intent("drained", name)
     response = answered(it, it.ask_master("start_process", "shop:web"))
     assert response.fault == "FAILED"
     assert "alpha is drained; beta is drained; gamma is drained" in response.text
 
 
-def test_what_is_disabled_is_refused_until_it_is_enabled(it: Managed) -> None:
-    it.wish("disabled", "shop:web")
+def test_restart_of_a_disabled_program_is_rejected_until_it_is_enabled(it: ManagedCluster) -> None:
+    it.set_intent("disabled", "shop:web")
     response = answered(it, it.ask_master("restart_process", "shop:web"))
     assert "'supvisors enable shop:web' first" in response.text
-    it.wish("auto", "shop:web")
+    it.set_intent("auto", "shop:web")
     it.ask_master("restart_process", "shop:web")
-    assert it.obey() == ["stop shop:web at alpha", "start shop:web at alpha"]
+    assert it.execute_all() == ["stop shop:web at alpha", "start shop:web at alpha"]
 
 
-def test_without_a_quorum_nothing_is_started_and_stops_go_on() -> None:
-    it = Managed(ranks(db=1), quorum=3)
-    it.obey()
+def test_without_a_quorum_restarts_are_rejected_but_stops_work() -> None:
+    it = ManagedCluster(ranks(db=1), quorum=3)
+    it.execute_all()
     it.lose("gamma")
     assert "no master" in answered(it, it.ask_master("restart_process", "shop:db")).text
-    it.wish("stopped", "shop:db")
-    assert it.obey() == ["stop shop:db at alpha"]
+    it.set_intent("stopped", "shop:db")
+    assert it.execute_all() == ["stop shop:db at alpha"]
 
 
 # --- several at a time -------------------------------------------------------------------------
 
 
-def rolling() -> Managed:
+def rolling() -> ManagedCluster:
     rules = {f"shop:w{n}": ProcessRule(start_sequence=1, expected_loading=40) for n in range(4)}
-    it = Managed(rules)
-    it.obey()
+    it = ManagedCluster(rules)
+    it.execute_all()
     it.done.clear()
     return it
 
 
-def test_a_rolling_restart_has_so_many_down_at_a_time_each_where_it_was() -> None:
+def test_rolling_restart_proceeds_in_batches_and_keeps_each_placement() -> None:
     it = rolling()
     request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
-    assert it.obey() == [
+    assert it.execute_all() == [
         "stop shop:w0 at alpha",
         "stop shop:w1 at alpha",
         "start shop:w0 at alpha",
@@ -196,56 +198,56 @@ def test_a_rolling_restart_ends_at_the_first_failure() -> None:
     it = rolling()
     it.answers["shop:w0"] = (S.STARTING, S.BACKOFF, S.FATAL)
     request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2")
-    assert it.obey() == ["stop shop:w0 at alpha", "start shop:w0 at alpha"]
+    assert it.execute_all() == ["stop shop:w0 at alpha", "start shop:w0 at alpha"]
     assert answered(it, request).fault == "ABNORMAL_TERMINATION"
 
 
-def test_a_stop_that_fails_leaves_nothing_down_that_was_stopped_beside_it() -> None:
+def test_failed_stop_in_a_rolling_restart_leaves_no_other_program_down() -> None:
     it = rolling()
     it.refuses["shop:w0"] = "FAILED"
     request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
-    assert it.obey() == [
+    assert it.execute_all() == [
         "stop shop:w0 at alpha",
         "stop shop:w1 at alpha",
         "start shop:w1 at alpha",
         "stop shop:w2 at beta",
         "start shop:w2 at beta",
     ]
-    assert set(it.live(25)) == {"stop shop:w0 at alpha"}
+    assert set(it.run_for(25)) == {"stop shop:w0 at alpha"}
     assert answered(it, request).fault == "ABNORMAL_TERMINATION"
 
 
-@pytest.mark.parametrize("verb", ["rolling_restart", "restart_process"])
-def test_a_stop_that_is_done_without_an_answer_is_followed_by_its_start(
-    verb: RequestAction,
+@pytest.mark.parametrize("action", ["rolling_restart", "restart_process"])
+def test_restart_continues_if_only_the_response_to_the_stop_was_lost(
+    action: RequestAction,
 ) -> None:
     it = rolling()
-    request = it.ask_master(verb, "shop:w2")
-    it.obey_unanswered()
-    assert it.obey() == ["start shop:w2 at beta"]
+    request = it.ask_master(action, "shop:w2")
+    it.execute_without_response()
+    assert it.execute_all() == ["start shop:w2 at beta"]
     assert answered(it, request).fault == ""
 
 
-def test_a_stop_that_is_lost_is_not_waited_for_as_long_as_a_stop_may_take() -> None:
-    it = Managed({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))}, waits=True)
+def test_lost_stop_command_is_retried_without_waiting_for_stopwaitsecs() -> None:
+    it = ManagedCluster({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))}, waits=True)
     known = it.peers["beta"].tap.known
     info = known["shop", "db"]
     known["shop", "db"] = replace(info, timing=replace(info.timing, stopwaitsecs=600))
     it.meet()
-    it.live(3)
+    it.run_for(3)
     request = it.ask_master("restart_application", "shop")
     for _ in range(11):
-        it.drop_orders()
+        it.drop_commands()
         it.seconds(1)
-    assert it.live(7)[-2:] == ["stop shop:db at beta", "start shop:db at beta"]
+    assert it.run_for(7)[-2:] == ["stop shop:db at beta", "start shop:db at beta"]
     assert answered(it, request).fault == ""
 
 
-def test_a_restart_orders_a_stop_that_is_lost_once_more() -> None:
+def test_restart_resends_a_lost_stop_command() -> None:
     it = rolling()
     request = it.ask_master("rolling_restart", "shop:w2")
-    it.drop_orders()
-    assert it.live(7) == ["stop shop:w2 at beta", "start shop:w2 at beta"]
+    it.drop_commands()
+    assert it.run_for(7) == ["stop shop:w2 at beta", "start shop:w2 at beta"]
     assert answered(it, request).fault == ""
 
 
@@ -258,11 +260,13 @@ def test_a_restart_orders_a_stop_that_is_lost_once_more() -> None:
     ],
 )
 def test_a_stop_of_one_application_leaves_no_other_one_down(words: tuple[Any, ...]) -> None:
-    it = Managed({name: ProcessRule(start_sequence=1) for name in ("office:mail", "shop:db")})
-    it.obey()
+    it = ManagedCluster(
+        {name: ProcessRule(start_sequence=1) for name in ("office:mail", "shop:db")}
+    )
+    it.execute_all()
     restart = it.ask_master(*words, k=2)
     stop = it.ask_master("stop_application", "shop")
-    it.live(10)
+    it.run_for(10)
     assert it.where("shop:db") == ()
     assert it.where("office:mail") != ()
     assert answered(it, stop).fault == ""
@@ -270,85 +274,85 @@ def test_a_stop_of_one_application_leaves_no_other_one_down(words: tuple[Any, ..
     assert answered(it, restart).text == ("" if words[0] == "drain" else overridden)
 
 
-def test_a_drain_moves_one_after_the_other() -> None:
+def test_drain_moves_programs_one_at_a_time() -> None:
     it = rolling()
     request = it.ask_master("drain", "alpha")
-    assert it.obey() == [
+    assert it.execute_all() == [
         "stop shop:w0 at alpha",
         "start shop:w0 at gamma",
         "stop shop:w1 at alpha",
         "start shop:w1 at gamma",
     ]
     assert answered(it, request).fault == ""
-    it.wish("auto", "alpha")
+    it.set_intent("auto", "alpha")
     assert it.why("shop:w0").places[0] == ("alpha", "")
 
 
-def test_what_fits_nowhere_else_stays_and_the_drain_says_so(it: Managed) -> None:
+def test_drain_reports_programs_that_cannot_run_elsewhere(it: ManagedCluster) -> None:
     for name in ("beta", "gamma"):
-        it.wish("drained", name)
+        it.set_intent("drained", name)
     request = it.ask_master("drain", "alpha")
-    assert it.obey() == []
+    assert it.execute_all() == []
     assert "shop:web: it keeps running on alpha" in answered(it, request).text
     assert it.where("shop:web") == ("alpha",)
 
 
-# --- what is so already ------------------------------------------------------------------------
+# --- requests that are already satisfied -------------------------------------------------------
 
 
-def loaded() -> Managed:
-    """Return shop, whose loader has done its work for web and db, both RUNNING."""
+def loaded() -> ManagedCluster:
+    """Return shop with a completed init job, and db and web RUNNING."""
     rules = ranks(load=1, db=2, web=3)
     rules["shop:load"] = replace(rules["shop:load"], wait_exit=True)
-    it = Managed(rules)
+    it = ManagedCluster(rules)
     it.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
-    it.obey()
+    it.execute_all()
     return it
 
 
-def test_a_start_of_what_runs_does_not_load_again() -> None:
+def test_start_of_a_running_application_does_not_rerun_its_init_job() -> None:
     it = loaded()
     response = answered(it, it.ask_master("start_application", "shop"))
     assert (response.fault, response.text) == ("ALREADY_STARTED", "shop is already running")
     assert it.pending() == []
 
 
-def test_a_start_of_what_runs_in_part_starts_the_rest_alone() -> None:
+def test_start_of_a_partly_running_application_starts_only_the_missing_programs() -> None:
     it = loaded()
-    it.tell("shop:web", LOCAL, S.STOPPING, S.STOPPED)
+    it.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
     it.ask_master("start_application", "shop")
-    assert it.obey() == ["start shop:web at alpha"]
+    assert it.execute_all() == ["start shop:web at alpha"]
 
 
-def test_a_loader_that_failed_or_whose_application_is_down_loads() -> None:
+def test_start_reruns_an_init_job_that_failed_or_whose_application_was_stopped() -> None:
     it = loaded()
-    it.tell("shop:load", LOCAL, S.STARTING, S.RUNNING)
-    it.tell("shop:load", LOCAL, S.EXITED, expected=False)
+    it.report_states("shop:load", LOCAL, S.STARTING, S.RUNNING)
+    it.report_states("shop:load", LOCAL, S.EXITED, expected=False)
     it.ask_master("start_application", "shop")
-    assert it.obey() == ["start shop:load at alpha"]
+    assert it.execute_all() == ["start shop:load at alpha"]
     it.ask_master("stop_application", "shop")
-    it.obey()
+    it.execute_all()
     it.ask_master("start_application", "shop")
-    assert it.obey()[0] == "start shop:load at alpha"
+    assert it.execute_all()[0] == "start shop:load at alpha"
 
 
-def test_what_is_down_is_held_down_by_a_stop() -> None:
-    it = Managed(ranks(tool=0, web=1))
+def test_stop_records_an_intent_for_programs_that_are_already_down() -> None:
+    it = ManagedCluster(ranks(tool=0, web=1))
     it.answers["shop:web"] = (S.STARTING, S.BACKOFF, S.FATAL)
-    it.obey()
+    it.execute_all()
     response = answered(it, it.ask_master("stop_application", "shop"))
     assert response.fault == ""
     assert [i.wanted for i in it.core.view().intents] == ["stopped", "stopped"]
 
 
-def test_what_was_lost_is_held_down_by_a_stop_and_not_repaired() -> None:
+def test_stop_of_a_lost_program_prevents_its_repair() -> None:
     rule = ProcessRule(
         start_sequence=1,
         addresses=("beta",),
         running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
     )
-    it = Managed({"shop:web": rule})
-    assert it.obey() == ["start shop:web at beta"]
+    it = ManagedCluster({"shop:web": rule})
+    assert it.execute_all() == ["start shop:web at beta"]
     it.lose("beta")
     assert answered(it, it.ask_master("stop_process", "shop:web")).fault == ""
     assert it.why("shop:web").wanted is not None
@@ -360,14 +364,14 @@ def test_what_was_lost_is_held_down_by_a_stop_and_not_repaired() -> None:
 # --- many copies -------------------------------------------------------------------------------
 
 
-def copies(managed: bool) -> Managed:
+def copies(managed: bool) -> ManagedCluster:
     """Return `tool:tool`, RUNNING on all three hosts."""
     rules = {"tool:tool": ProcessRule(start_sequence=1, single=False)} if managed else {}
-    it = Managed(rules, plain=() if managed else ("tool:tool",))
-    it.obey()
+    it = ManagedCluster(rules, plain=() if managed else ("tool:tool",))
+    it.execute_all()
     if not managed:
         for name in HOSTS:
-            it.tell("tool:tool", name, S.STARTING, S.RUNNING)
+            it.report_states("tool:tool", name, S.STARTING, S.RUNNING)
     assert it.where("tool:tool") == HOSTS
     return it
 
@@ -380,9 +384,9 @@ def test_a_restart_starts_each_copy_again(managed: bool) -> None:
     it = copies(managed)
     request = it.ask_master("restart_process", "tool:tool")
     stops, starts = (
-        [f"{verb} tool:tool at {name}" for name in HOSTS] for verb in ("stop", "start")
+        [f"{action} tool:tool at {name}" for name in HOSTS] for action in ("stop", "start")
     )
-    assert it.obey() == [*stops, *starts]
+    assert it.execute_all() == [*stops, *starts]
     assert answered(it, request).fault == ""
 
 
@@ -390,7 +394,7 @@ def test_a_restart_starts_each_copy_again(managed: bool) -> None:
 def test_a_rolling_restart_counts_copies(managed: bool) -> None:
     it = copies(managed)
     request = it.ask_master("rolling_restart", "tool:tool", k=2)
-    assert it.obey() == [
+    assert it.execute_all() == [
         "stop tool:tool at alpha",
         "stop tool:tool at beta",
         "start tool:tool at alpha",
@@ -405,17 +409,17 @@ def test_a_copy_that_does_not_stop_leaves_no_other_one_down() -> None:
     it = copies(True)
     it.refuses["tool:tool at alpha"] = "FAILED"
     it.ask_master("rolling_restart", "tool:tool", k=2)
-    assert it.obey()[2] == "start tool:tool at beta"
+    assert it.execute_all()[2] == "start tool:tool at beta"
     assert it.where("tool:tool") == HOSTS
 
 
-def test_what_runs_without_a_rank_restarts_with_its_application() -> None:
-    it = Managed({**ranks(web=1), "shop:tool": ProcessRule(), "shop:spare": ProcessRule()})
-    it.obey()
+def test_application_restart_includes_running_on_demand_programs() -> None:
+    it = ManagedCluster({**ranks(web=1), "shop:tool": ProcessRule(), "shop:spare": ProcessRule()})
+    it.execute_all()
     it.ask_master("start_process", "shop:tool")
-    it.obey()
+    it.execute_all()
     it.ask_master("restart_application", "shop")
-    assert it.obey() == [
+    assert it.execute_all() == [
         "stop shop:web at alpha",
         "stop shop:tool at alpha",
         "start shop:web at alpha",
@@ -424,34 +428,34 @@ def test_what_runs_without_a_rank_restarts_with_its_application() -> None:
 
 
 def test_a_drain_does_not_overlook_a_start_that_is_on_its_way() -> None:
-    it = Managed(ranks(web=1))
+    it = ManagedCluster(ranks(web=1))
     assert it.pending() == ["start shop:web at alpha"]
     request = it.ask_master("drain", "alpha")
-    it.live(2)
+    it.run_for(2)
     assert (answered(it, request).fault, it.where("shop:web")) == ("", ("beta",))
 
 
 @pytest.mark.parametrize(
-    ("verb", "name"),
+    ("action", "name"),
     [
         ("restart_process", "shop:db"),
         ("rolling_restart", "shop:db"),
         ("restart_application", "shop"),
     ],
 )
-def test_a_restart_that_a_stop_crosses_is_no_success(
-    it: Managed, verb: RequestAction, name: str
+def test_restart_fails_if_a_later_stop_overrides_it(
+    it: ManagedCluster, action: RequestAction, name: str
 ) -> None:
-    """`make chaos` found it: the master heard of a stop 20 ms after the restart had begun."""
-    request = it.ask_master(verb, name)
-    it.wish("stopped", "shop:db")
-    it.live(2)
+    """Regression test: the master received a stop 20 ms after the restart had begun."""
+    request = it.ask_master(action, name)
+    it.set_intent("stopped", "shop:db")
+    it.run_for(2)
     assert it.where("shop:db") == ()
     assert "shop:db: it was stopped (operator alpha#2" in str(it.response(request))
 
 
 def test_start_on_a_forbidden_host_does_not_suggest_a_move_there() -> None:
-    it = Managed({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
-    it.obey()
+    it = ManagedCluster({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
+    it.execute_all()
     response = answered(it, it.ask_master("start_process", "shop:db", address="gamma"))
     assert "cannot run on gamma" in response.text

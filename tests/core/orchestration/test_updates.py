@@ -1,4 +1,4 @@
-"""Groups that go and come: what an update or a reload has ended starts again, and nothing else."""
+"""Tests that only the programs that an update or a reload stopped are started again."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.view import Wanted
+from supvisors.core.view import IntentState
 from supvisors.model import (
     BY_COMMAND,
     BY_RELOAD,
@@ -17,7 +17,7 @@ from supvisors.model import (
     RunningFailureStrategy,
 )
 from supvisors.model import ProcessState as S
-from tests.core.managed import Managed, ranks
+from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 from tests.core.taps import bodies
 
@@ -28,44 +28,44 @@ SHOP = {
 }
 
 
-def stop(it: Managed, host: str, group: str = "shop") -> list[str]:
-    """Let Supervisor stop a group; return the names of what ran."""
+def stop(it: ManagedCluster, host: str, group: str = "shop") -> list[str]:
+    """Stop a group through Supervisor; return the names of the processes that were running."""
     known = list(it.taps[host].known.values())
     ran = [i.name for i in known if i.group == group and i.state is S.RUNNING]
     for name in ran:
-        it.tell(f"{group}:{name}", host, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+        it.report_states(f"{group}:{name}", host, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
     return ran
 
 
-def reload(it: Managed, host: str) -> None:
-    """Let a supervisord reload under an agent that lives on."""
+def reload(it: ManagedCluster, host: str) -> None:
+    """Reload a supervisord while its agent keeps running."""
     known = list(it.taps[host].known.values())
-    it.hear(host, it.taps[host].leaving("reload"))
+    it.deliver(host, it.taps[host].leaving("reload"))
     for info in known:
         if info.state is S.RUNNING:
-            it.tell(info.namespec, host, S.STOPPING, S.STOPPED, cause=BY_RELOAD)
-    it.hear(host, it.taps[host].reset([ProcessInfo(i.group, i.name, S.STOPPED) for i in known]))
+            it.report_states(info.namespec, host, S.STOPPING, S.STOPPED, cause=BY_RELOAD)
+    it.deliver(host, it.taps[host].reset([ProcessInfo(i.group, i.name, S.STOPPED) for i in known]))
 
 
-def shop(host: str, **kwargs: object) -> Managed:
-    """Return a site whose application runs on a host, loaded."""
+def shop(host: str, **kwargs: object) -> ManagedCluster:
+    """Return a cluster where shop runs on `host` and its init job has completed."""
     rules = {name: replace(rule, addresses=(host, "gamma")) for name, rule in SHOP.items()}
-    it = Managed(rules, **kwargs)  # type: ignore[arg-type]
+    it = ManagedCluster(rules, **kwargs)  # type: ignore[arg-type]
     it.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
-    assert it.obey() == [f"start shop:load at {host}", f"start shop:db at {host}"]
+    assert it.execute_all() == [f"start shop:load at {host}", f"start shop:db at {host}"]
     return it
 
 
 @BOTH
-def test_what_an_operator_stopped_is_not_started_when_its_group_goes(host: str) -> None:
+def test_stopped_program_stays_stopped_when_its_group_is_removed_and_added(host: str) -> None:
     it = shop(host)
     stop(it, host)
     it.seconds(5)
-    it.hear(host, it.taps[host].remove("shop"))
+    it.deliver(host, it.taps[host].remove("shop"))
     it.seconds(10)
     assert it.pending() == []
     infos = [ProcessInfo("shop", name, S.STOPPED) for name in ("load", "db")]
-    it.hear(host, it.taps[host].add("shop", infos))
+    it.deliver(host, it.taps[host].add("shop", infos))
     it.seconds(10)
     assert it.pending() == [], "nor when it comes again"
 
@@ -75,21 +75,21 @@ def test_an_application_that_is_updated_starts_as_a_whole_in_order(host: str) ->
     it = shop(host)
     it.update(host, ["load", "db"])
     it.seconds(1)
-    assert it.obey() == [f"start shop:load at {host}", f"start shop:db at {host}"]
+    assert it.execute_all() == [f"start shop:load at {host}", f"start shop:db at {host}"]
     assert not it.application("shop").major_failure
     it.seconds(10)
     assert it.pending() == []
 
 
 @BOTH
-def test_so_does_one_whose_supervisord_reloads(host: str) -> None:
+def test_application_starts_again_in_order_after_a_supervisord_reload(host: str) -> None:
     it = shop(host)
     reload(it, host)
     it.seconds(3)
-    assert it.obey() == [f"start shop:load at {host}", f"start shop:db at {host}"]
+    assert it.execute_all() == [f"start shop:load at {host}", f"start shop:db at {host}"]
 
 
-def test_an_update_where_nothing_of_it_runs_starts_nothing() -> None:
+def test_update_on_a_host_that_does_not_run_the_application_starts_nothing() -> None:
     it = shop("beta")
     it.update("gamma", ["load", "db"])
     it.seconds(10)
@@ -97,80 +97,80 @@ def test_an_update_where_nothing_of_it_runs_starts_nothing() -> None:
 
 
 @BOTH
-def test_what_has_run_elsewhere_starts_again_where_it_was_updated(host: str) -> None:
-    it = Managed(ranks(web=1, db=1))
-    it.obey()
+def test_updated_program_restarts_on_the_host_where_it_last_ran(host: str) -> None:
+    it = ManagedCluster(ranks(web=1, db=1))
+    it.execute_all()
     other = "gamma"
     for address, states in ((LOCAL, (S.STOPPING, S.STOPPED)), (other, (S.STARTING, S.RUNNING))):
-        it.tell("shop:web", address, *states, cause=BY_COMMAND)
+        it.report_states("shop:web", address, *states, cause=BY_COMMAND)
     if host != LOCAL:
         other = host
-        it.tell("shop:web", "gamma", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-        it.tell("shop:web", host, S.STARTING, S.RUNNING, cause=BY_COMMAND)
+        it.report_states("shop:web", "gamma", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+        it.report_states("shop:web", host, S.STARTING, S.RUNNING, cause=BY_COMMAND)
     it.update(other, ["web", "db"])
     it.seconds(1)
-    assert it.obey() == [f"start shop:web at {other}"]
+    assert it.execute_all() == [f"start shop:web at {other}"]
 
 
-def test_a_group_that_is_gone_for_good_starts_elsewhere() -> None:
+def test_removed_group_starts_on_another_host_after_a_delay() -> None:
     it = shop("beta")
     it.remove_group("beta")
     it.seconds(2)
     assert it.pending() == [], "it may come back"
     it.seconds(3)
-    assert it.obey() == ["start shop:load at gamma", "start shop:db at gamma"]
+    assert it.execute_all() == ["start shop:load at gamma", "start shop:db at gamma"]
 
 
-def test_a_group_that_comes_back_with_other_programs() -> None:
+def test_update_that_drops_the_only_running_program_starts_nothing() -> None:
     it = shop("beta", only={"shop:db": ["beta"]})
     it.update("beta", ["load"])
     it.seconds(10)
     assert it.pending() == [], "the only program that ran is no more"
 
 
-def test_what_an_operator_started_without_a_rank_starts_again() -> None:
-    it = Managed({"shop:web": ProcessRule(addresses=("beta",))})
+def test_manually_started_on_demand_program_restarts_after_an_update() -> None:
+    it = ManagedCluster({"shop:web": ProcessRule(addresses=("beta",))})
     it.ask_master("start_process", "shop:web")
-    it.obey()
+    it.execute_all()
     it.update("beta", ["web"])
     it.seconds(1)
-    assert it.obey() == ["start shop:web at beta"]
+    assert it.execute_all() == ["start shop:web at beta"]
 
 
-def test_what_had_crashed_for_good_begins_anew() -> None:
+def test_crashed_program_starts_again_after_a_reload() -> None:
     rule = ProcessRule(start_sequence=1, running_failure_strategy=RunningFailureStrategy.CONTINUE)
-    it = Managed({"shop:web": rule, "shop:db": rule})
-    it.obey()
-    it.tell("shop:web", LOCAL, S.EXITED, expected=False)
+    it = ManagedCluster({"shop:web": rule, "shop:db": rule})
+    it.execute_all()
+    it.report_states("shop:web", LOCAL, S.EXITED, expected=False)
     it.seconds(10)
     assert it.pending() == []
     reload(it, LOCAL)
     it.seconds(3)
-    assert it.obey() == ["start shop:db at alpha", "start shop:web at alpha"]
+    assert it.execute_all() == ["start shop:db at alpha", "start shop:web at alpha"]
 
 
-def test_what_is_disabled_stays_down_until_it_is_enabled() -> None:
+def test_disabled_program_stays_down_after_an_update_until_it_is_enabled() -> None:
     it = shop("beta")
-    it.wish("disabled", "shop:db")
+    it.set_intent("disabled", "shop:db")
     it.update("beta", ["load", "db"])
     it.seconds(5)
     assert it.pending() == []
-    it.wish("auto", "shop:db")
+    it.set_intent("auto", "shop:db")
     it.seconds(1)
-    assert it.obey() == ["start shop:load at beta", "start shop:db at beta"]
+    assert it.execute_all() == ["start shop:load at beta", "start shop:db at beta"]
 
 
-def test_what_was_updated_on_a_drained_host_starts_elsewhere() -> None:
+def test_program_updated_on_a_drained_host_starts_elsewhere() -> None:
     it = shop("beta")
     it.remove_group("beta")
-    it.wish("drained", "beta")
+    it.set_intent("drained", "beta")
     infos = [ProcessInfo("shop", name, S.STOPPED) for name in ("load", "db")]
-    it.hear("beta", it.taps["beta"].add("shop", infos))
+    it.deliver("beta", it.taps["beta"].add("shop", infos))
     it.seconds(1)
-    assert it.obey() == ["start shop:load at gamma", "start shop:db at gamma"]
+    assert it.execute_all() == ["start shop:load at gamma", "start shop:db at gamma"]
 
 
-def test_an_update_that_the_agent_of_its_host_slept_through() -> None:
+def test_update_while_the_agent_was_down_still_restarts_the_programs() -> None:
     it = shop("beta")
     beta = it.peers["beta"]
     infos = [ProcessInfo("shop", name, S.STOPPED) for name in ("load", "db")]
@@ -178,107 +178,107 @@ def test_an_update_that_the_agent_of_its_host_slept_through() -> None:
     beta.tap.add("shop", infos)
     beta.boot = "2"
     it.seconds(1)
-    it.turn(beta.fetched())
+    it.handle_input(beta.fetched())
     it.seconds(2)
-    assert it.obey() == ["start shop:load at beta", "start shop:db at beta"]
+    assert it.execute_all() == ["start shop:load at beta", "start shop:db at beta"]
 
 
-def test_a_loader_that_is_done_fails_nothing_when_its_host_has_forgotten_it() -> None:
+def test_completed_init_job_is_not_a_failure_after_a_reload() -> None:
     homes = {"shop:load": LOCAL, "shop:db": "beta"}
     rules = {name: replace(rule, addresses=(homes[name],)) for name, rule in SHOP.items()}
-    it = Managed(rules)
+    it = ManagedCluster(rules)
     it.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
-    it.obey()
+    it.execute_all()
     it.forget()
     reload(it, LOCAL)
     it.seconds(5)
     assert (it.pending(), it.status("shop:load").state) == ([], S.STOPPED)
     assert not any(b.major_failure for b in bodies(it.outputs) if isinstance(b, ApplicationStatus))
     assert it.core.view().warnings == ()
-    it.wish("stopped", "shop:load")
+    it.set_intent("stopped", "shop:load")
     it.seconds(1)
     assert it.application("shop").major_failure
 
 
 @BOTH
-def test_a_loader_that_has_run_since_is_not_run_again_for_what_was_disabled(host: str) -> None:
+def test_enable_does_not_rerun_an_init_job_that_completed_after_the_update(host: str) -> None:
     rules = {**SHOP, "shop:web": ProcessRule(required=True, start_sequence=3)}
-    it = Managed({name: replace(r, addresses=(host, "gamma")) for name, r in rules.items()})
+    it = ManagedCluster({name: replace(r, addresses=(host, "gamma")) for name, r in rules.items()})
     it.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
-    it.obey()
-    it.wish("disabled", "shop:db")
+    it.execute_all()
+    it.set_intent("disabled", "shop:db")
     it.update(host, ["load", "db", "web"])
     it.seconds(3)
-    assert it.obey() == [f"start shop:load at {host}"]
-    it.wish("auto", "shop:db")
+    assert it.execute_all() == [f"start shop:load at {host}"]
+    it.set_intent("auto", "shop:db")
     it.seconds(3)
-    assert it.obey() == [f"start shop:db at {host}", f"start shop:web at {host}"]
+    assert it.execute_all() == [f"start shop:db at {host}", f"start shop:web at {host}"]
     it.update(host, ["load", "db", "web"])
     it.seconds(3)
-    assert it.obey()[0] == f"start shop:load at {host}", "it is a new group"
+    assert it.execute_all()[0] == f"start shop:load at {host}", "it is a new group"
 
 
-def test_an_update_does_not_wait_for_the_loader_of_another_application() -> None:
+def test_update_does_not_wait_for_the_init_job_of_another_application() -> None:
     rules = {
         "shop:web": ProcessRule(start_sequence=1),
         "depot:load": ProcessRule(start_sequence=1, wait_exit=True),
     }
-    it = Managed(rules, {"depot": ApplicationRule(2), "shop": ApplicationRule(1)})
+    it = ManagedCluster(rules, {"depot": ApplicationRule(2), "shop": ApplicationRule(1)})
     it.answers["depot:load"] = (S.STARTING, S.RUNNING)
-    assert it.obey() == ["start shop:web at alpha", "start depot:load at alpha"]
+    assert it.execute_all() == ["start shop:web at alpha", "start depot:load at alpha"]
     it.update(LOCAL, ["web"])
     it.seconds(3)
-    assert it.obey() == ["start shop:web at alpha"]
+    assert it.execute_all() == ["start shop:web at alpha"]
 
 
 @pytest.mark.parametrize(("rank", "waits"), [(3, True), (1, False)])
-def test_what_is_updated_waits_for_an_earlier_rank_of_its_application(
+def test_updated_program_waits_for_earlier_programs_of_its_application(
     rank: int, waits: bool
 ) -> None:
     rules = {
         "shop:slow": ProcessRule(start_sequence=2, addresses=("gamma",)),
         "shop:web": ProcessRule(start_sequence=rank, addresses=("beta",)),
     }
-    it = Managed(rules, only={"shop:slow": ["gamma"], "shop:web": ["beta"]}, waits=True)
+    it = ManagedCluster(rules, only={"shop:slow": ["gamma"], "shop:web": ["beta"]}, waits=True)
     it.taps["beta"].change("shop", "web", S.RUNNING, wall_ns=1)
     it.answers["shop:slow"] = (S.STARTING,)
     it.meet()
-    assert it.obey() == ["start shop:slow at gamma"]
+    assert it.execute_all() == ["start shop:slow at gamma"]
     it.update("beta", ["web"])
-    assert it.live(2) == ([] if waits else ["start shop:web at beta"])
-    it.tell("shop:slow", "gamma", S.RUNNING)
-    assert it.live(2) == (["start shop:web at beta"] if waits else [])
+    assert it.run_for(2) == ([] if waits else ["start shop:web at beta"])
+    it.report_states("shop:slow", "gamma", S.RUNNING)
+    assert it.run_for(2) == (["start shop:web at beta"] if waits else [])
 
 
 @pytest.mark.parametrize(("state", "starts"), [(S.RUNNING, 1), (S.EXITED, 0)])
-def test_a_start_by_hand_is_made_again_when_its_host_is_back_before_a_verdict(
-    state: S, starts: int
-) -> None:
-    it = Managed({"shop:web": ProcessRule()})
-    it.tell("shop:web", "beta", S.STARTING, S.RUNNING, state, cause=BY_COMMAND)
+def test_manually_started_program_restarts_after_a_quick_host_reboot(state: S, starts: int) -> None:
+    it = ManagedCluster({"shop:web": ProcessRule()})
+    it.report_states("shop:web", "beta", S.STARTING, S.RUNNING, state, cause=BY_COMMAND)
     it.come_back("beta")
-    assert it.live(10) == ["start shop:web at beta"] * starts
+    assert it.run_for(10) == ["start shop:web at beta"] * starts
 
 
-def test_so_is_a_second_copy_that_has_outlived_the_one_of_the_rules() -> None:
-    it = Managed({"shop:web": ProcessRule(start_sequence=1)})
-    assert it.live(2) == ["start shop:web at alpha"]
-    it.tell("shop:web", "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
-    it.tell("shop:web", "alpha", S.EXITED, expected=False)
-    assert it.live(2) == []
+def test_surviving_manual_copy_restarts_after_a_quick_host_reboot() -> None:
+    it = ManagedCluster({"shop:web": ProcessRule(start_sequence=1)})
+    assert it.run_for(2) == ["start shop:web at alpha"]
+    it.report_states("shop:web", "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    it.report_states("shop:web", "alpha", S.EXITED, expected=False)
+    assert it.run_for(2) == []
     it.come_back("beta")
-    assert it.live(10) == ["start shop:web at beta"]
+    assert it.run_for(10) == ["start shop:web at beta"]
 
 
 @pytest.mark.parametrize("wanted", ["stopped", "disabled"])
 @pytest.mark.parametrize("is_before", [True, False])
-def test_an_update_keeps_the_command_that_it_crosses(wanted: Wanted, is_before: bool) -> None:
+def test_stop_or_disable_that_overlaps_an_update_still_applies(
+    wanted: IntentState, is_before: bool
+) -> None:
     it = shop("beta")
     if is_before:
-        it.wish(wanted, "shop:db")
+        it.set_intent(wanted, "shop:db")
     it.remove_group("beta")
     if not is_before:
-        it.wish(wanted, "shop:db")
+        it.set_intent(wanted, "shop:db")
     infos = [ProcessInfo("shop", name, S.STOPPED) for name in ("load", "db")]
-    it.hear("beta", it.taps["beta"].add("shop", infos))
-    assert [order for order in it.live(10) if order.startswith("start")] == []
+    it.deliver("beta", it.taps["beta"].add("shop", infos))
+    assert [order for order in it.run_for(10) if order.startswith("start")] == []

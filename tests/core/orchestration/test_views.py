@@ -22,7 +22,7 @@ from supvisors.model import (
     RunningFailureStrategy,
 )
 from supvisors.model import ProcessState as S
-from tests.core.managed import Managed, ranks
+from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 from tests.core.taps import Tap, bodies
 
@@ -32,7 +32,7 @@ WEB = "shop:web"
 ON_REQUEST = {"shop": ApplicationRule(0)}
 
 
-def published(it: Managed) -> list[str]:
+def published(it: ManagedCluster) -> list[str]:
     """Return the published states of the application, with "!" for a failure, and forget them."""
     found = [
         body.state.name + "!" * (body.major_failure or body.minor_failure)
@@ -43,24 +43,24 @@ def published(it: Managed) -> list[str]:
     return found
 
 
-def states_of_db(it: Managed) -> list[S]:
+def states_of_db(it: ManagedCluster) -> list[S]:
     statuses = [body for body in bodies(it.outputs) if isinstance(body, ProcessStatus)]
     return [state for state, _ in groupby(s.state for s in statuses if s.process_name == "db")]
 
 
-def plan_notes(it: Managed) -> list[tuple[str, ...]]:
+def plan_notes(it: ManagedCluster) -> list[tuple[str, ...]]:
     notes = [note for note in of(LogEntry, it.outputs) if note.reason.startswith("a plan")]
     return [(note.reason, *(fact for _, fact in note.facts if fact)) for note in notes]
 
 
-def with_job() -> Managed:
+def with_job() -> ManagedCluster:
     rules = ranks(job=1, db=2, web=3)
     rules[JOB] = replace(rules[JOB], wait_exit=True, addresses=("beta",))
-    it = Managed(rules, ON_REQUEST)
+    it = ManagedCluster(rules, ON_REQUEST)
     it.answers[JOB] = (S.STARTING, S.RUNNING, S.EXITED)
     it.forget()
     it.ask_master("start_application", "shop")
-    it.obey()
+    it.execute_all()
     return it
 
 
@@ -68,10 +68,10 @@ def test_application_does_not_flap_between_sequences() -> None:
     it = with_job()
     assert published(it) == ["STARTING", "RUNNING"]
     it.ask_master("restart_application", "shop")
-    it.obey()
+    it.execute_all()
     assert published(it) == ["STOPPING", "STARTING", "RUNNING"]
     it.ask_master("stop_application", "shop")
-    it.obey()
+    it.execute_all()
     assert published(it) == ["STOPPING", "STOPPED"]
 
 
@@ -83,29 +83,29 @@ def test_completed_job_is_no_failure_after_its_host_reboots() -> None:
     beta.tap = it.taps["beta"] = Tap("beta", boot="b2", known=known)
     beta.boot = "2"
     it.seconds(1)
-    it.turn(beta.fetched())
-    it.live(2)
+    it.handle_input(beta.fetched())
+    it.run_for(2)
     assert it.status(JOB).state is S.STOPPED
     assert published(it) == []
     assert it.core.view().warnings == ()
 
 
 def test_missing_replica_is_a_failure_unless_its_host_is_drained() -> None:
-    it = Managed({WEB: ProcessRule(required=True, start_sequence=1, single=False)})
-    it.obey()
+    it = ManagedCluster({WEB: ProcessRule(required=True, start_sequence=1, single=False)})
+    it.execute_all()
     it.forget()
-    it.tell(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    it.report_states(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
     assert published(it) == ["RUNNING!"]
     states = {slot.replica: slot.state for slot in it.why(WEB).slots}
     assert states == {LOCAL: State.READY, "beta": State.STOPPED_BY_OPERATOR, "gamma": State.READY}
     assert [(i.name, i.wanted) for i in it.core.view().intents] == [(f"{WEB} at beta", "stopped")]
-    it.wish("drained", "beta")
+    it.set_intent("drained", "beta")
     it.seconds(1)
     assert published(it) == ["RUNNING"]
 
 
 def calls_to_publish_one_outcome(programs: int) -> int:
-    it = Managed(ranks(db=1, **{f"p{number}": 2 for number in range(programs)}), peers=())
+    it = ManagedCluster(ranks(db=1, **{f"p{number}": 2 for number in range(programs)}), peers=())
     orchestrator = it.core._orchestrator
     (outcome,) = orchestrator.reconciler.of_program(DB).values()
     profile = cProfile.Profile()
@@ -117,11 +117,11 @@ def test_cost_of_an_outcome_does_not_grow_with_its_application() -> None:
     assert calls_to_publish_one_outcome(200) <= calls_to_publish_one_outcome(5) + 10
 
 
-def unschedulable() -> Managed:
+def unschedulable() -> ManagedCluster:
     rules = ranks(db=1, web=2)
     rules[DB] = replace(rules[DB], addresses=("beta",))
-    it = Managed(rules, ON_REQUEST)
-    it.wish("drained", "beta")
+    it = ManagedCluster(rules, ON_REQUEST)
+    it.set_intent("drained", "beta")
     it.forget()
     it.ask_master("start_application", "shop")
     return it
@@ -136,31 +136,31 @@ def test_unschedulable_program_is_fatal_until_it_starts() -> None:
         "its starting_failure_strategy is ABORT (the default)"
     )
     it.forget()
-    it.wish("auto", "beta")
-    it.obey()
+    it.set_intent("auto", "beta")
+    it.execute_all()
     assert states_of_db(it) == [S.STARTING, S.RUNNING]
 
 
 def test_fatal_does_not_hide_a_newer_state() -> None:
     it = unschedulable()
     it.forget()
-    it.tell(DB, "beta", S.STARTING, S.RUNNING, S.EXITED, cause=BY_COMMAND)
+    it.report_states(DB, "beta", S.STARTING, S.RUNNING, S.EXITED, cause=BY_COMMAND)
     it.seconds(1)
     assert states_of_db(it) == [S.STARTING, S.RUNNING, S.EXITED]
 
 
 def test_program_at_the_restart_limit_is_fatal() -> None:
     strategy = RunningFailureStrategy.RESTART_PROCESS
-    it = Managed({WEB: ProcessRule(start_sequence=1, running_failure_strategy=strategy)})
+    it = ManagedCluster({WEB: ProcessRule(start_sequence=1, running_failure_strategy=strategy)})
     for _ in range(6):
-        it.live(9)
-        it.tell(WEB, LOCAL, S.EXITED, expected=False)
+        it.run_for(9)
+        it.report_states(WEB, LOCAL, S.EXITED, expected=False)
     assert it.status(WEB).state is S.FATAL
     assert "restarted 5 times" in it.why(WEB).decided
 
 
 def test_nothing_is_starting_or_unschedulable_without_a_master() -> None:
-    it = Managed(ranks(db=1, web=2))
+    it = ManagedCluster(ranks(db=1, web=2))
     assert it.application("shop").state.name == "STARTING"
     it.peers["gamma"].heartbeats = False
     it.lose("beta")
@@ -173,11 +173,11 @@ def test_nothing_is_starting_or_unschedulable_without_a_master() -> None:
 
 
 def test_plan_has_the_id_of_its_request_and_is_logged_once() -> None:
-    it = Managed(ranks(db=1, web=2), ON_REQUEST)
+    it = ManagedCluster(ranks(db=1, web=2), ON_REQUEST)
     it.ask_master("start_application", "shop")
     why = "operator alpha#1: start_application shop"
     assert it.core.view().plans == (PlanStatus("alpha#1", "start", "shop", (WEB,), (DB,), why),)
-    it.obey()
+    it.execute_all()
     assert it.core.view().plans == ()
     assert plan_notes(it) == [
         ("a plan begins", "shop", "start", why),
@@ -186,16 +186,16 @@ def test_plan_has_the_id_of_its_request_and_is_logged_once() -> None:
 
 
 def test_failed_plan_is_logged_with_the_reason() -> None:
-    it = Managed(ranks(db=1, web=2))
+    it = ManagedCluster(ranks(db=1, web=2))
     it.answers[DB] = (S.STARTING, S.BACKOFF, S.FATAL)
-    it.obey()
+    it.execute_all()
     reason, *_, text = plan_notes(it)[-1]
     assert reason == "a plan has failed"
     assert text.startswith("shop:db: it does not start on alpha")
 
 
 def test_overridden_plan_is_logged_with_the_later_command() -> None:
-    it = Managed(ranks(db=1, web=2), ON_REQUEST)
+    it = ManagedCluster(ranks(db=1, web=2), ON_REQUEST)
     it.ask_master("start_application", "shop")
     it.ask_master("stop_application", "shop")
     assert plan_notes(it)[1] == (
@@ -208,19 +208,21 @@ def test_overridden_plan_is_logged_with_the_later_command() -> None:
 
 
 def test_stop_that_arrives_after_a_later_start_is_logged() -> None:
-    it = Managed(ranks(web=1), ON_REQUEST)
+    it = ManagedCluster(ranks(web=1), ON_REQUEST)
     it.ask_master("start_application", "shop")
     stop = Cause(5, CauseKind.STOP_APPLICATION, "beta#9", subject="shop")
-    it.turn(it.peers["beta"].got(DesiredState("shop", stop=stop)))
+    it.handle_input(it.peers["beta"].got(DesiredState("shop", stop=stop)))
     (note,) = (each for each in of(LogEntry, it.outputs) if each.reason == "command overridden")
     assert dict(note.facts)["command"] == "operator beta#9: stop_application shop"
 
 
 def test_dump_of_a_running_cluster_is_readable_and_has_no_secrets() -> None:
-    it = Managed(ranks(db=1, web=2), ON_REQUEST)
+    it = ManagedCluster(ranks(db=1, web=2), ON_REQUEST)
     it.ask_master("start_process", DB, argument="--password=hunter2")
-    it.obey()
-    it.tell(WEB, "beta", S.STARTING, S.FATAL, exit_facts=ExitFacts(spawn_error="bad: hunter2"))
+    it.execute_all()
+    it.report_states(
+        WEB, "beta", S.STARTING, S.FATAL, exit_facts=ExitFacts(spawn_error="bad: hunter2")
+    )
     cluster, applications = it.core.snapshot()
     assert repr(applications).count("hunter2") == 2
     text = write_dump(Dump(cluster, tuple(applications)))
@@ -230,9 +232,9 @@ def test_dump_of_a_running_cluster_is_readable_and_has_no_secrets() -> None:
 
 
 def test_why_names_a_conflict_and_the_default_that_leaves_it_unresolved() -> None:
-    it = Managed(ranks(db=1))
-    it.obey()
-    it.tell(DB, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    it = ManagedCluster(ranks(db=1))
+    it.execute_all()
+    it.report_states(DB, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
     (slot,) = it.why(DB).slots
     assert "also runs on beta" in slot.text
     assert "conciliation_strategy is USER (the default)" in slot.text
@@ -240,8 +242,8 @@ def test_why_names_a_conflict_and_the_default_that_leaves_it_unresolved() -> Non
 
 
 def test_why_warns_that_the_state_of_an_unreachable_host_may_be_outdated() -> None:
-    it = Managed({DB: ProcessRule(start_sequence=1, addresses=("beta",))})
-    it.obey()
+    it = ManagedCluster({DB: ProcessRule(start_sequence=1, addresses=("beta",))})
+    it.execute_all()
     for peer in it.peers.values():
         peer.heartbeats = False
     it.seconds(10)
@@ -249,18 +251,18 @@ def test_why_warns_that_the_state_of_an_unreachable_host_may_be_outdated() -> No
 
 
 def test_why_does_not_deny_the_start_of_an_unmanaged_program_that_has_exited() -> None:
-    it = Managed({}, plain=("tool:tool",))
+    it = ManagedCluster({}, plain=("tool:tool",))
     it.ask_master("start_process", "tool:tool", address="beta")
-    it.obey()
-    it.tell("tool:tool", "beta", S.EXITED, expected=False)
+    it.execute_all()
+    it.report_states("tool:tool", "beta", S.EXITED, expected=False)
     (slot,) = it.why("tool:tool").slots
     assert "exited or was stopped on beta" in slot.text
 
 
 def test_why_hints_at_enable_for_a_program_that_is_stopped_and_disabled() -> None:
-    it = Managed(ranks(db=1))
-    it.obey()
-    it.wish("stopped", DB)
-    it.wish("disabled", DB)
-    it.obey()
+    it = ManagedCluster(ranks(db=1))
+    it.execute_all()
+    it.set_intent("stopped", DB)
+    it.set_intent("disabled", DB)
+    it.execute_all()
     assert f"supvisors enable {DB}" in it.why(DB).slots[0].hint

@@ -10,7 +10,7 @@ import pytest
 from supvisors.core.inputs import TableMessageReceived
 from supvisors.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
-from tests.core.managed import Managed
+from tests.core.managed import ManagedCluster
 from tests.core.stage import acknowledgements
 
 WEB = "shop:web"
@@ -21,29 +21,32 @@ RULE = ProcessRule(
 )
 
 
-def stalled(rule: ProcessRule = RULE) -> Managed:
+def stalled(rule: ProcessRule = RULE) -> ManagedCluster:
     """Return a master whose peers have stopped acknowledging its batches."""
-    it = Managed({WEB: rule})
-    it.obey()
+    it = ManagedCluster({WEB: rule})
+    it.execute_all()
     it.forget()
     for peer in it.peers.values():
         peer.saves = False
     return it
 
 
-def acknowledge(it: Managed) -> None:
+def acknowledge(it: ManagedCluster) -> None:
     """Let gamma acknowledge the batch in flight, and all later ones."""
     it.peers["gamma"].saves = True
-    it.turn(TableMessageReceived("gamma", acknowledgements(it.outputs)[-1]))
+    it.handle_input(TableMessageReceived("gamma", acknowledgements(it.outputs)[-1]))
 
 
-def duplicate(it: Managed) -> None:
-    it.tell(WEB, "gamma", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+def duplicate(it: ManagedCluster) -> None:
+    it.report_states(WEB, "gamma", S.STARTING, S.RUNNING, cause=BY_COMMAND)
     it.ask_master("conciliate", strategy="INFANTICIDE")
 
 
-EVENTS: dict[str, tuple[Callable[[Managed], object], str]] = {
-    "crash": (lambda it: it.tell(WEB, "beta", S.EXITED, expected=False), f"start {WEB} at beta"),
+EVENTS: dict[str, tuple[Callable[[ManagedCluster], object], str]] = {
+    "crash": (
+        lambda it: it.report_states(WEB, "beta", S.EXITED, expected=False),
+        f"start {WEB} at beta",
+    ),
     "loss": (lambda it: it.lose("beta"), f"start {WEB} at gamma"),
     "restart": (lambda it: it.ask_master("restart_process", WEB), f"stop {WEB} at beta"),
     "stop": (lambda it: it.ask_master("stop_application", "shop"), f"stop {WEB} at beta"),
@@ -70,4 +73,4 @@ def test_a_start_that_was_not_committed_is_dropped_with_the_mastership() -> None
     it.seconds(1)
     assert it.core.view().master == "beta"
     acknowledge(it)
-    assert [each for each in it.live(3) if WEB in each] == []
+    assert [each for each in it.run_for(3) if WEB in each] == []

@@ -1,4 +1,4 @@
-"""The table of an address, row by row, and its place in the numbering of a tap."""
+"""Tests the state transitions of an address and its position in the tap's record stream."""
 
 from __future__ import annotations
 
@@ -13,29 +13,31 @@ from supvisors.model import AddressState, AddressStatus
 
 #: Trigger -> states that it changes, and the one that they become.
 MOVES = {
-    "BEAT": ("UNKNOWN SILENT", "CHECKING"),
+    "HEARTBEAT": ("UNKNOWN SILENT", "CHECKING"),
     "CHECKED": ("CHECKING", "RUNNING"),
     "CHECK_FAILED": ("CHECKING", "SILENT"),
     "ABSENT": ("UNKNOWN", "SILENT"),
-    "TOLD": ("UNKNOWN", "SILENT"),
+    "SILENT_FOR_MASTER": ("UNKNOWN", "SILENT"),
     "NOT_EXPECTED": ("UNKNOWN", "SILENT"),
     "INACTIVE": ("CHECKING RUNNING", "SILENT"),
     "DIED": ("RUNNING", "SILENT"),
     "LEFT": ("UNKNOWN CHECKING RUNNING", "SILENT"),
     "ORPHANED": ("UNKNOWN CHECKING RUNNING", "SILENT"),
     "FENCED": ("UNKNOWN CHECKING RUNNING SILENT", "ISOLATING"),
-    "LINK_CUT": ("ISOLATING", "ISOLATED"),
-    "NAMES_US": ("UNKNOWN CHECKING RUNNING SILENT ISOLATING", "ISOLATED"),
+    "LINK_CLOSED": ("ISOLATING", "ISOLATED"),
+    "FENCED_BY_PEER": ("UNKNOWN CHECKING RUNNING SILENT ISOLATING", "ISOLATED"),
     "REMOVED": ("UNKNOWN CHECKING RUNNING SILENT ISOLATING", "ISOLATED"),
     "UNFENCED": ("ISOLATING ISOLATED", "UNKNOWN"),
-    "FORGIVES_US": ("ISOLATED", "UNKNOWN"),
+    "UNFENCED_BY_PEER": ("ISOLATED", "UNKNOWN"),
 }
 
 
 @pytest.mark.parametrize(
     ("state", "trigger"), list(itertools.product(AddressState, AddressTrigger))
 )
-def test_every_pair_of_state_and_trigger(state: AddressState, trigger: AddressTrigger) -> None:
+def test_address_state_transitions_match_the_table(
+    state: AddressState, trigger: AddressTrigger
+) -> None:
     table = AddressTable(["alpha"], "alpha")
     address = table.local
     table.put(address, state)
@@ -47,10 +49,10 @@ def test_every_pair_of_state_and_trigger(state: AddressState, trigger: AddressTr
     assert [each.name for each in AddressState if table.in_state(each)] == [after]
 
 
-def test_its_status_has_the_dates_of_the_newest_beat() -> None:
+def test_address_status_has_the_timestamps_of_the_latest_heartbeat() -> None:
     address = Address("alpha", 0)
-    address.date(remote_ms=1, local_ms=2)
-    address.date(remote_ms=11, local_ms=12)
+    address.set_times(remote_ms=1, local_ms=2)
+    address.set_times(remote_ms=11, local_ms=12)
 
     assert address.body(30) == AddressStatus("alpha", AddressState.UNKNOWN, 11, 12, 30)
 
@@ -65,7 +67,7 @@ def record(boot: str = "boot", seq: int = 8) -> GroupRemoved:
     return GroupRemoved("alpha", boot, seq, "shop")
 
 
-def test_records_are_followed_one_by_one() -> None:
+def test_consecutive_records_advance_the_stream_position() -> None:
     address = loaded_address()
     address.follow(record(seq=8))
     address.follow(record(seq=9))
@@ -73,28 +75,28 @@ def test_records_are_followed_one_by_one() -> None:
 
 
 @pytest.mark.parametrize("seq", [6, 7, 9])
-def test_a_record_out_of_sequence_is_our_fault(seq: int) -> None:
+def test_record_out_of_sequence_is_an_internal_error(seq: int) -> None:
     with pytest.raises(AssertionError, match=rf"record {seq} of alpha follows record 7"):
         loaded_address().follow(record(seq=seq))
 
 
-def test_a_record_of_another_boot_is_our_fault() -> None:
+def test_record_of_another_boot_is_an_internal_error() -> None:
     with pytest.raises(AssertionError, match=r"is of boot other, the list .* is of boot boot"):
         loaded_address().follow(record(boot="other"))
 
 
-def test_a_record_before_the_list_is_our_fault() -> None:
+def test_record_before_the_snapshot_is_an_internal_error() -> None:
     with pytest.raises(AssertionError, match="came before its process list was loaded"):
         Address("alpha", 0).follow(record(seq=1))
 
 
-def test_a_list_older_than_its_records_is_our_fault() -> None:
+def test_snapshot_older_than_the_applied_records_is_an_internal_error() -> None:
     with pytest.raises(AssertionError, match=r"true at record 6, but record 7 of boot boot"):
         loaded_address().load(ProcessListLoaded("alpha", "boot", 6, ()))
 
 
 @pytest.mark.parametrize(("boot", "seq"), [("boot", 7), ("boot", 90), ("other", 0)])
-def test_a_newer_list_is_followed_from_its_record_on(boot: str, seq: int) -> None:
+def test_newer_snapshot_resets_the_stream_position(boot: str, seq: int) -> None:
     address = loaded_address()
     address.load(ProcessListLoaded("alpha", boot, seq, ()))
     address.follow(record(boot, seq + 1))

@@ -1,4 +1,4 @@
-"""Semantics, section 6, row by row."""
+"""Tests how an application's status is derived from its processes (semantics, section 6)."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def count(
 
 
 @pytest.mark.parametrize(("state", "expected", "optional", "sequenced", "required"), MISSING)
-def test_which_process_makes_an_application_fail(
+def test_is_missing_depends_on_the_process_state_and_rule(
     state: str, expected: bool, optional: bool, sequenced: bool, required: bool
 ) -> None:
     process = status("web", state, expected)
@@ -60,7 +60,9 @@ STATES = [
 
 
 @pytest.mark.parametrize(("states", "application"), STATES)
-def test_state_is_the_first_match(states: list[str], application: str) -> None:
+def test_application_state_follows_the_precedence_of_process_states(
+    states: list[str], application: str
+) -> None:
     applications = ApplicationTable()
     for number, state in enumerate(states):
         count(applications, OPTIONAL, None, status(f"p{number}", state))
@@ -85,7 +87,7 @@ FAILURES = [
 
 
 @pytest.mark.parametrize(("state", "rule", "major", "minor"), FAILURES)
-def test_only_what_starts_or_runs_can_fail(
+def test_only_starting_or_running_applications_have_failure_flags(
     state: str, rule: ProcessRule, major: bool, minor: bool
 ) -> None:
     applications = ApplicationTable()
@@ -96,7 +98,7 @@ def test_only_what_starts_or_runs_can_fail(
     assert (settled.major_failure, settled.minor_failure) == (major, minor)
 
 
-def test_a_status_is_given_when_it_is_new_or_changed_only() -> None:
+def test_refresh_returns_a_status_only_if_it_is_new_or_changed() -> None:
     applications = ApplicationTable()
     stopped = status("web", "STOPPED")
     running = status("web", "RUNNING")
@@ -122,7 +124,7 @@ def test_an_application_without_a_process_is_stopped_then_forgotten() -> None:
     assert applications.statuses() == []
 
 
-def test_what_was_forgotten_is_new_when_it_comes_again() -> None:
+def test_removed_application_is_published_again_when_it_returns() -> None:
     applications = ApplicationTable()
     stopped = status("web", "STOPPED")
     count(applications, OPTIONAL, None, stopped)

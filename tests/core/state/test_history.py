@@ -44,7 +44,7 @@ def lived(*infos: ProcessInfo) -> Process:
         (info(S.STOPPED, cause=BY_COMMAND), BY_COMMAND),
     ],
 )
-def test_why(told: ProcessInfo, words: str) -> None:
+def test_transition_text_describes_the_cause_or_the_exit(told: ProcessInfo, words: str) -> None:
     assert why(told) == words
 
 

@@ -1,4 +1,4 @@
-"""Semantics, section 5, row by row."""
+"""Tests how the states of a process on several hosts are merged (semantics, section 5)."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ PRESENT = [
 
 
 @pytest.mark.parametrize(("states", "state", "addresses", "conflict"), PRESENT)
-def test_where_it_is_present_decides(
+def test_merged_state_comes_from_the_hosts_where_the_process_is_present(
     states: tuple[str | None, ...], state: str, addresses: list[str], conflict: bool
 ) -> None:
     process = in_states(*states)
@@ -84,16 +84,17 @@ def test_only_a_managed_single_process_is_in_conflict(
 
 @pytest.mark.parametrize(
     ("alpha_ns", "beta_ns", "state"),
-    [(5, 4, "EXITED"), (4, 5, "STOPPED"), (5, 5, "STOPPED")],  # equal dates: list order decides
+    # for equal timestamps, the list order decides
+    [(5, 4, "EXITED"), (4, 5, "STOPPED"), (5, 5, "STOPPED")],
 )
-def test_where_it_is_nowhere_the_newest_info_decides(
+def test_newest_report_decides_the_state_of_a_process_that_runs_nowhere(
     alpha_ns: int, beta_ns: int, state: str
 ) -> None:
     process = known(info("EXITED", alpha_ns, expected=False), info("STOPPED", beta_ns))
     assert merged(process) == (state, state != "EXITED")
 
 
-def test_the_last_info_of_an_address_replaces_an_earlier_one_whatever_its_date() -> None:
+def test_last_report_of_a_host_replaces_the_previous_one_whatever_its_timestamp() -> None:
     process = known(info("FATAL", 9), info("STOPPED", 5))
     process.put(ALPHA, info("EXITED", 4))  # the clock of alpha was set back
     assert merged(process) == ("STOPPED", True)
@@ -118,7 +119,7 @@ def test_a_forced_state_holds_until_a_newer_event(beta: ProcessInfo | None, stat
     assert merged(process) == (state, True)
 
 
-def test_what_a_lost_host_says_itself_ends_what_was_forced() -> None:
+def test_report_from_a_lost_host_clears_the_forced_state() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     processes.replace(ALPHA, [info("RUNNING", 5)])
     processes.lose(ALPHA, LOST_NS)
@@ -126,8 +127,8 @@ def test_what_a_lost_host_says_itself_ends_what_was_forced() -> None:
     assert process.body().state is S.UNKNOWN
 
 
-def test_the_order_in_which_hosts_are_lost_and_processes_removed_is_of_no_account() -> None:
-    """A verdict counts as soon as the process is nowhere, whenever that is."""
+def test_host_loss_and_process_removal_give_the_same_state_in_either_order() -> None:
+    """The state derived from a loss applies as soon as the process runs on no host."""
     first = ProcessTable(ADDRESSES, NO_RULES)
     second = ProcessTable(ADDRESSES, NO_RULES)
     for processes in (first, second):
@@ -161,13 +162,13 @@ def test_a_pid_is_kept_only_where_there_is_a_process(state: ProcessState) -> Non
     assert info_after(change(state.name, pid=12), None).pid == (12 if spawned else 0)
 
 
-def test_a_list_is_believed_about_a_pid_only_where_there_is_a_process() -> None:
+def test_snapshot_pid_is_dropped_for_an_exited_process() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     processes.replace(ALPHA, [replace(info("EXITED"), pid=12)])
     assert [process.infos[ALPHA].pid for process in processes] == [0]
 
 
-def test_how_the_last_run_ended_is_kept_until_the_next_end() -> None:
+def test_exit_details_are_kept_until_the_next_exit() -> None:
     first = ExitFacts(code=1)
     second = ExitFacts(signal=9)
     ended = info_after(change("EXITED", exit_facts=first), None)
@@ -214,7 +215,7 @@ def test_replacing_a_list_leaves_the_other_addresses() -> None:
     assert [p.name for p in processes] == ["web"]
 
 
-def test_a_process_that_nobody_knows_any_more_is_unknown_then_forgotten() -> None:
+def test_process_removed_from_all_hosts_is_unknown_and_then_forgotten() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     (process,) = processes.replace(ALPHA, [info("EXITED", 3_000_000_000, expected=False)])
     processes.refresh(process)
@@ -227,7 +228,7 @@ def test_a_process_that_nobody_knows_any_more_is_unknown_then_forgotten() -> Non
 
 
 @pytest.mark.parametrize("state", list(ProcessState))
-def test_a_process_loads_its_address_while_it_is_present(state: ProcessState) -> None:
+def test_process_adds_to_the_loading_of_its_host_while_it_is_present(state: ProcessState) -> None:
     processes = ProcessTable(ADDRESSES, FixedRules({"shop:web": ProcessRule(expected_loading=30)}))
     processes.replace(BETA, [info(state.name)])
     present = state in (S.STARTING, S.RUNNING, S.BACKOFF, S.STOPPING)
@@ -236,7 +237,7 @@ def test_a_process_loads_its_address_while_it_is_present(state: ProcessState) ->
     assert processes.loading(BETA) == 0
 
 
-def test_a_loading_is_clamped_but_not_forgotten() -> None:
+def test_loading_is_capped_at_100_without_losing_the_true_sum() -> None:
     rule = ProcessRule(expected_loading=60)
     processes = ProcessTable(ADDRESSES, FixedRules({"shop:web": rule, "shop:db": rule}))
     processes.replace(ALPHA, [info("RUNNING", name="web"), info("RUNNING", name="db")])
@@ -265,7 +266,9 @@ LOST = [
 
 
 @pytest.mark.parametrize(("alpha", "beta", "state", "alpha_after"), LOST)
-def test_host_lost(alpha: str, beta: str | None, state: str, alpha_after: str) -> None:
+def test_host_loss_changes_only_the_processes_that_were_present_there(
+    alpha: str, beta: str | None, state: str, alpha_after: str
+) -> None:
     processes = ProcessTable(ADDRESSES, FixedRules({"shop:web": ProcessRule(expected_loading=10)}))
     spawned = alpha in ("STARTING", "RUNNING", "STOPPING")
     processes.replace(ALPHA, [replace(info(alpha, 5), pid=12 if spawned else 0)])
@@ -282,7 +285,7 @@ def test_host_lost(alpha: str, beta: str | None, state: str, alpha_after: str) -
     assert processes.loading(ALPHA) == 0
 
 
-def test_a_newer_event_replaces_the_verdict_on_a_lost_host() -> None:
+def test_newer_event_replaces_the_state_derived_from_a_host_loss() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     processes.replace(ALPHA, [info("RUNNING", 5)])
     processes.lose(ALPHA, LOST_NS)
@@ -294,7 +297,7 @@ def test_a_newer_event_replaces_the_verdict_on_a_lost_host() -> None:
         assert process.body().state.name == state
 
 
-def test_both_hosts_of_a_process_lost() -> None:
+def test_process_is_fatal_when_both_of_its_hosts_are_lost() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     processes.replace(ALPHA, [info("RUNNING", 5)])
     processes.replace(BETA, [info("RUNNING", 6)])

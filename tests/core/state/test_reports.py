@@ -9,7 +9,7 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.reports import Reports
 from supvisors.model import ProcessState
 from supvisors.runs import RunCommand
-from tests.core.taps import Tap, heard, started, tap
+from tests.core.taps import Tap, as_received, started, tap
 
 
 def test_replayed_records_do_not_overwrite_the_reports_of_a_list() -> None:
@@ -50,7 +50,7 @@ def test_a_peers_changed_reports_reach_its_snapshot() -> None:
     beta.command("cancel", "shop:web", RunCommand(beta.boot, 7))
     record = beta.changed_reports()
     assert record is not None
-    core.handle(0.0, heard("alpha", record))
+    core.handle(0.0, as_received("alpha", record))
     snapshot = core.peer_list("beta")
     assert snapshot is not None
     assert [report.highest_run_id for report in snapshot.reports] == [7]

@@ -168,10 +168,10 @@ class Scenario:
                 cluster(self._directory, names=names, options=options, programs=sections)
             )
         self._stack.callback(self._release_all)
-        for name, site in self.hosts.sites.items():
-            site.environment["HOST"] = name
-            (site.directory / "rules.xml").write_text(f"<root>{rules}</root>")
-            shutil.copy(HERE / f"{plugin}.py", site.module_path(f"{plugin}.py"))
+        for name, host in self.hosts.by_name.items():
+            host.environment["HOST"] = name
+            (host.directory / "rules.xml").write_text(f"<root>{rules}</root>")
+            shutil.copy(HERE / f"{plugin}.py", host.module_path(f"{plugin}.py"))
         self.boot(*names)
         self.wait_master()
 
@@ -203,11 +203,11 @@ class Scenario:
 
     def supvisors(self, name: str) -> Any:
         """Return the `supvisors` XML-RPC namespace of a host."""
-        return self.hosts.sites[name].rpc().supvisors
+        return self.hosts.by_name[name].rpc().supvisors
 
     def supervisor(self, name: str) -> Any:
         """Return the `supervisor` XML-RPC namespace of a host, which `supervisorctl` uses."""
-        return self.hosts.sites[name].rpc().supervisor
+        return self.hosts.by_name[name].rpc().supervisor
 
     def hold(self, namespec: str) -> None:
         """Keep a job from finishing, or a server from completing its stop, until `release`."""
@@ -226,11 +226,11 @@ class Scenario:
 
     def boot(self, *names: str) -> None:
         for name in names:
-            self.hosts.sites[name].launch()
+            self.hosts.by_name[name].launch()
 
     def reboot(self, name: str) -> None:
         """Shut a host's supervisord down with SIGTERM, and start it again."""
-        self.hosts.sites[name].stop()
+        self.hosts.by_name[name].stop()
         self.boot(name)
 
     def stop_agents(self, *names: str) -> None:

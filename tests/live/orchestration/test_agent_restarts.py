@@ -76,7 +76,7 @@ def test_manually_started_program_survives_update_while_agents_are_down(scenario
     hosts.write("gamma", hosts.names)
 
     scenario.stop_agents()
-    hosts.sites["gamma"].ctl("update")
+    hosts.by_name["gamma"].ctl("update")
     scenario.wait_recorded("exited", "lab:probe")
     scenario.start_agents()
     scenario.wait_master()
@@ -120,8 +120,8 @@ def test_unreported_repair_is_not_repeated_by_next_master(scenario: Scenario) ->
     survivors = hosts.others(target, master)
     for name in (target, master):
         # supervisord restarts a killed agent, but the new one exits if its rules are invalid.
-        (hosts.sites[name].directory / "rules.xml").write_text("invalid")
-    gate = hosts.sites[target].directory / "shop:db.hold-spawn"
+        (hosts.by_name[name].directory / "rules.xml").write_text("invalid")
+    gate = hosts.by_name[target].directory / "shop:db.hold-spawn"
     gate.touch()
     scenario.crash("shop:db")
     scenario.wait(gate.with_suffix(".spawning").exists, f"{target} receives the start command")

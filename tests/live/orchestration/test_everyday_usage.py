@@ -22,7 +22,7 @@ def test_restart_all_on_standby_host_starts_no_duplicate(scenario: Scenario) -> 
     assert scenario.wait_running("shop:db") == "alpha"
     scenario.wait_running("shop:web")
 
-    scenario.hosts.sites["beta"].ctl("restart", "all")
+    scenario.hosts.by_name["beta"].ctl("restart", "all")
 
     scenario.check_eventually(
         lambda: scenario.starts("shop:web") == 2 and scenario.running_on("shop:web") == ["beta"],
@@ -36,7 +36,7 @@ def test_restart_all_on_standby_host_starts_no_duplicate(scenario: Scenario) -> 
 def test_drain_waits_for_child_of_wrapper_script(scenario: Scenario) -> None:
     scenario.start(Program("shop:worker", "beta,alpha", has_wrapper=True), names=TWO_HOSTS)
     assert scenario.wait_running("shop:worker") == "beta"
-    wrapper_pid = scenario.hosts.sites["beta"].info("shop:worker")["pid"]
+    wrapper_pid = scenario.hosts.by_name["beta"].info("shop:worker")["pid"]
     scenario.hold("shop:worker")
 
     drain = scenario.background.submit(scenario.supvisors("alpha").drain, "beta", True)
@@ -59,7 +59,7 @@ def test_program_runs_again_after_update_by_another_plugin(scenario: Scenario) -
     hosts.programs += "environment = RELEASE=2\n"  # extends the section of shop:db
     hosts.write("alpha", hosts.names)
 
-    request = hosts.sites["alpha"].directory / "shop.update"
+    request = hosts.by_name["alpha"].directory / "shop.update"
     request.touch()
     scenario.wait(lambda: not request.exists(), "the plugin finishes the update")
 

@@ -81,8 +81,8 @@ def test_reloaded_rule_applies_from_the_next_start(scenario: Scenario) -> None:
     master = scenario.supvisors(scenario.wait_master())
 
     def reload(old_s: int, new_s: int) -> None:
-        for site in scenario.hosts.sites.values():
-            rules = site.directory / "rules.xml"
+        for each in scenario.hosts.by_name.values():
+            rules = each.directory / "rules.xml"
             rules.write_text(rules.read_text().replace(f"_fence>{old_s}<", f"_fence>{new_s}<"))
         master.reload_rules()
         wait_explained(f"its self_fence is {old_s} and not {new_s} as in the rules")
@@ -159,6 +159,6 @@ def partition_once(scenario: Scenario, host: str, fault: str, rng: Random) -> No
     if fault == "stopped agent":
         scenario.start_agents(host)
     elif fault == "frozen agent":
-        for pid in scenario.hosts.sites[host].processes():  # the watchdog may have replaced it
+        for pid in scenario.hosts.by_name[host].processes():  # the watchdog may have replaced it
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)

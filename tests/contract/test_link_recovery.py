@@ -1,0 +1,121 @@
+"""An authenticated link recovers from a rejected key and from a shortage of file descriptors."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import resource
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+import zmq
+
+from supvisors.bus import LocalAgent
+from supvisors.bus.endpoint import Endpoint
+from supvisors.bus.zmq.curve import CurveSecurity
+from supvisors.bus.zmq.peer_link import LocalLinkConfig, PeerLink
+from supvisors.bus.zmq.transport import ZmqTransport
+from supvisors.core.inputs import BusInput, HeartbeatReceived, SnapshotReceived
+from supvisors.core.messages import Heartbeat
+from supvisors.keys import Keys
+from supvisors.model import SupvisorsState
+from supvisors.system.file_limit import open_files
+from tests.contract.drivers import TIMEOUT_S, make_snapshot
+from tests.journal.harness import RecordingLog
+from tests.ports import internal_port
+
+pytestmark = pytest.mark.slow
+
+PAIRS = {name: [key.decode() for key in zmq.curve_keypair()] for name in ("alpha", "beta")}
+
+
+class End:
+    """One of two transports, in a context of its own."""
+
+    def __init__(self, name: str, ends: dict[str, Endpoint]) -> None:
+        (self.other,) = ends.keys() - {name}
+        self.facts: list[BusInput] = []
+        self.log = RecordingLog()
+        self._context = zmq.Context()
+        self._heartbeats = 0
+        self.keys = Keys(PAIRS[name][0], PAIRS[name][1], {self.other: PAIRS[self.other][0]}, {})
+        self.security = CurveSecurity(self._context, self.keys, name, self.log)
+        agent = LocalAgent("1", lambda *_asked: make_snapshot(1), self.facts.append)
+        local = LocalLinkConfig(self._context, ends[name], self.security)
+        self.bus = ZmqTransport(local, [ends[self.other]], agent, self.log)
+
+    def speak(self) -> None:
+        self._heartbeats += 1
+        self.bus.tick(Heartbeat(self._heartbeats, SupvisorsState.OPERATION))
+        self.bus.fetch(self.other, "1", whole=True)
+
+    def is_linked(self) -> bool:
+        return {HeartbeatReceived, SnapshotReceived} <= set(map(type, self.facts))
+
+    def close(self) -> None:
+        self.bus.close()
+        self.security.close()
+        self._context.term()
+
+
+async def until(condition: Callable[[], bool], *ends: End) -> None:
+    async with asyncio.timeout(TIMEOUT_S):
+        while not condition():
+            for end in ends:
+                end.speak()
+            await asyncio.sleep(0.05)
+
+
+def two_ends() -> tuple[End, End]:
+    ends = {name: Endpoint(name, "127.0.0.1", internal_port()) for name in PAIRS}
+    return End("alpha", ends), End("beta", ends)
+
+
+async def refused_while_the_monitors_rest() -> None:
+    alpha, beta = two_ends()
+    await until(lambda: alpha.is_linked() and beta.is_linked(), alpha, beta)
+    beta.security.reload(Keys(beta.keys.public, beta.keys.secret, {}, {}))
+    beta.bus.renew()
+    await until(
+        lambda: any("rejected this host's key" in line for line in alpha.log.lines), alpha, beta
+    )
+    beta.security.reload(beta.keys)
+    alpha.facts.clear()
+    await until(alpha.is_linked, alpha, beta)
+    alpha.close()
+    beta.close()
+
+
+async def without_descriptors(spare: int) -> None:
+    alpha, beta = two_ends()  # their links open in the next turn of the loop
+    resource.setrlimit(resource.RLIMIT_NOFILE, (200, 200))
+    taken = [os.open(os.devnull, os.O_RDONLY) for _ in range(200 - len(open_files()) + 1 - spare)]
+    await until(
+        lambda: any("cannot create a socket" in line for line in alpha.log.lines + beta.log.lines)
+    )
+    for file in taken:
+        os.close(file)
+    await until(lambda: alpha.is_linked() and beta.is_linked(), alpha, beta)
+    alpha.close()
+    beta.close()  # a socket that was left half open would let this wait for ever
+
+
+def test_key_rejected_after_the_first_handshake_is_logged_and_retried(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    # a link that is silent for long connects anew in any case
+    monkeypatch.setattr(PeerLink, "_check_silence", lambda _link: None)
+    asyncio.run(refused_while_the_monitors_rest())
+
+
+@pytest.mark.parametrize("spare", range(6))
+def test_link_opens_once_file_descriptors_are_available_again(spare: int) -> None:
+    command = [sys.executable, "-m", "tests.contract.test_link_recovery", str(spare)]
+    subprocess.run(command, cwd=Path(__file__).parents[2], timeout=2 * TIMEOUT_S, check=True)
+
+
+if __name__ == "__main__":
+    asyncio.run(without_descriptors(int(sys.argv[1])))

@@ -1,0 +1,385 @@
+"""Runs three real directors and hundreds of simulated members, in NATS mode or as a star.
+
+The members are those of `tests/live/members.py`. Each has its own loopback address.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shutil
+import signal
+import ssl
+import subprocess
+import sys
+import threading
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+import nats
+import zmq
+from nats.errors import Error as NatsError
+from nats.js.api import AckPolicy, ConsumerConfig
+
+from supvisors.bus.nats import overrides  # noqa: F401 - it silences a warning of nats-py with TLS
+from supvisors.bus.nats.server_conf import Role
+from supvisors.cli.demo.servers import NatsServers
+from supvisors.keys import KeyStore
+from supvisors.model import ProcessState
+from tests.live.harness import BASE, LiveHost, wait_for
+from tests.live.members import nth_event
+from tests.live.nats_admin import use_tls
+from tests.live.nats_setup import CLUSTER_NAME, servers
+from tests.ports import free_port, internal_port
+
+DIRECTORS: Final = ("d1", "d2", "d3")
+STREAM: Final = "sv_supvisors_ev"
+
+_APPLICATION: Final = """<application name="app{}"><start_sequence>1</start_sequence>
+  <program pattern="-"><start_sequence>1</start_sequence></program></application>"""
+RULES: Final = f"<root>{''.join(map(_APPLICATION.format, range(5)))}</root>"
+
+Event = tuple[str, str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class Shape:
+    """The size and configuration of a large cluster.
+
+    Attributes:
+        size: the number of hosts, including the directors.
+        is_star: use ZeroMQ with keys instead of NATS.
+        is_listed: in NATS mode, list all members in the directors' `address_list`, as in a star.
+        is_walled: each member announces a liveness probe whose port refuses connections.
+        processes: the number of operating system processes that run the members.
+        is_managed: the members' processes are stopped at first, and the rules start them.
+        is_secured: each host has its own NATS credential, and all NATS connections use TLS.
+    """
+
+    size: int
+    is_star: bool = False
+    is_listed: bool = False
+    is_walled: bool = False
+    processes: int = 1
+    is_managed: bool = False
+    is_secured: bool = False
+
+
+@dataclass(slots=True)
+class Picture:
+    """The cluster state that the client of one director has received.
+
+    Times are monotonic, in seconds.
+
+    Attributes:
+        silent: each address that became SILENT, and when.
+        states: each Supvisors state, and when it arrived.
+        events: the events of each address, in order.
+        counts: the number of the members' events for each process state.
+    """
+
+    addresses: dict[str, str] = field(default_factory=dict)
+    running: set[str] = field(default_factory=set)
+    silent: list[tuple[str, float]] = field(default_factory=list)
+    states: list[tuple[str, float]] = field(default_factory=list)
+    events: dict[str, list[Event]] = field(default_factory=lambda: defaultdict(list))
+    counts: Counter[int] = field(default_factory=Counter)
+
+    def take(self, header: bytes, body: dict[str, Any]) -> None:
+        if header == b"event":
+            self.events[body["address"]].append((body["group"], body["name"], body["state"]))
+            self.counts[body["state"]] += body["address"] not in DIRECTORS
+        elif header == b"supvisors":
+            self.states.append((body["statename"], time.monotonic()))
+        elif self.addresses.get(name := body["address_name"]) != (state := body["statename"]):
+            self.addresses[name] = state
+            (self.running.add if state == "RUNNING" else self.running.discard)(name)
+            if state == "SILENT":
+                self.silent.append((name, time.monotonic()))
+
+    def operates_since(self, since_s: float) -> bool:
+        """Return whether the state is OPERATION, and was entered after `since_s`."""
+        return any(state == "OPERATION" and at_s > since_s for state, at_s in self.states[-1:])
+
+
+class LargeCluster:
+    """A running large cluster, created by `launched`.
+
+    Attributes:
+        directors, pictures: the directors that have not been killed, and their clients' state.
+        crowds: the processes that run the members.
+        launched_s: the monotonic time at which the first process was started.
+    """
+
+    def __init__(self, directory: Path, shape: Shape, nats_servers: NatsServers | None) -> None:
+        self.directory = directory
+        self.shape = shape
+        self.nats_servers = nats_servers
+        self.members = [f"m{number:04}" for number in range(shape.size - len(DIRECTORS))]
+        self.directors = {name: LiveHost(directory / name) for name in DIRECTORS}
+        self.pictures = {name: Picture() for name in DIRECTORS}
+        self.crowds: list[subprocess.Popen[bytes]] = []
+        self.launched_s = 0.0
+        self._ca: str | None = None
+
+    def write(self) -> None:
+        """Write the configurations of the directors, and the plan of the members."""
+        port = free_port(5)
+        members = {
+            name: {"entry": f"<{name}>127.1.{index // 250}.{index % 250 + 1}:{port}"}
+            for index, name in enumerate(self.members)
+        }
+        directors = ", ".join(f"<{name}>127.0.0.1:{internal_port()}" for name in DIRECTORS)
+        is_listed = self.shape.is_listed or self.shape.is_star
+        listed = ", ".join([directors, *(own["entry"] for own in members.values() if is_listed)])
+        security = self._secure()
+        cluster = ",".join(self.nats_servers.urls) if self.nats_servers else "star"
+        options = {"cluster": cluster, "directors": ", ".join(DIRECTORS)}
+        for name, host in self.directors.items():
+            host.directory.mkdir()
+            own = {"address_list": listed, "event_port": host.event_port, **options}
+            own.update(security.get(name, {}))
+            if self.shape.is_managed:
+                own["rules_file"] = host.directory / "rules.xml"
+                (host.directory / "rules.xml").write_text(RULES)
+            lines = "".join(f"{option} = {value}\n" for option, value in own.items())
+            base = BASE.replace("alpha", name).replace("debug", "warn")
+            host.write(supvisors=f"{lines}state_dir = %(here)s/state\n", base=base)
+        keys = self._exchange_keys(members) if self.shape.is_star else {}
+        plan = {"options": options, "directors": directors, "members": members, "keys": keys}
+        plan["security"] = security
+        text = json.dumps(
+            {**plan, "has_probe": self.shape.is_walled, "is_managed": self.shape.is_managed}
+        )
+        (self.directory / "plan.json").write_text(text)
+
+    def _secure(self) -> dict[str, dict[str, str]]:
+        """Set up TLS and users on the servers if the shape has them; return each host's options."""
+        if self.nats_servers is None or not self.shape.is_secured:
+            return {}
+        names = [*DIRECTORS, *self.members]
+        self._ca = use_tls(self.nats_servers).ca
+        self.nats_servers.configure(self.nats_servers.users(CLUSTER_NAME, names, DIRECTORS))
+        return {
+            name: {
+                "cluster_ca": self._ca,
+                "cluster_credentials": str(self.nats_servers.seed_of(name)),
+            }
+            for name in names
+        }
+
+    def _exchange_keys(self, members: dict[str, dict[str, str]]) -> dict[str, str]:
+        stores = {n: KeyStore(str(host.directory / "state")) for n, host in self.directors.items()}
+        for store in stores.values():
+            store.init()
+        for own in members.values():
+            own["public"], own["secret"] = (key.decode() for key in zmq.curve_keypair())
+        keys = {name: store.public() for name, store in stores.items()}
+        for name, store in stores.items():
+            for other in keys.keys() - {name}:
+                store.add(other, keys[other])
+            (file,) = Path(store.directory).rglob(f"{other}.pub")
+            for member, own in members.items():  # `add` would wait for the disk each time
+                file.with_stem(member).write_text(f"{own['public']}\n")
+                file.with_stem(member).chmod(file.stat().st_mode)
+        return keys
+
+    def launch(self, stack: ExitStack) -> None:
+        """Start servers, directors and members at once, and register their cleanup on `stack`.
+
+        Each gets its own session, because Linux may divide CPU time between sessions.
+        """
+        self.launched_s = time.monotonic()
+        if self.nats_servers is not None:
+            self.nats_servers.start()
+        for host in self.directors.values():
+            stack.callback(shutil.rmtree, host.tmpdir)
+            host.prefix = ("setsid",)
+            host.launch()
+            stack.callback(_kill_host, host)
+        log = stack.enter_context((self.directory / "members.log").open("wb"))
+        command = [sys.executable, "-m", "tests.live.members", str(self.directory / "plan.json")]
+        for part in range(self.shape.processes):
+            crowd = subprocess.Popen(
+                [*command, *self.members[part :: self.shape.processes]],
+                cwd=Path(__file__).parents[2],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                start_new_session=True,
+            )
+            self.crowds.append(stack.enter_context(crowd))
+            stack.callback(crowd.kill)
+
+    # --- actions ---------------------------------------------------------------------------
+
+    def order(self, *words: object) -> dict[str, list[int]]:
+        """Send a command to all members.
+
+        Return how many events each member has published, and how often it has marked a director as
+        SILENT.
+        """
+        counts = {}
+        for crowd in self.crowds:
+            assert crowd.stdin is not None
+            crowd.stdin.write(f"{json.dumps(words)}\n".encode())
+            crowd.stdin.flush()
+        for crowd in self.crowds:
+            assert crowd.stdout is not None
+            counts.update(json.loads(crowd.stdout.readline()))
+        return counts
+
+    def tell(self, rate: float, seconds: float) -> dict[str, list[Event]]:
+        """Produce `rate` events per second, and return all events of each member so far."""
+        counts = self.order("tell", round(rate * seconds / len(self.crowds)), seconds)
+        return {
+            name: [nth_event(name, number + 1) for number in range(count)]
+            for name, (count, _) in counts.items()
+        }
+
+    def kill_director(self, name: str) -> None:
+        """Kill a supervisord together with its agent."""
+        del self.pictures[name]
+        _kill_host(self.directors.pop(name))
+
+    # --- queries ---------------------------------------------------------------------------
+
+    def wait_all(self, shows: Callable[[Picture], object], timeout_s: float) -> None:
+        """Wait until a condition holds for the clients of all directors."""
+        wait_for(lambda: all(map(shows, self.pictures.values())), self.summary, timeout_s, 0.02)
+
+    def is_up(self, picture: Picture) -> bool:
+        """Return whether a client shows OPERATION, and every host as RUNNING."""
+        return len(picture.running) == self.shape.size and picture.operates_since(0)
+
+    def wait_starts(self, count: int, timeout_s: float) -> None:
+        """Wait until one client has received `count` RUNNING events per member.
+
+        One client is enough, because a director other than the master may connect to a member only
+        after its first starts.
+        """
+        total = count * len(self.members)
+        counts = [p.counts for p in self.pictures.values()]
+        wait_for(
+            lambda: any(each[ProcessState.RUNNING] >= total for each in counts),
+            self.summary,
+            timeout_s,
+            0.1,
+        )
+
+    def master(self) -> str:
+        """Return the master of the first director, by its log."""
+        log = next(iter(self.directors.values())).agent_log()
+        return log.rpartition("master changed master=")[2].split()[0]
+
+    def logged(self, words: str) -> int:
+        """Return how often a text occurs in the logs of the directors."""
+        return sum(host.agent_log().count(words) for host in self.directors.values())
+
+    def verdicts(self) -> int:
+        """Return how often a director marked a host as SILENT, according to clients or logs."""
+        received = sum(len(picture.silent) for picture in self.pictures.values())
+        return max(received, self.logged("to=SILENT"))
+
+    def errors(self) -> list[str]:
+        """Return the error lines in the logs of directors and members."""
+        logs = "".join(host.agent_log() for host in self.directors.values()).splitlines()
+        ours = [line for line in logs if line.split()[1:2] in (["error"], ["critical"])]
+        return ours + (self.directory / "members.log").read_text().splitlines()
+
+    def stored(self) -> dict[str, list[Event]]:
+        """Return the events in the durable stream by address, as a plain client reads them."""
+        assert self.nats_servers is not None
+        security: dict[str, Any] = {}
+        if self._ca is not None:
+            security["tls"] = ssl.create_default_context(cafile=self._ca)
+            security["nkeys_seed"] = str(self.nats_servers.seed_of(Role.OPERATOR))
+        return asyncio.run(_read_stream(self.nats_servers.urls, security))
+
+    def summary(self) -> str:
+        """Return the state of the cluster, for a failure message."""
+        lines = [
+            f"{name}: {picture.states[-1:]} {dict(Counter(list(picture.addresses.values())))}"
+            f" {dict(picture.counts)}"
+            for name, picture in self.pictures.items()
+        ]
+        return "\n".join([*lines, *self.errors()[:20]])
+
+
+@contextmanager
+def launched(directory: Path, shape: Shape) -> Iterator[LargeCluster]:
+    """Create `directory`, and yield a new cluster that has just been launched in it."""
+    directory.mkdir()
+    with ExitStack() as stack:
+        nats_servers = (
+            None if shape.is_star else stack.enter_context(servers(directory, started=False))
+        )
+        cluster = LargeCluster(directory, shape, nats_servers)
+        cluster.write()
+        stack.enter_context(_clients(cluster))
+        cluster.launch(stack)
+        yield cluster
+
+
+def _kill_host(host: LiveHost) -> None:
+    for pid in host.processes():  # otherwise the agent would report supervisord's exit
+        os.kill(pid, signal.SIGSTOP)
+    host.end_processes()
+    host.wait_ended()
+
+
+@contextmanager
+def _clients(cluster: LargeCluster) -> Iterator[None]:
+    context: zmq.Context[Any] = zmq.Context()
+    poller = zmq.Poller()
+    stop = threading.Event()
+    pictures = {}
+    for name, director in cluster.directors.items():
+        sock = context.socket(zmq.SUB)
+        sock.setsockopt(zmq.RCVHWM, 0)
+        sock.setsockopt(zmq.RECONNECT_IVL, 20)
+        for header in (b"supvisors", b"address", b"event"):
+            sock.subscribe(header)
+        sock.connect(f"tcp://127.0.0.1:{director.event_port}")
+        poller.register(sock, zmq.POLLIN)
+        pictures[sock] = cluster.pictures[name]
+
+    def receive() -> None:
+        while not stop.is_set():
+            for sock, _ in poller.poll(50):
+                pictures[sock].take(sock.recv(), json.loads(sock.recv()))
+
+    thread = threading.Thread(target=receive)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+        context.destroy(linger=0)
+
+
+async def _read_stream(urls: list[str], security: dict[str, Any]) -> dict[str, list[Event]]:
+    found: dict[str, list[Event]] = defaultdict(list)
+    client = await nats.connect(urls, **security)
+    try:
+        stream = client.jetstream(timeout=30)
+        left = (await stream.stream_info(STREAM)).state.messages
+        config = ConsumerConfig(ack_policy=AckPolicy.NONE)
+        reader = await stream.pull_subscribe("", stream=STREAM, config=config)
+        while left > 0:
+            for message in await reader.fetch(min(left, 1000), timeout=30):
+                left -= 1
+                body = json.loads(message.data)["body"]
+                found[body["address"]].append((body["group"], body["name"], body["state"]))
+    except (NatsError, TimeoutError):  # the stream is not made yet, or has no leader
+        found.clear()
+    finally:
+        await client.close()
+    return found

@@ -1,0 +1,41 @@
+"""A short version of `make thousand`: three directors and twenty members, on NATS and as a star."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from supvisors.core.reconciler.model import PENDING_MAX
+from tests.live.harness import TIMEOUT_S, wait_for
+from tests.live.large_cluster import Shape, launched
+from tests.live.members import PROCESSES
+
+
+@pytest.mark.parametrize(
+    "is_star", [False, pytest.param(True, marks=pytest.mark.long("live-long"))], ids=["hub", "star"]
+)
+def test_all_members_come_up_and_each_event_arrives_once(tmp_path: Path, is_star: bool) -> None:
+    with launched(tmp_path / "site", Shape(23, is_star)) as cluster:
+        cluster.wait_all(cluster.is_up, TIMEOUT_S)
+        reported = cluster.tell(rate=200, seconds=0.5)
+        assert sum(map(len, reported.values())) == 100
+        cluster.wait_all(
+            lambda picture: reported.items() <= dict(picture.events).items(), TIMEOUT_S
+        )
+        if not is_star:
+            wait_for(
+                lambda: reported.items() <= cluster.stored().items(), cluster.summary, every_s=0.5
+            )
+        assert cluster.errors() == []
+
+
+@pytest.mark.long("live-long")
+def test_rules_start_more_processes_than_the_limit_of_pending_commands(tmp_path: Path) -> None:
+    with launched(tmp_path / "site", Shape(23, is_managed=True)) as cluster:
+        assert len(cluster.members) * PROCESSES > 2 * PENDING_MAX
+        cluster.wait_starts(PROCESSES, TIMEOUT_S)
+        cluster.wait_all(cluster.is_up, TIMEOUT_S)
+        counts = cluster.order("count")
+        assert {events for events, _ in counts.values()} == {2 * PROCESSES}  # each of them once
+        assert cluster.errors() == []
