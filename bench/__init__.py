@@ -1,1 +1,1 @@
-"""The numbers that the documentation quotes: `make bench`."""
+"""The benchmarks whose results the documentation quotes: `make bench`."""

@@ -7,10 +7,18 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from bench.sites import Told, cpu_s, pss_mib, rpc, stock_site, supvisors_site, told_to_listener
+from bench.hosts import (
+    TimedEvents,
+    cpu_s,
+    listener_events,
+    pss_mib,
+    rpc,
+    stock_host,
+    supvisors_host,
+)
 from bench.table import row
 from supvisors.model import ProcessState
-from tests.live.harness import Heard, Site, listen, wait_for
+from tests.live.harness import LiveHost, ReceivedEvents, listen, wait_for
 
 PROCESSES = 300
 PROGRAM = f"""
@@ -26,9 +34,9 @@ stderr_logfile = NONE
 
 
 def report(directory: Path, rounds: int) -> None:
-    """Measure both in turn, `rounds` times each."""
-    ours = supvisors_site(directory / "ours-burst", PROGRAM)
-    stock = stock_site(directory / "stock-burst", PROGRAM)
+    """Measure Supvisors and a stock supervisord alternately, `rounds` times each."""
+    ours = supvisors_host(directory / "ours-burst", PROGRAM)
+    stock = stock_host(directory / "stock-burst", PROGRAM)
     try:
         with listen(ours.event_port) as heard:
             ours.start()
@@ -37,7 +45,7 @@ def report(directory: Path, rounds: int) -> None:
             figures: dict[str, list[tuple[float, ...]]] = {"ours": [], "stock": []}
             for _ in range(rounds):
                 figures["ours"].append(_round(ours, lambda: _of(heard), "supvisors"))
-                figures["stock"].append(_round(stock, lambda: told_to_listener(stock), "stock"))
+                figures["stock"].append(_round(stock, lambda: listener_events(stock), "stock"))
     finally:
         ours.clean()
         stock.clean()
@@ -61,7 +69,7 @@ def report(directory: Path, rounds: int) -> None:
     print()
 
 
-def _of(heard: Heard) -> Told:
+def _of(heard: ReceivedEvents) -> TimedEvents:
     return [
         (int(at * 1e9), ProcessState(body["state"]).name, body["name"])
         for at, (header, body) in zip(list(heard.times), list(heard.messages), strict=False)
@@ -69,11 +77,13 @@ def _of(heard: Heard) -> Told:
     ]
 
 
-def _round(site: Site, told: Callable[[], Told], program: str) -> tuple[float, ...]:
+def _round(
+    site: LiveHost, events_seen: Callable[[], TimedEvents], program: str
+) -> tuple[float, ...]:
     helper_pid = rpc(site).getProcessInfo(program)["pid"]
     cpu = cpu_s(site.pid), cpu_s(helper_pid)
-    start_s = _phase(told, "RUNNING", lambda: rpc(site).startProcessGroup("burst"))
-    stop_s = _phase(told, "STOPPED", lambda: rpc(site).stopProcessGroup("burst"))
+    start_s = _phase(events_seen, "RUNNING", lambda: rpc(site).startProcessGroup("burst"))
+    stop_s = _phase(events_seen, "STOPPED", lambda: rpc(site).stopProcessGroup("burst"))
     return (
         start_s,
         stop_s,
@@ -84,9 +94,9 @@ def _round(site: Site, told: Callable[[], Told], program: str) -> tuple[float, .
     )
 
 
-def _phase(told: Callable[[], Told], state: str, call: Callable[[], object]) -> float:
+def _phase(events_seen: Callable[[], TimedEvents], state: str, call: Callable[[], object]) -> float:
     def heard() -> list[int]:
-        return [at for at, s, name in told() if s == state and name.startswith("p")]
+        return [at for at, s, name in events_seen() if s == state and name.startswith("p")]
 
     before = len(heard())
     began = time.monotonic_ns()

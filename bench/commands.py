@@ -1,4 +1,4 @@
-"""Whether those who ask without a pause delay those who listen."""
+"""Measures whether clients that send requests continuously delay the event subscribers."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from pathlib import Path
 
 import zmq
 
+from bench.hosts import TimedEvents, supvisors_host
 from bench.latency import CHILD, Callback
-from bench.sites import Told, supvisors_site
 from bench.table import percentiles_ms, row
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 from tests.live.pollers import Answers, polling
 
 CONNECTIONS = 16
@@ -24,7 +24,7 @@ LIFE_S = 0.15
 
 
 def report(directory: Path, samples: int) -> None:
-    """Measure the delay of exits without, and with, connections that ask all the time."""
+    """Measure the latency of exit events without and with a continuous request load."""
     print(
         f"Exit → EXITED in ms ({samples} samples each), {CHILDREN + IDLE + 1} processes: "
         "median, 99th percentile, maximum\n"
@@ -44,7 +44,7 @@ def report(directory: Path, samples: int) -> None:
     print()
 
 
-def _site(stack: ExitStack, directory: Path) -> Site:
+def _site(stack: ExitStack, directory: Path) -> LiveHost:
     script = directory / "child-commands.py"
     script.write_text(CHILD)
     quiet = "stdout_logfile = NONE\nstderr_logfile = NONE\nstartsecs = 0\n"
@@ -55,18 +55,20 @@ def _site(stack: ExitStack, directory: Path) -> Site:
         f"[program:idle]\nprocess_name = idle_%(process_num)d\nnumprocs = {IDLE}\n"
         f"command = sleep 100000\n{quiet}"
     )
-    site = supvisors_site(directory / "commands", programs)
+    site = supvisors_host(directory / "commands", programs)
     stack.callback(site.clean)
     return site
 
 
-def _measure(site: Site, callback: Callback, samples: int, count: int) -> tuple[list[int], float]:
-    """Return the delays in ns, and how many answers there were per second."""
+def _measure(
+    site: LiveHost, callback: Callback, samples: int, count: int
+) -> tuple[list[int], float]:
+    """Return the latencies in ns, and the number of responses per second."""
     with polling(site, count) if count else nullcontext(Answers()) as answers:
-        first = len(callback.told)
+        first = len(callback.events_seen)
         begin = time.monotonic()
-        wait_for(lambda: len(_exits(callback.told[first:])) > samples, timeout_s=3600)
-        heard = _exits(callback.told[first:])
+        wait_for(lambda: len(_exits(callback.events_seen[first:])) > samples, timeout_s=3600)
+        heard = _exits(callback.events_seen[first:])
         duration_s = time.monotonic() - begin
     causes = {
         f"child_{number}": [
@@ -81,7 +83,9 @@ def _measure(site: Site, callback: Callback, samples: int, count: int) -> tuple[
     return delays[-samples:], answers.count / duration_s
 
 
-def _exits(told: Told) -> list[tuple[int, str]]:
+def _exits(events_seen: TimedEvents) -> list[tuple[int, str]]:
     return [
-        (at, name) for at, state, name in told if state == "EXITED" and name.startswith("child")
+        (at, name)
+        for at, state, name in events_seen
+        if state == "EXITED" and name.startswith("child")
     ]

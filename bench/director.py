@@ -3,7 +3,7 @@
     .venv/bin/python bench/director.py                          this checkout alone
     .venv/bin/python bench/director.py --reference ../older     and a checkout with its own .venv
 
-Each checkout runs its own cluster from `tests/live/large_site.py`, one after the other. The exit
+Each checkout runs its own cluster from `tests/live/large_cluster.py`, one after the other. The exit
 status is 1 if a goal is missed.
 """
 
@@ -37,8 +37,8 @@ class Usage(NamedTuple):
 def _measure(options: argparse.Namespace) -> Usage:
     """Run the cluster of the checkout in the working directory."""
     sys.path.insert(0, str(Path.cwd()))
-    from bench.sites import cpu_s
-    from tests.live.large_site import Shape, launched
+    from bench.hosts import cpu_s
+    from tests.live.large_cluster import Shape, launched
 
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as directory,

@@ -1,10 +1,10 @@
-"""What an agent costs when nothing happens."""
+"""Measures the CPU time and memory of an idle agent."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from bench.sites import cpu_s, pss_mib, rpc, stock_site, supvisors_site, wait_until
+from bench.hosts import cpu_s, pss_mib, rpc, stock_host, supvisors_host, wait_until
 from bench.table import row
 
 PROGRAM = """
@@ -17,9 +17,9 @@ startsecs = 0
 
 
 def report(directory: Path, seconds: int) -> None:
-    """Measure both at the same time."""
-    ours = supvisors_site(directory / "ours-idle", PROGRAM)
-    stock = stock_site(directory / "stock-idle", PROGRAM)
+    """Measure Supvisors and a stock supervisord at the same time."""
+    ours = supvisors_host(directory / "ours-idle", PROGRAM)
+    stock = stock_host(directory / "stock-idle", PROGRAM)
     try:
         ours.start()
         stock.start(ready=False)

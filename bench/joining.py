@@ -1,8 +1,8 @@
-"""How long a client of a large site takes to join, and what others notice of it.
+"""Measures how long a client takes to join a large cluster, and how that delays other clients.
 
-The tap is synthetic. The publisher with its journal, the client that joins and the one that is
-there already are processes of their own. Delays are those of `event`, from the time in the
-message to its arrival, whose unit is the millisecond.
+The tap is synthetic. The publisher with its journal, the joining client and the client that is
+already connected each have their own process. Latency is measured for `event` messages, from the
+timestamp in the message (which has a resolution of 1 ms) to its arrival.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ HERE = Path(__file__).parent
 
 
 def report(joins: int) -> None:
-    """Measure clients that join one by one, then in crowds."""
+    """Measure clients that join one by one, and then many at once."""
     print(f"{PROCESSES} processes, {UPDATES_PER_S} updates a second, {joins} joins\n")
     row("clients that join at once", "join: median / 99th / longest", "event of another: the same")
     row("---", "---", "---")
@@ -49,7 +49,7 @@ def report(joins: int) -> None:
 
 
 def _measure(crowd: int, rounds: int) -> tuple[list[int], list[int]]:
-    """Return how long each join took, and how late the events of the witness were, in ns."""
+    """Return the duration of each join and the event latencies of the connected client, in ns."""
     with tempfile.TemporaryDirectory(prefix="bench-joining-") as directory:
         source = Source(Path(directory) / "source", JOURNAL_BYTES, 0, PROCESSES)
         source.start()
@@ -95,7 +95,7 @@ def _child(*words: object) -> subprocess.Popen[str]:
 
 
 def main(what: str, port: int) -> None:
-    """Join once, or listen until stdin says something."""
+    """Join once, or receive events until there is input on stdin."""
     if what == "join":
         print("ready", flush=True)
         sys.stdin.readline()

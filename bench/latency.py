@@ -1,4 +1,4 @@
-"""How long after a child's exit, and after `startsecs`, a client knows."""
+"""Measures the latency from a child's exit, or from the end of `startsecs`, to a client."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from typing import Any
 
 import zmq
 
-from bench.sites import Told, stock_site, supvisors_site, told_to_listener
+from bench.hosts import TimedEvents, listener_events, stock_host, supvisors_host
 from bench.table import percentiles_ms, row
 from supvisors.client.subscriber import SupvisorsEventInterface, create_logger
 from supvisors.model import ProcessState
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 
 #: A child that notes when it exits, just before.
 CHILD = """
@@ -34,22 +34,24 @@ CASES = {"1/s": (0.95, 0), "5/s": (0.15, 0), "RUNNING": (1.2, 1)}
 
 
 class Callback(SupvisorsEventInterface):
-    """Notes when its callback is called with what."""
+    """Records the time and the argument of each callback."""
 
     def __init__(self, context: Any, port: int) -> None:
         super().__init__(context, port, create_logger())
-        self.told: Told = []
+        self.events_seen: TimedEvents = []
         self.subscribe_process_event()
 
     def on_process_event(self, data: dict[str, Any]) -> None:
-        self.told.append((time.monotonic_ns(), ProcessState(data["state"]).name, data["name"]))
+        self.events_seen.append(
+            (time.monotonic_ns(), ProcessState(data["state"]).name, data["name"])
+        )
 
 
 def report(directory: Path, samples: int) -> None:
     """Measure all cases at once, each with Supvisors and with a stock listener.
 
-    The stock listener hears of an exit a second late and more, so that it takes three times as
-    long for a sample: a fifth of the samples has to do for its median.
+    The stock listener receives an exit at least a second late, so each sample takes three times as
+    long. It therefore collects only a fifth of the samples, which is enough for a median.
     """
     stock_samples = max(20, samples // 5)
     print(
@@ -62,11 +64,11 @@ def report(directory: Path, samples: int) -> None:
         context = stack.enter_context(zmq.Context())
         pairs = {case: _start(stack, context, directory, case) for case in CASES}
         for case, (ours, callback, stock) in pairs.items():
-            _wait(callback.told.copy, samples)
-            _wait(partial(told_to_listener, stock), stock_samples)
+            _wait(callback.events_seen.copy, samples)
+            _wait(partial(listener_events, stock), stock_samples)
             state = "RUNNING" if case == "RUNNING" else "EXITED"
-            a = percentiles_ms(_delays(ours, callback.told, case, samples))
-            b = percentiles_ms(_delays(stock, told_to_listener(stock), case, stock_samples))
+            a = percentiles_ms(_delays(ours, callback.events_seen, case, samples))
+            b = percentiles_ms(_delays(stock, listener_events(stock), case, stock_samples))
             label = "startsecs → RUNNING" if state == "RUNNING" else f"exit → EXITED, {case}"
             row(label, a, b, round(a[0] / b[0], 3))
     print()
@@ -74,7 +76,7 @@ def report(directory: Path, samples: int) -> None:
 
 def _start(
     stack: ExitStack, context: Any, directory: Path, case: str
-) -> tuple[Site, Callback, Site]:
+) -> tuple[LiveHost, Callback, LiveHost]:
     life_s, startsecs = CASES[case]
     name = case.replace("/", "")
     script = directory / f"child-{name}.py"
@@ -84,8 +86,8 @@ def _start(
         f"startsecs = {startsecs}\n"
         f"command = {sys.executable} -I -S {script} %(here)s/exits {life_s}\n"
     )
-    ours = supvisors_site(directory / f"ours-{name}", program)
-    stock = stock_site(directory / f"stock-{name}", program)
+    ours = supvisors_host(directory / f"ours-{name}", program)
+    stock = stock_host(directory / f"stock-{name}", program)
     stack.callback(ours.clean)
     stack.callback(stock.clean)
     callback = Callback(context, ours.event_port)
@@ -96,27 +98,27 @@ def _start(
     return ours, callback, stock
 
 
-def _wait(told: Callable[[], Told], samples: int) -> None:
-    wait_for(lambda: len(_samples(told(), "EXITED")) > samples, timeout_s=3600)
+def _wait(events_seen: Callable[[], TimedEvents], samples: int) -> None:
+    wait_for(lambda: len(_samples(events_seen(), "EXITED")) > samples, timeout_s=3600)
 
 
-def _samples(told: Told, state: str) -> list[int]:
-    return [at for at, told_state, name in told if told_state == state and name == "child"]
+def _samples(events_seen: TimedEvents, state: str) -> list[int]:
+    return [at for at, told_state, name in events_seen if told_state == state and name == "child"]
 
 
-def _delays(site: Site, told: Told, case: str, samples: int) -> list[int]:
-    """Return the delays in ns of the last `samples` changes.
+def _delays(site: LiveHost, events_seen: TimedEvents, case: str, samples: int) -> list[int]:
+    """Return the latencies in ns of the last `samples` changes.
 
-    A child is started again after its end was told, so that what a client hears belongs to
-    the newest cause before it; a client that came late misses the first ones.
+    A child is restarted only after its exit was published, so each event belongs to the latest
+    cause before it. A client that connected late misses the first events.
     """
     if case == "RUNNING":  # from the STARTING that the same client heard
-        causes = _samples(told, "STARTING")
-        effects = _samples(told, "RUNNING")
+        causes = _samples(events_seen, "STARTING")
+        effects = _samples(events_seen, "RUNNING")
         due_ns = 1_000_000_000
     else:
         causes = [int(json.loads(line)) for line in (site.directory / "exits").open()]
-        effects = _samples(told, "EXITED")
+        effects = _samples(events_seen, "EXITED")
         due_ns = 0
     newest = [(bisect.bisect_right(causes, at), at) for at in effects]
     return [at - causes[index - 1] - due_ns for index, at in newest if index][-samples:]

@@ -15,16 +15,19 @@ from typing import Any
 from supvisors.model import ProcessState
 from tests.core import large
 
+#: Earlier checkouts call the class `LargeSite`.
+_CLUSTER = vars(large).get("LargeCluster") or vars(large)["LargeSite"]
+
 
 def _start(size: int, is_same: bool) -> int:
-    site = large.LargeSite(
+    site: large.LargeCluster = _CLUSTER(
         size, lambda _name, step: step(), is_same=is_same, is_running=False, director_count=3
     )
     return site.deploy()
 
 
 def _start_without_deploy(size: int, is_same: bool) -> int:
-    """Do the same in a checkout from before the reconciler, whose `LargeSite` has no `deploy`."""
+    """Do the same in a checkout from before the reconciler, which has no `deploy`."""
     earlier: Any = large
     orders: deque[Any] = deque()
     call_ids = set()
@@ -53,7 +56,7 @@ def main(size: int, is_same: bool) -> None:
     """Print the time from the master's first input until every process runs."""
     gc.freeze()
     gc.set_threshold(20_000)  # as in the agent
-    start = _start if hasattr(large.LargeSite, "deploy") else _start_without_deploy
+    start = _start if hasattr(_CLUSTER, "deploy") else _start_without_deploy
     began_s = time.process_time()
     started = start(size, is_same)
     assert started == size * large.PROCESSES, f"{started} processes were started"

@@ -17,9 +17,9 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from bench.goals import Goal, Scorecard
-from bench.sites import cpu_s, pss_mib, wait_until
+from bench.hosts import cpu_s, pss_mib, wait_until
 from bench.table import row
-from tests.live.harness import Site, descriptors, wait_for
+from tests.live.harness import LiveHost, descriptors, wait_for
 from tests.live.mesh import peers_of, running, write_mesh
 
 SIZE = 300
@@ -41,7 +41,7 @@ def report(score: Scorecard, directory: Path, seconds: int) -> None:
     row("", "value")
     row("---", "---")
     (directory / "mesh").mkdir()
-    site = Site(directory / "mesh")
+    site = LiveHost(directory / "mesh")
     write_mesh(site, SIZE, FILES)
     site.conf.write_text(site.conf.read_text().replace("loglevel = debug", "loglevel = warn"))
     with ExitStack() as stack:
@@ -66,7 +66,7 @@ def report(score: Scorecard, directory: Path, seconds: int) -> None:
     print()
 
 
-def _bad_times(score: Scorecard, site: Site) -> None:
+def _bad_times(score: Scorecard, site: LiveHost) -> None:
     with busy_loops():
         pids = [site.pid, site.agent_pid()]
         for number in (signal.SIGSTOP, signal.SIGCONT):
@@ -94,20 +94,20 @@ def _bad_times(score: Scorecard, site: Site) -> None:
     score.check(STARVED_SNAPSHOTS, snapshots)
 
 
-def _row_of_verdicts(when: str, site: Site) -> None:
+def _row_of_verdicts(when: str, site: LiveHost) -> None:
     log = site.agent_log()
     counts = [log.count(words) for words in ("to=SILENT", "host lost", SNAPSHOT_LOADED)]
     row(f"{when}: SILENT, lost, lists taken", ", ".join(map(str, counts)))
 
 
-def _launch(site: Site) -> float:
+def _launch(site: LiveHost) -> float:
     began_s = time.monotonic()
     site.start(ready=False)
     _wait_all(site)
     return _since(began_s)
 
 
-def _wait_all(site: Site) -> None:
+def _wait_all(site: LiveHost) -> None:
     wait_for(site.answers)
     site.wait_ready()
     wait_for(lambda: running(site) == SIZE, site.agent_log, every_s=0.2)

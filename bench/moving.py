@@ -1,4 +1,4 @@
-"""How long a program is away when its supervisord dies alone, beside a host that falls silent."""
+"""Measures a program's downtime when only its supervisord dies, and when its host goes silent."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 from bench.table import row
 from tests.live.cluster import Cluster
 from tests.live.harness import alive, wait_for
-from tests.live.managed import copies, managed, pid_of, programs, told
+from tests.live.managed import copies, managed, pid_of, programs, received_bodies
 
 PROGRAM = "shop:database"
 RULES = """
@@ -50,14 +50,14 @@ def _kill_supervisord(hosts: Cluster, name: str) -> None:
 
 
 def _fall_silent(hosts: Cluster, name: str) -> None:
-    """Let nothing of a host run, and its ports refuse nothing: a power cut, seen from outside."""
+    """Freeze a host without closing its ports, which looks like a power cut from outside."""
     os.kill(pid_of(hosts, PROGRAM, name), signal.SIGKILL)
     hosts.signal_host(name, signal.SIGSTOP)
 
 
 def _measure(hosts: Cluster, strike: Callable[[Cluster, str], None]) -> tuple[float, float]:
-    """Return when a program had ended, and when it was RUNNING elsewhere, since its host's end."""
-    hosts.wait_alike()
+    """Return the times from a host's failure until a program had exited, and ran elsewhere."""
+    hosts.wait_agreement()
     (name,) = wait_for(lambda: copies(hosts, PROGRAM))
     pid = pid_of(hosts, PROGRAM, name)
     witness = hosts.others(name)[0]
@@ -67,7 +67,7 @@ def _measure(hosts: Cluster, strike: Callable[[Cluster, str], None]) -> tuple[fl
     ended_s = time.monotonic() - begin
 
     def elsewhere() -> list[float]:
-        events = told(hosts, witness, "event", begin)
+        events = received_bodies(hosts, witness, "event", begin)
         return [at for at, e in events if (e["name"], e["state"]) == ("database", 20)]
 
     elsewhere_s = wait_for(elsewhere, hosts.logs)[0] - begin

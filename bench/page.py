@@ -1,4 +1,4 @@
-"""The live page in Chromium: 10,000 processes on 300 addresses, at 500 changes a second."""
+"""Measures the web UI in Chromium: 10,000 processes on 300 hosts, at 500 changes a second."""
 
 from __future__ import annotations
 
@@ -167,7 +167,7 @@ def _times(tab: Tab) -> tuple[list[str], dict[Goal, float]]:
 
 
 def report_heap(score: Scorecard, minutes: int) -> None:
-    """Print the heap of one tab, which goes through its views and is never loaded again."""
+    """Print the heap size of one tab that cycles through the views without reloading."""
     row("minute", "changes", "heap, MiB", "nodes", "listeners")
     row(*["---"] * 5)
     heaps_mib = []

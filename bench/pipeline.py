@@ -134,7 +134,7 @@ def _pipeline(events: int) -> tuple[float, float]:
             _turn_until(sockets, lambda: _seconds_past(1.5))
             made = 0
             while sink.poll() is None:
-                behind = tap.ring.last - _told(listener)
+                behind = tap.ring.last - _last_sent_number(listener)
                 if made < events and behind < BEHIND_MAX:
                     for _ in range(min(500, events - made)):
                         tap.change(made)
@@ -151,7 +151,7 @@ def _pipeline(events: int) -> tuple[float, float]:
     return int(heard) / float(seconds), int(messages) / float(seconds)
 
 
-def _told(listener: TapListener) -> int:
+def _last_sent_number(listener: TapListener) -> int:
     """Return the number of the last record that was taken from the ring."""
     positions = [getattr(c, "_next", 1) - 1 for c in listener._connections]
     return max(positions, default=0)

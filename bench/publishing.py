@@ -73,7 +73,7 @@ def _measure(variant: str, clients: int, messages: int) -> float:
 
 
 def main() -> None:
-    """Publish, or count what is heard."""
+    """Run as the publisher, or as a client that counts messages."""
     if sys.argv[1] == "count":
         _count(sys.argv[2], int(sys.argv[3]), sys.argv[4], sys.argv[5:])
         return

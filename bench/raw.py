@@ -13,7 +13,7 @@ BODY = (
 
 
 def main() -> None:
-    """Send, once a subscriber has come."""
+    """Wait for a subscriber, and send the messages."""
     port = int(sys.argv[1])
     wanted = int(sys.argv[2])
     context = zmq.Context()

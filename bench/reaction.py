@@ -19,10 +19,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from bench import way
+from bench import event_stages
 from bench.goals import Goal, Scorecard
+from bench.hosts import cpu_ns, pss_mib, wait_until
 from bench.latency import CHILD
-from bench.sites import cpu_ns, pss_mib, wait_until
 from bench.table import row
 from tests.live.cluster import EVERY_S, QUICK, Cluster
 from tests.live.harness import wait_for
@@ -54,7 +54,9 @@ def report(score: Scorecard, directory: Path, sources: Mapping[str, Path], round
         programs = _programs(directory)
         options = f"{QUICK}\nrules_file = {_write_rules(directory)}"
         clusters = {
-            name: stack.enter_context(way.cluster_of(directory, source, programs, options=options))
+            name: stack.enter_context(
+                event_stages.cluster_of(directory, source, programs, options=options)
+            )
             for name, source in sources.items()
         }
         for hosts in clusters.values():
@@ -93,24 +95,24 @@ def _check(score: Scorecard, now: Mapping[str, float], before: Mapping[str, floa
 def _programs(directory: Path) -> str:
     """Return a program for each host that records its start time, and 20 that just run."""
     (directory / "child.py").write_text(CHILD)
-    child = f"{sys.executable} -I -S {directory}/child.py %(here)s/exits {way.LIFE_S}"
+    child = f"{sys.executable} -I -S {directory}/child.py %(here)s/exits {event_stages.LIFE_S}"
     stamp = "sh -c 'date +%%s%%N > %(here)s/../spawned; exec sleep 1000'"
-    options = f"startsecs = 0\n{way.QUIET}"
+    options = f"startsecs = 0\n{event_stages.QUIET}"
     return (
         f"[program:child]\ncommand = {child}\nautorestart = true\n{options}"
         "[program:service]\ncommand = sleep 1000\nprocess_name = s%(process_num)d\n"
         f"numprocs = 20\n{options}"
-        f"[group:shop]\nprograms = {', '.join(way.NAMES)}\n"
-    ) + "".join(f"[program:{name}]\ncommand = {stamp}\n{options}" for name in way.NAMES)
+        f"[group:shop]\nprograms = {', '.join(event_stages.NAMES)}\n"
+    ) + "".join(f"[program:{name}]\ncommand = {stamp}\n{options}" for name in event_stages.NAMES)
 
 
 def _write_rules(directory: Path) -> Path:
     """Write rules by which each program of `shop` prefers the host whose name it has."""
     shop = "".join(
         f'<program name="{name}">'
-        f"<addresses>{','.join(dict.fromkeys([name, *way.NAMES]))}</addresses>"
+        f"<addresses>{','.join(dict.fromkeys([name, *event_stages.NAMES]))}</addresses>"
         "<running_failure_strategy>RESTART_PROCESS</running_failure_strategy></program>"
-        for name in way.NAMES
+        for name in event_stages.NAMES
     )
     first = "<start_sequence>1</start_sequence>"
     service = "".join(f'<program name="s{number}">{first}</program>' for number in range(20))
@@ -124,7 +126,7 @@ def _write_rules(directory: Path) -> Path:
 
 def _idle(clusters: Mapping[str, Cluster], found: Mapping[str, Samples], idle_s: float) -> None:
     pids = {
-        name: [site.agent_pid() for site in hosts.sites.values()]
+        name: [site.agent_pid() for site in hosts.by_name.values()]
         for name, hosts in clusters.items()
     }
     wait_until(3)
@@ -137,7 +139,7 @@ def _idle(clusters: Mapping[str, Cluster], found: Mapping[str, Samples], idle_s:
 
 
 def _events(hosts: Cluster, found: Samples) -> None:
-    near_ns, far_ns = way.exit_delays_ns(hosts, EVENTS_PER_ROUND)
+    near_ns, far_ns = event_stages.exit_delays_ns(hosts, EVENTS_PER_ROUND)
     found[EVENT] += (ns / 1e6 for ns in near_ns)
     found[REMOTE_EVENT] += (ns / 1e6 for ns in far_ns)
 
@@ -145,7 +147,7 @@ def _events(hosts: Cluster, found: Samples) -> None:
 def _start(hosts: Cluster, found: Samples) -> None:
     """Ask one follower to start a program on the other one, which is the longest path."""
     asked, target = hosts.others(_master(hosts))
-    site = hosts.sites[asked]
+    site = hosts.by_name[asked]
     supvisors = site.rpc().supvisors
     namespec = f"shop:{target}"
     command = [sys.executable, "-m", "supvisors.cli", "start", "-c", str(site.conf), namespec]
@@ -170,7 +172,7 @@ def _lose_master(hosts: Cluster, found: Samples) -> None:
 
 def _failover_ms(hosts: Cluster, victim: str) -> float:
     """Kill a host; return the time from the first "host lost" in a log to the new process."""
-    survivors = [hosts.sites[name] for name in hosts.others(victim)]
+    survivors = [hosts.by_name[name] for name in hosts.others(victim)]
     supvisors = survivors[0].rpc().supvisors
     supvisors.start_process("CONFIG", f"shop:{victim}")
     _take_spawn_time_s(hosts)

@@ -1,4 +1,4 @@
-"""What Supvisors costs and how fast it tells, beside a stock supervisord, in one run.
+"""Measures the cost and latency of Supvisors, and of a stock supervisord in the same run.
 
     make bench                      all but `scale`, about half an hour
     make bench ARGS=scale           how the cost of the core grows, a minute
@@ -11,9 +11,9 @@
     make bench ARGS=clients         the clients of other languages, a minute; builds them first
     make bench ARGS=publishing      the publisher alone, with journal and keys, five minutes
     make bench ARGS=moving          a program whose supervisord is killed, some minutes
-    make bench ARGS=page            the live page in Chromium, four minutes; its heap: page-hour
-    make bench ARGS=joining         clients that join a site of 10,000 processes, a minute
-    make bench ARGS=door            the HTTP door: cost, latency, harm under attack, seven minutes
+    make bench ARGS=page            the web UI in Chromium, four minutes; its heap: page-hour
+    make bench ARGS=joining         clients that join a cluster of 10,000 processes, a minute
+    make bench ARGS=door            the HTTP server: cost, latency and attacks, seven minutes
     make bench ARGS=top             `supvisors top` with 10,000 processes, five minutes; needs tmux
     make bench ARGS="--quick"       a tenth of the samples, to see that it works
 
@@ -40,7 +40,8 @@ from bench import (
     burst,
     clients,
     commands,
-    door,
+    event_stages,
+    http_server,
     idle,
     joining,
     latency,
@@ -52,7 +53,6 @@ from bench import (
     reaction,
     scale,
     top,
-    way,
 )
 from bench.goals import Scorecard
 
@@ -90,10 +90,10 @@ def main(argv: list[str] | None = None) -> int:
             "moving": lambda: moving.report(directory, rounds=1 if arguments.quick else ROUNDS),
             "commands": lambda: commands.report(directory, samples=samples),
             "clients": lambda: clients.report(score, rounds=ROUNDS, messages=300_000 // divisor),
-            "door": lambda: door.report(score, directory, samples, seconds=30 // divisor),
+            "door": lambda: http_server.report(score, directory, samples, seconds=30 // divisor),
             "top": lambda: top.report(seconds=30 // divisor),
-            "way": lambda: way.report(score, directory, sources, samples),
-            "start": lambda: way.report_start(
+            "way": lambda: event_stages.report(score, directory, sources, samples),
+            "start": lambda: event_stages.report_start(
                 score, directory, sources, ROUNDS, idle_s=30 / divisor
             ),
             "reaction": lambda: reaction.report(

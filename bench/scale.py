@@ -1,10 +1,10 @@
-"""What each step costs the master's core, and how that grows with the site.
+"""Measures the cost of each step in the master's core, and how it grows with the cluster.
 
     make bench ARGS=scale           a minute
     make bench ARGS="changes --against ../old"    two minutes
 
 One real core leads among synthetic peers with 30 managed processes each (`tests/core/large.py`).
-Times are those of the processor, with the question for the next deadline.
+All times are CPU times, and include the query for the next deadline.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from pathlib import Path
 from bench.goals import Goal, Scorecard
 from bench.table import row
 from supvisors.core.outputs import Output
-from tests.core.large import PROCESSES, LargeSite
+from tests.core.large import PROCESSES, LargeCluster
 
 SIZES = (10, 100, 300, 1000, 3000)
 STEPS = (
@@ -52,7 +52,7 @@ LIMITS = {
 
 
 def report(score: Scorecard, sizes: tuple[int, ...] = SIZES) -> None:
-    """Measure sites of several sizes and print the table."""
+    """Measure clusters of several sizes and print the table."""
     print(f"The master among N addresses with {PROCESSES} processes each: medians in µs\n")
     row("N", "programs", *STEPS, BEAT_BYTES)
     row(*["---"] * (len(STEPS) + 3))
@@ -78,11 +78,11 @@ def _measure(size: int, is_same: bool) -> dict[str, int]:
         spent_ns[name].append(time.thread_time_ns() - began_ns)
         return outputs
 
-    site = LargeSite(size, probe, is_same=is_same)
+    site = LargeCluster(size, probe, is_same=is_same)
     gc.collect()
     site.ticks(9)
-    beat_bytes = site.beat_bytes
-    site.changed_beats()
+    heartbeat_bytes = site.heartbeat_bytes
+    site.changed_heartbeats()
     site.events(200)
     for _ in range(3):
         site.loss()
@@ -90,9 +90,9 @@ def _measure(size: int, is_same: bool) -> dict[str, int]:
     def probe_orders(name: str, step: Callable[[], list[Output]]) -> list[Output]:
         return probe(name, step) if name == "order" else step()
 
-    LargeSite(size, probe_orders, is_same=is_same).restart()  # a site that has lost no host
+    LargeCluster(size, probe_orders, is_same=is_same).restart()  # a site that has lost no host
     medians_us = {step: round(statistics.median(spent_ns[step]) / 1000) for step in STEPS}
-    return medians_us | {BEAT_BYTES: beat_bytes}
+    return medians_us | {BEAT_BYTES: heartbeat_bytes}
 
 
 def report_changes(score: Scorecard, sources: Mapping[str, Path], size: int) -> None:
@@ -117,7 +117,7 @@ def report_changes(score: Scorecard, sources: Mapping[str, Path], size: int) -> 
 def _crash_costs_ms(sizes: tuple[int, ...]) -> list[float]:
     """Return the median for each size. All processes are in one application, the worst case."""
     sites = [
-        LargeSite(
+        LargeCluster(
             size,
             lambda _name, step: step(),
             is_same=True,

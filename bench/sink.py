@@ -1,4 +1,4 @@
-"""A SUB client that counts: `sink.py PORT MESSAGES` prints when it heard the first and last."""
+"""A counting SUB client: `sink.py PORT MESSAGES` prints when the first and last arrived."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import zmq
 
 
 def main() -> None:
-    """Count two-frame messages under `event` until there are enough; all headers are heard."""
+    """Subscribe to all headers, and count two-frame `event` messages up to the given number."""
     port = int(sys.argv[1])
     wanted = int(sys.argv[2])
     context = zmq.Context()

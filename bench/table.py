@@ -1,4 +1,4 @@
-"""How figures are shown: rows of a Markdown table, percentiles in ms."""
+"""Formats results as rows of a Markdown table, with percentiles in ms."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A thousand hosts over three NATS servers, and a star of 300 members, held to their goals.
+"""A thousand hosts over three NATS servers, and a star of 300 members, checked against goals.
 
     make thousand                               all, about fifteen minutes
-    make thousand ARGS="rest events"            some parts of the hub
+    make thousand ARGS="rest events"            some parts in NATS mode
     make thousand ARGS=security                 the cost of credentials and TLS
     make thousand ARGS=star                     the star alone
     make thousand ARGS="--hosts 200 launches"   `--help` has the other options
@@ -26,11 +26,11 @@ from statistics import fmean
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from bench.goals import Goal, Scorecard
+from bench.hosts import cpu_s, wait_until
 from bench.mesh import busy_loops
-from bench.sites import cpu_s, wait_until
 from bench.table import row
 from tests.live.harness import wait_for
-from tests.live.large_site import DIRECTORS, Event, LargeSite, Shape, launched
+from tests.live.large_cluster import DIRECTORS, Event, LargeCluster, Shape, launched
 from tests.live.members import PROCESSES
 
 #: In the order in which they are done to one site: the last ones leave it smaller.
@@ -76,9 +76,9 @@ class Table:
 
 
 class Trial:
-    """The steps on one site that runs."""
+    """The measurement steps for one running cluster."""
 
-    def __init__(self, site: LargeSite, table: Table, options: argparse.Namespace) -> None:
+    def __init__(self, site: LargeCluster, table: Table, options: argparse.Namespace) -> None:
         self._site = site
         self._table = table
         self._options = options
@@ -127,13 +127,13 @@ class Trial:
             site.wait_all(lambda picture: not _wrong(told, picture.events), 10)
         wrong = [_wrong(told, picture.events) for picture in site.pictures.values()]
         table.add("members whose events are not all at a director, once", *wrong, most=0)
-        if site.hub is not None:
+        if site.nats_servers is not None:
             with suppress(AssertionError):
                 wait_for(lambda: not _wrong(told, site.stored()), timeout_s=10, every_s=1)
             table.add("the same in the stream", _wrong(told, site.stored()), most=0)
 
     def server(self) -> None:
-        hub = self._site.hub
+        hub = self._site.nats_servers
         assert hub is not None
         with self._nobody_judged("one server killed"):
             hub.kill(0)
@@ -142,12 +142,12 @@ class Trial:
 
     def servers(self) -> None:
         site = self._site
-        assert site.hub is not None
+        assert site.nats_servers is not None
         with self._nobody_judged(f"all servers killed for {OUTAGE_S} s"):
             killed_s = time.monotonic()
-            site.hub.kill()
+            site.nats_servers.kill()
             wait_until(OUTAGE_S)
-            site.hub.start()
+            site.nats_servers.start()
             began_s = time.monotonic()
             site.wait_all(lambda picture: picture.operates_since(killed_s), PATIENCE_S)
             self._table.add("their start → OPERATION, s", time.monotonic() - began_s, most=15)
@@ -186,7 +186,9 @@ class Trial:
         master = self._site.master()
         names = sorted(site.directors, key=lambda name: name != master)
         agents = [site.directors[name].agent_pid() for name in names]
-        servers = [each.pid for each in site.hub.processes.values()] if site.hub else []
+        servers = (
+            [each.pid for each in site.nats_servers.processes.values()] if site.nats_servers else []
+        )
         before = {pid: cpu_s(pid) for pid in (*agents, *servers)}
         began_s = time.monotonic()
         yield
@@ -199,14 +201,14 @@ class Trial:
                 self._table.add(f"{when}: {who}, MB", *map(_resident_mb, pids), most=mb)
 
 
-def _security_costs(site: LargeSite, options: argparse.Namespace) -> dict[str, float]:
-    """Measure the launch, the idle cluster and the events of a site that was just started."""
+def _security_costs(site: LargeCluster, options: argparse.Namespace) -> dict[str, float]:
+    """Measure the launch, idle cost and events of a cluster that was just started."""
     site.wait_all(site.is_up, PATIENCE_S)
     figures = {"launch → all RUNNING, s": time.monotonic() - site.launched_s}
-    assert site.hub is not None
+    assert site.nats_servers is not None
     groups = {
         "a director": [director.agent_pid() for director in site.directors.values()],
-        "a server": [server.pid for server in site.hub.processes.values()],
+        "a server": [server.pid for server in site.nats_servers.processes.values()],
     }
     crowds = [crowd.pid for crowd in site.crowds]
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import sys
 import time
 
-from bench.sites import cpu_ns, pss_mib
+from bench.hosts import cpu_ns, pss_mib
 from bench.table import percentiles_ms, row
 from tests.cli.top.harness import Terminal, terminal
-from tests.cli.top.large_site import flood, large_site
+from tests.cli.top.large_cluster import flood, large_cluster
 from tests.web.harness import running
 
 REFERENCE = """
@@ -32,7 +32,7 @@ KEYS = 100
 
 def report(seconds: int) -> None:
     """Print the cost of each view, and the time of a key."""
-    with large_site() as agent, terminal() as top:
+    with large_cluster() as agent, terminal() as top:
         words = [sys.executable, "-c", REFERENCE, str(agent.event_port)]
         began_s = time.monotonic()
         top.run_top("--port", agent.event_port)

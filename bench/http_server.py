@@ -1,4 +1,4 @@
-"""The HTTP door: its cost, its latency, and what an attack on it does to an event client."""
+"""Measures the HTTP server's cost and latency, and how an attack on it affects an event client."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import Any
 
 from bench.goals import Goal, Scorecard
-from bench.sites import cpu_ns, pss_mib
+from bench.hosts import cpu_ns, pss_mib
 from bench.table import percentiles_ms, row
 from supvisors.web.__main__ import NICENESS
-from tests.live.harness import Heard, listen, wait_for
+from tests.live.harness import ReceivedEvents, listen, wait_for
 from tests.web.harness import Caller, Host, hosted, make_certificate, running
 from tests.web.synthetic import synthetic
 
@@ -51,8 +51,10 @@ def report(score: Scorecard, directory: Path, samples: int, seconds: int) -> Non
     with hosted(directory) as host:
         caller = replace(host.anonymous, tls=make_certificate(directory))
         host.write(PROGRAMS, TLS)
-        host.site.conf.write_text(host.site.conf.read_text().replace("= debug", "= warn"))
-        host.site.start()
+        host.supervisord.conf.write_text(
+            host.supervisord.conf.read_text().replace("= debug", "= warn")
+        )
+        host.supervisord.start()
         caller.wait_ready()
         _head("cost", "% of a core", "PSS, MiB")
         time.sleep(6)  # the first statistics
@@ -64,7 +66,7 @@ def report(score: Scorecard, directory: Path, samples: int, seconds: int) -> Non
         score.check(IDLE_CPU, cpu_percent)
         score.check(IDLE_MEMORY, memory_mib)
         _floods(directory, seconds // 3)
-        with listen(host.site.event_port) as heard:
+        with listen(host.supervisord.event_port) as heard:
             heard.wait("address")
             _latency(host, caller, heard, samples)
             _attacks(host, caller, heard, samples)
@@ -111,11 +113,13 @@ def _floods(directory: Path, seconds: int) -> None:
                 for _ in range(count):
                     stack.enter_context(running(curl, directory / "curl"))
                 time.sleep(1)
-                _cost({f"door, {RATE_PER_S} events/s, {count} readers": agent.door_pid}, flood)
+                _cost(
+                    {f"door, {RATE_PER_S} events/s, {count} readers": agent.http_server_pid}, flood
+                )
 
 
 def _kill(host: Host, count: int) -> list[float]:
-    """Kill the victim again and again; return when."""
+    """Kill the victim repeatedly, and return the times of the kills."""
     killed_s = []
     pid = 0
     for _ in range(count):
@@ -129,7 +133,7 @@ def _kill(host: Host, count: int) -> list[float]:
     return killed_s
 
 
-def _delays_ns(killed_s: list[float], heard: Heard) -> list[int]:
+def _delays_ns(killed_s: list[float], heard: ReceivedEvents) -> list[int]:
     received_s = [
         at_s
         for at_s, (header, body) in zip(heard.times, heard.messages, strict=False)
@@ -138,8 +142,8 @@ def _delays_ns(killed_s: list[float], heard: Heard) -> list[int]:
     return [round((end - begin) * 1e9) for begin, end in zip(killed_s, received_s, strict=True)]
 
 
-def _latency(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
-    lines = Heard()
+def _latency(host: Host, caller: Caller, heard: ReceivedEvents, samples: int) -> None:
+    lines = ReceivedEvents()
     words = ["curl", "-sN", "--cacert", "door.crt", f"{caller.url}/api/v1/events?format=ndjson"]
 
     def read() -> None:
@@ -148,7 +152,7 @@ def _latency(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
             message = json.loads(line)
             lines.messages.append((message["event"], message["data"].get("body")))
 
-    with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=host.site.directory) as curl:
+    with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=host.supervisord.directory) as curl:
         thread = threading.Thread(target=read)
         thread.start()
         wait_for(lambda: lines.messages)
@@ -190,7 +194,7 @@ def _attack(kind: str, port: int, done: Any) -> None:
                 done.value += 1
 
 
-def _attacks(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
+def _attacks(host: Host, caller: Caller, heard: ReceivedEvents, samples: int) -> None:
     loads = {
         "nothing": ("", 0),
         "a busy loop that has nothing to do with us": ("busy", 1),

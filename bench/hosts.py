@@ -1,4 +1,4 @@
-"""Supervisords to measure: one with Supvisors, one with a stock event listener."""
+"""The hosts to measure: a supervisord with Supvisors, and one with a stock event listener."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from tests.live.harness import Site, wait_for
+from tests.live.harness import LiveHost, wait_for
 
 #: A stock event listener that notes when it hears what.
 LISTENER = """
@@ -26,22 +26,22 @@ while True:
     childutils.listener.ok()
 """
 
-Told = list[tuple[int, str, str]]
+TimedEvents = list[tuple[int, str, str]]
 
 
-def supvisors_site(directory: Path, programs: str) -> Site:
-    """Return a site with Supvisors, not started."""
+def supvisors_host(directory: Path, programs: str) -> LiveHost:
+    """Return a host with Supvisors, which is not started yet."""
     directory.mkdir()
-    site = Site(directory)
+    site = LiveHost(directory)
     site.write(programs)
     _quiet(site)
     return site
 
 
-def stock_site(directory: Path, programs: str) -> Site:
-    """Return a site with a stock event listener instead, not started."""
+def stock_host(directory: Path, programs: str) -> LiveHost:
+    """Return a host with a stock event listener, which is not started yet."""
     directory.mkdir()
-    site = Site(directory)
+    site = LiveHost(directory)
     (directory / "listener.py").write_text(LISTENER)
     listener = (
         "[eventlistener:stock]\n"
@@ -55,12 +55,12 @@ def stock_site(directory: Path, programs: str) -> Site:
     return site
 
 
-def _quiet(site: Site) -> None:
+def _quiet(site: LiveHost) -> None:
     site.conf.write_text(site.conf.read_text().replace("loglevel = debug", "loglevel = warn"))
 
 
-def told_to_listener(site: Site) -> Told:
-    """Return what the stock listener of a site heard: when (monotonic ns), state, name."""
+def listener_events(site: LiveHost) -> TimedEvents:
+    """Return the events that a host's stock listener received, as (monotonic ns, state, name)."""
     path = site.directory / "told"
     lines = path.read_text().splitlines() if path.exists() else []
     return [(int(at), state, name) for at, state, name in (line.split() for line in lines)]
@@ -78,17 +78,17 @@ def cpu_s(pid: int) -> float:
 
 
 def pss_mib(pid: int) -> float:
-    """Return the memory of a process, shared pages counted in shares."""
+    """Return the proportional set size of a process in MiB."""
     text = Path(f"/proc/{pid}/smaps_rollup").read_text()
     return int(text.partition("\nPss:")[2].split()[0]) / 1024
 
 
 def wait_until(seconds: float) -> None:
-    """Let time pass: it is what these figures are about."""
+    """Sleep until a given time, for measurements that cover a fixed period."""
     end = time.monotonic() + seconds
     wait_for(lambda: time.monotonic() > end, timeout_s=seconds + 10)
 
 
-def rpc(site: Site) -> Any:
+def rpc(site: LiveHost) -> Any:
     """Return supervisord's own RPC interface."""
     return site.rpc().supervisor

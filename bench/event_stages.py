@@ -1,4 +1,4 @@
-"""The way of an event stage by stage, and the start of a site; beside another checkout if given.
+"""Measures event latency by stage, and cluster start-up, optionally against another checkout.
 
     make bench ARGS=way                          two minutes
     make bench ARGS="way start --against ../old"    the same, in turn with the sources there
@@ -23,13 +23,13 @@ from typing import Any, NamedTuple
 import zmq
 
 from bench.goals import Goal, Scorecard
+from bench.hosts import cpu_ns, pss_mib, rpc, wait_until
 from bench.latency import CHILD, Callback
-from bench.sites import cpu_ns, pss_mib, rpc, wait_until
 from bench.table import percentiles_ms, row
 from supvisors.agent.input_trace import TRACE_VARIABLE
 from supvisors.model import ProcessState
 from tests.live.cluster import Cluster
-from tests.live.harness import Site, listen, wait_for
+from tests.live.harness import LiveHost, listen, wait_for
 from tests.live.pollers import polling
 
 NAMES = ("alpha", "beta", "gamma")
@@ -65,7 +65,7 @@ START_LIMITS = {
 
 
 class _Hosts(Cluster):
-    """Three hosts that nobody listens to but the clients of a measurement."""
+    """Three hosts whose only subscribers are the clients of a measurement."""
 
     def _listen(self, name: str) -> Any:
         return ExitStack()
@@ -85,7 +85,7 @@ def cluster_of(
         hosts = _Hosts(
             place, stack, NAMES[:count], f"state_dir = %(here)s/state\n{options}", programs
         )
-        for site in hosts.sites.values():
+        for site in hosts.by_name.values():
             site.environment["PYTHONPATH"] = str(source / "src")
             site.conf.write_text(
                 site.conf.read_text().replace("loglevel = debug", "loglevel = warn")
@@ -139,7 +139,7 @@ def _table(title: str, found: dict[str, Samples]) -> None:
 
 
 @contextmanager
-def _client(site: Site) -> Iterator[Callback]:
+def _client(site: LiveHost) -> Iterator[Callback]:
     with zmq.Context() as context:
         client = Callback(context, site.event_port)
         client.start()
@@ -150,7 +150,7 @@ def _client(site: Site) -> Iterator[Callback]:
 
 
 def _alone(hosts: Cluster, found: Samples, count: int) -> None:
-    site = hosts.sites["alpha"]
+    site = hosts.by_name["alpha"]
     with _client(site) as client:
         hosts.start()
         times = _run(site, client, "child", "EXITED", count)
@@ -160,8 +160,8 @@ def _alone(hosts: Cluster, found: Samples, count: int) -> None:
 
 def exit_delays_ns(hosts: Cluster, count: int) -> tuple[list[int], list[int]]:
     """Return the times from the exits of `child` to a client on its host, and on another host."""
-    site = hosts.sites["alpha"]
-    with _client(site) as near, _client(hosts.sites["beta"]) as far:
+    site = hosts.by_name["alpha"]
+    with _client(site) as near, _client(hosts.by_name["beta"]) as far:
         times = _run(site, far, "child", "EXITED", count)
         near_ns, far_ns = (
             _delays(_exits_of(site), _heard(c, "EXITED"), *times) for c in (near, far)
@@ -170,9 +170,9 @@ def exit_delays_ns(hosts: Cluster, count: int) -> tuple[list[int], list[int]]:
 
 
 def _exits(hosts: Cluster, found: Samples, count: int) -> None:
-    site = hosts.sites["alpha"]
+    site = hosts.by_name["alpha"]
     site.environment[TRACE_VARIABLE] = str(site.directory / "trace")
-    with _client(site) as near, _client(hosts.sites["beta"]) as far:
+    with _client(site) as near, _client(hosts.by_name["beta"]) as far:
         hosts.start()
         began_ns, ended_ns = _run(site, far, "child", "EXITED", count)
         exits = _exits_of(site)
@@ -190,7 +190,7 @@ def _exits(hosts: Cluster, found: Samples, count: int) -> None:
         found[f"exit → client, beside {CALLERS} callers"] += delays
 
 
-def _running(site: Site, clients: dict[str, Callback], found: Samples, count: int) -> None:
+def _running(site: LiveHost, clients: dict[str, Callback], found: Samples, count: int) -> None:
     for number in range(20):  # each at another time within the second
         rpc(site).startProcess(f"slow:s{number}", False)
         wait_until(0.06)
@@ -200,17 +200,17 @@ def _running(site: Site, clients: dict[str, Callback], found: Samples, count: in
         due[record["name"]].append(_monotonic_ns(record["wall_ns"]) + 1_000_000_000)
     for stage, client in clients.items():
         for name in (name for name in due if name[1:].isdigit()):
-            heard = [at for at, state, of in client.told if (state, of) == ("RUNNING", name)]
+            heard = [at for at, state, of in client.events_seen if (state, of) == ("RUNNING", name)]
             causes = [at_ns - 1_000_000 for at_ns in due[name]]  # supervisord dates it earlier
             found[f"startsecs → {stage}"] += [ns - 1_000_000 for ns in _delays(causes, heard)]
 
 
-def _run(site: Site, client: Callback, group: str, state: str, count: int) -> tuple[int, int]:
-    """Let a group come and go until a client has heard so many events; return from when to when."""
+def _run(site: LiveHost, client: Callback, group: str, state: str, count: int) -> tuple[int, int]:
+    """Start and stop a group until a client has enough events; return the start and end times."""
     began_ns = time.monotonic_ns()
-    before = len(client.told)
+    before = len(client.events_seen)
     rpc(site).startProcessGroup(group, False)
-    wait_for(lambda: sum(e[1] == state for e in client.told[before:]) > count, every_s=0.5)
+    wait_for(lambda: sum(e[1] == state for e in client.events_seen[before:]) > count, every_s=0.5)
     ended_ns = time.monotonic_ns()
     while any(name.startswith(group) and now != "STOPPED" for name, now in site.states().items()):
         rpc(site).stopProcessGroup(group)
@@ -218,37 +218,37 @@ def _run(site: Site, client: Callback, group: str, state: str, count: int) -> tu
 
 
 def _bursts(hosts: Cluster, found: Samples) -> None:
-    site = hosts.sites["alpha"]
+    site = hosts.by_name["alpha"]
     site.environment[TRACE_VARIABLE] = str(site.directory / "trace")
     with _client(site) as client:
         hosts.start()
         for _ in range(3):
-            before = len(client.told)
+            before = len(client.events_seen)
             began_ns = time.monotonic_ns()
             rpc(site).startProcessGroup("burst")
             rpc(site).stopProcessGroup("burst")
             dates = (_monotonic_ns(r["wall_ns"]) for r in _records(site, ProcessState.STARTING))
             forked_ns = min(at_ns for at_ns in dates if at_ns > began_ns)
-            heard = (at for at, state, _ in client.told[before:] if state == "STARTING")
+            heard = (at for at, state, _ in client.events_seen[before:] if state == "STARTING")
             found[f"first fork of {BURST} → client"].append(next(heard) - forked_ns)
 
 
-def _exits_of(site: Site) -> list[int]:
+def _exits_of(site: LiveHost) -> list[int]:
     return [int(line) for line in (site.directory / "exits").read_text().split()]
 
 
 def _heard(client: Callback, state: str) -> list[int]:
-    return [at for at, told, name in client.told if (told, name) == (state, "child")]
+    return [at for at, told, name in client.events_seen if (told, name) == (state, "child")]
 
 
-def _records(site: Site, state: ProcessState) -> list[dict[str, Any]]:
+def _records(site: LiveHost, state: ProcessState) -> list[dict[str, Any]]:
     lines = (site.directory / "trace").read_text().split("\n")[:-1]
     return [
         r for r in map(json.loads, lines) if r["input"] == "ProcessChanged" and r["state"] == state
     ]
 
 
-def _traced(site: Site, name: str, state: ProcessState) -> dict[str, list[int]]:
+def _traced(site: LiveHost, name: str, state: ProcessState) -> dict[str, list[int]]:
     """Return when the tap made each record of a process, and when the agent read it."""
     records = [record for record in _records(site, state) if record["name"] == name]
     asleep_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME) - time.monotonic_ns()
@@ -265,7 +265,7 @@ def _monotonic_ns(wall_ns: int) -> int:
 def _delays(
     causes: list[int], effects: list[int], began_ns: int = 0, ended_ns: int = 2**63
 ) -> list[int]:
-    """Return for each effect within a time how long ago the newest cause was."""
+    """Return the time since the latest cause for each effect within a period."""
     within = (at for at in effects if began_ns < at < ended_ns)
     return [at - causes[index - 1] for at in within if (index := bisect.bisect_right(causes, at))]
 
@@ -283,7 +283,7 @@ def report_start(
             with cluster_of(directory, source, "") as hosts:
                 found[name]["launch of three → OPERATION at all"].append(_launch(hosts))
                 for _ in range(3):
-                    found[name]["supvisors status"].append(_status(hosts.sites["alpha"]))
+                    found[name]["supvisors status"].append(_status(hosts.by_name["alpha"]))
     _table("median, 99th percentile and maximum in ms", found)
     _check(score, START_LIMITS, found["now"])
     row(f"three hosts idle for {idle_s:.0f} s, at the same time", "% of a core", "PSS, MiB")
@@ -293,8 +293,8 @@ def report_start(
         for name, source in sources.items():
             hosts = stack.enter_context(cluster_of(directory, source, ""))
             hosts.start()
-            pids[f"agent, {name}"] = [site.agent_pid() for site in hosts.sites.values()]
-            pids[f"supervisord, {name}"] = [site.pid for site in hosts.sites.values()]
+            pids[f"agent, {name}"] = [site.agent_pid() for site in hosts.by_name.values()]
+            pids[f"supervisord, {name}"] = [site.pid for site in hosts.by_name.values()]
         wait_until(3)
         before = {name: sum(map(cpu_ns, each)) for name, each in pids.items()}
         wait_until(idle_s)
@@ -305,11 +305,11 @@ def report_start(
 
 
 def _launch(hosts: Cluster) -> int:
-    """Return the time until clients of all hosts have heard OPERATION; nobody asks meanwhile."""
+    """Return the time until clients of all hosts have received OPERATION, without any polling."""
     with ExitStack() as stack:
-        heard = [stack.enter_context(listen(site.event_port)) for site in hosts.sites.values()]
+        heard = [stack.enter_context(listen(site.event_port)) for site in hosts.by_name.values()]
         began_s = time.monotonic()
-        for site in hosts.sites.values():
+        for site in hosts.by_name.values():
             site.launch()
         for each in heard:
             each.wait("supvisors", statename="OPERATION")
@@ -317,7 +317,7 @@ def _launch(hosts: Cluster) -> int:
         return round((max(h.times[h.messages.index(operates)] for h in heard) - began_s) * 1e9)
 
 
-def _status(site: Site) -> int:
+def _status(site: LiveHost) -> int:
     command = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(site.conf)]
     began_ns = time.monotonic_ns()
     subprocess.run(command, env=site.environment, stdout=subprocess.DEVNULL, check=True)
