@@ -78,6 +78,6 @@ nav:
       - docs/internals/identity.md
       - docs/internals/agent-protocol.md
       - docs/internals/supervisor.md
-      - docs/internals/door.md
-      - docs/internals/page.md
+      - docs/internals/http-server.md
+      - docs/internals/web-ui.md
       - changelog.d/README.md
