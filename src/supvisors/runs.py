@@ -15,7 +15,7 @@ from typing import Final
 
 
 class Origin(StrEnum):
-    """The initiator of a run."""
+    """Who or what started a run of a program."""
 
     MASTER = "master"
     #: `supervisorctl start`, Supervisor's web page or `supvisors start --here`.
@@ -71,13 +71,14 @@ SELF_FENCE_MAX_S: Final = 3600
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One run, as its host reports it.
+    """One run (one execution of a program on one host), as that host reports it.
 
     Attributes:
         incarnation: of the supervisord that began it. Adoption by the next one does not change it.
-        generation: that of the start command. For a manual start it is a new hybrid timestamp, or
-            0 if the caller may not change the desired state. For `autostart` it is 0.
-        round: that of the start command, otherwise 0.
+        generation: the timestamp of the operator's command that this run carries out. For a manual
+            start it is a new hybrid timestamp, or 0 if the caller may not change the desired state.
+            For `autostart` it is 0.
+        round: the master's count of automatic application restarts at the start, otherwise 0.
         is_alive: a process of the run exists, or Supervisor is about to spawn one. After a stop
             or crash of a managed program with `stopasgroup` or `killasgroup`, every member of the
             process group counts.
@@ -177,7 +178,7 @@ class Instruction:
 
 @dataclass(frozen=True, slots=True)
 class Instructions:
-    """Everything that an agent passes to its plugin. Each value replaces the previous one.
+    """The desired state that an agent passes to its plugin. Each update replaces the last one.
 
     Attributes:
         timestamp: the highest one that the agent knows. The plugin's own timestamps exceed it.

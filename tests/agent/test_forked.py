@@ -43,7 +43,7 @@ def test_work_is_rejected_on_timeout_or_when_the_queue_is_full() -> None:
     assert "try again later" in last
 
 
-def test_a_caller_with_a_full_queue_delays_another_caller_by_one_computation() -> None:
+def test_caller_that_fills_the_queue_delays_another_caller_by_only_one_computation() -> None:
     finished: list[str] = []
 
     async def compute(worker: ForkedWorker, caller: str) -> None:

@@ -140,7 +140,9 @@ def test_invalid_roster_entry_is_rejected(
         Director(tmp_path).admission.entry(*entry)
 
 
-def test_any_entry_is_rejected_with_one_line_or_is_valid_in_address_list(tmp_path: Path) -> None:
+def test_arbitrary_roster_entry_is_valid_in_address_list_or_gets_a_one_line_error(
+    tmp_path: Path,
+) -> None:
     service = Director(tmp_path).admission
     words = st.text("a1²٣.:[]<>%,- \n\0", max_size=8) | st.text() | st.ip_addresses().map(str)
     keys = st.just(KEY) | st.text(max_size=41) | st.text("09az#%é", min_size=40, max_size=40)

@@ -118,7 +118,7 @@ def run_scenario(tmp_path: Path) -> Iterator[Callable[[Scenario], None]]:
 RunScenario = Callable[[Scenario], None]
 
 
-def test_a_stop_applies_only_to_the_run_that_it_names(run_scenario: RunScenario) -> None:
+def test_stop_of_an_orphan_is_ignored_if_it_names_another_run_id(run_scenario: RunScenario) -> None:
     async def scenario(it: Orphans) -> None:
         it.spawn("one", STAYS)
         keeper = it.keep()

@@ -41,7 +41,7 @@ def source_with_file(elements: str, **options: str) -> RulesSource:
         ("", {"directors": "rack2"}, ExtraArgs.ALL),
     ],
 )
-def test_without_directors_a_host_cannot_store_rules_that_let_it_add_arguments_elsewhere(
+def test_stored_rules_allow_remote_arguments_only_if_the_file_does_or_directors_are_set(
     in_file: str, options: dict[str, str], expected: ExtraArgs
 ) -> None:
     source = source_with_file(in_file, **options)

@@ -175,7 +175,7 @@ def test_group_and_stopping_records_become_core_inputs(
 @pytest.mark.parametrize(
     ("after", "lost", "base_seq"), [(0, None, 0), (3, None, 3), (3, [4, 6], 6)]
 )
-def test_a_snapshot_is_the_list_before_the_records_that_follow(
+def test_snapshot_is_rewound_to_the_process_list_before_the_replayed_records(
     after: int, lost: list[int] | None, base_seq: int
 ) -> None:
     snapshot = read("snapshot", 7, events=4, after=after, lost=lost, processes=[RUNNING])

@@ -122,7 +122,7 @@ ACCEPTABLE: Final = {
 
 
 @pytest.mark.parametrize("name", DEFECTS)
-def test_a_defect_fails_exactly_its_check(name: str) -> None:
+def test_each_injected_defect_fails_only_the_check_meant_for_it(name: str) -> None:
     observation, check = DEFECTS[name]
     assert {finding.check for finding in findings(observation)} == {check}
 

@@ -41,7 +41,7 @@ def test_only_the_selected_kinds_of_fault_are_generated() -> None:
     assert host_faults(1, 0, HOSTS, []) == []
 
 
-def test_some_storms_have_a_flood_of_one_member() -> None:
+def test_some_fault_storms_include_a_message_flood_from_one_member() -> None:
     storms = [member_faults(1, n, HOSTS[3:], tuple(Kind)) for n in range(50)]
     assert {len(faults) for faults in storms} == {0, 1}
     floods = {(fault.kind, fault.host) for faults in storms for fault in faults}

@@ -88,7 +88,7 @@ def test_the_checker_rejects_an_agent_start_of_a_stopped_program(testbed: Testbe
     assert (Property.STOP_HOLDS, "started") in violations()
 
 
-def test_runs_have_their_true_origin_and_ending(testbed: Testbed) -> None:
+def test_recorder_captures_who_started_each_process_and_how_it_ended(testbed: Testbed) -> None:
     host = testbed.hosts["alpha"]
 
     def last(program: str, count: int) -> tuple[Origin, Ending | None]:

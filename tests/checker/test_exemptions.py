@@ -14,7 +14,7 @@ DB: Final = "shop:db"
 STOPPED: Final = Ending.STOPPED_BY_AGENT
 
 
-def test_manual_start_may_add_a_copy_but_the_master_may_not_add_to_it() -> None:
+def test_duplicate_is_allowed_from_a_manual_start_but_not_from_the_master() -> None:
     history = Builder({DB: rule()})
     history.run(DB, "alpha", 1)
     history.run(DB, "beta", 50, origin=Origin.SUPERVISORCTL)
@@ -40,7 +40,7 @@ def test_partition_does_not_excuse_a_second_copy_of_a_self_fenced_program() -> N
     assert fenced(141).violations() == {"one-copy/duplicate"}
 
 
-def test_fenced_stop_needs_both_the_rule_and_a_fault() -> None:
+def test_self_fencing_stop_is_allowed_only_with_a_self_fence_rule_and_a_fault() -> None:
     assert fenced(121, self_fence=0).violations() == {"cause/stop"}
     assert fenced(121, fault_s=130).violations() == {"cause/stop"}
 
@@ -55,7 +55,7 @@ def replaced(kind: FaultKind, *, is_declared: bool, start_s: float = 106) -> Bui
     return history
 
 
-def test_partitioned_host_that_was_declared_lost_may_be_replaced() -> None:
+def test_failover_from_a_partitioned_host_is_allowed_once_it_is_declared_lost() -> None:
     assert replaced(FaultKind.UNREACHABLE, is_declared=True).exemptions() == {Exemption.PARTITION}
 
 
@@ -67,7 +67,9 @@ def test_partitioned_host_that_was_declared_lost_may_be_replaced() -> None:
         pytest.param(replaced(FaultKind.UNREACHABLE, is_declared=True, start_s=200), id="back"),
     ],
 )
-def test_no_other_live_host_may_be_replaced(history: Builder) -> None:
+def test_failover_from_a_live_host_is_a_violation_unless_it_is_partitioned_and_lost(
+    history: Builder,
+) -> None:
     assert "one-copy/duplicate" in history.violations()
 
 
@@ -89,7 +91,7 @@ def test_host_that_missed_a_stop_must_stop_soon_after_it_returns(
     ("skew_s", "is_partitioned", "is_excused"),
     [(60, True, True), (1, True, False), (60, False, False)],
 )
-def test_clocks_decide_only_between_commands_that_were_out_of_contact(
+def test_clock_skew_excuses_a_wrong_command_order_only_during_a_partition(
     skew_s: float, is_partitioned: bool, is_excused: bool
 ) -> None:
     history = Builder({DB: rule(0)})
@@ -120,7 +122,7 @@ def test_job_runs_again_only_if_its_completion_was_not_reported(
 
 
 @pytest.mark.parametrize(("lost_s", "is_excused"), [(2.5, True), (20, False)])
-def test_continue_program_moves_only_if_its_start_was_not_reported(
+def test_program_with_strategy_continue_may_move_only_if_its_start_was_not_reported(
     lost_s: float, is_excused: bool
 ) -> None:
     history = Builder({DB: rule(1, "CONTINUE")})

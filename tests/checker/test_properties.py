@@ -28,7 +28,7 @@ def shop() -> Builder:
 # --- cause ------------------------------------------------------------------------------------
 
 
-def test_sequence_0_starts_only_on_request() -> None:
+def test_program_with_start_sequence_0_may_start_only_on_request() -> None:
     history = Builder({DB: rule(0)})
     history.run(DB, "alpha", 50)
     assert history.violations() == {"cause/start"}
@@ -39,7 +39,9 @@ def test_sequence_0_starts_only_on_request() -> None:
 @pytest.mark.parametrize(
     ("strategy", "violations"), [("RESTART_PROCESS", set()), ("CONTINUE", {"cause/start"})]
 )
-def test_crash_is_a_cause_only_with_a_restart_strategy(strategy: str, violations: set[str]) -> None:
+def test_start_after_a_crash_is_allowed_only_with_a_restart_strategy(
+    strategy: str, violations: set[str]
+) -> None:
     history = Builder({DB: rule(1, strategy)})
     history.run(DB, "alpha", 1, 50, Ending.CRASHED)
     history.run(DB, "beta", 51)
@@ -47,7 +49,9 @@ def test_crash_is_a_cause_only_with_a_restart_strategy(strategy: str, violations
 
 
 @pytest.mark.parametrize(("host", "start_s", "violations"), [("alpha", 201, 0), ("beta", 110, 1)])
-def test_continue_program_waits_for_its_host(host: str, start_s: float, violations: int) -> None:
+def test_program_with_strategy_continue_must_wait_for_its_lost_host(
+    host: str, start_s: float, violations: int
+) -> None:
     history = Builder({DB: rule(1, "CONTINUE")})
     history.run(DB, "alpha", 1, 100, Ending.POWER_LOST)
     history.take_down("alpha", 100, 200)
@@ -79,7 +83,7 @@ def test_start_does_not_time_out_because_of_a_fault_that_is_over() -> None:
     assert "cause/stop" in history.violations()
 
 
-def test_declaring_a_reachable_host_lost_is_no_cause_to_stop_its_application() -> None:
+def test_stopping_an_application_for_a_host_wrongly_declared_lost_is_a_violation() -> None:
     history = Builder({DB: rule(1, "STOP_APPLICATION"), WEB: rule()})
     history.run(DB, "alpha", 1)
     history.fault(FaultKind.AGENT_DOWN, "alpha", 100, 120)
@@ -252,7 +256,9 @@ def test_rolling_restart_waits_until_the_previous_copy_runs(
         (Result.PENDING, 60, {"commands/unanswered"}),
     ],
 )
-def test_result_of_a_restart_is_true(result: Result, until_s: float, violations: set[str]) -> None:
+def test_reported_result_of_a_restart_must_match_what_happened(
+    result: Result, until_s: float, violations: set[str]
+) -> None:
     history = Builder({DB: rule()})
     history.command(Action.RESTART, 50, DB, result=result, until_s=until_s)
     history.run(DB, "alpha", 1, 51.5, STOPPED)
@@ -264,7 +270,7 @@ def test_result_of_a_restart_is_true(result: Result, until_s: float, violations:
     ("is_stopped", "violation"),
     [(False, "commands/restart-unfinished"), (True, "commands/left-down")],
 )
-def test_accepted_restart_finishes(is_stopped: bool, violation: str) -> None:
+def test_accepted_restart_command_must_finish(is_stopped: bool, violation: str) -> None:
     history = Builder({DB: rule()})
     history.command(Action.RESTART, 50, DB)
     if is_stopped:
@@ -294,7 +300,7 @@ def test_nothing_is_placed_on_a_drained_host() -> None:
     assert history.violations() == {"commands/drain-ignored"}
 
 
-def test_failure_reported_as_a_calm_restart_finishes_is_false() -> None:
+def test_reporting_failure_for_a_restart_that_succeeded_without_faults_is_a_violation() -> None:
     history = Builder({DB: rule()})
     history.command(Action.RESTART, 50, DB, result=Result.FAILED, until_s=53.01)
     history.run(DB, "alpha", 1, 51.5, STOPPED)
@@ -303,7 +309,7 @@ def test_failure_reported_as_a_calm_restart_finishes_is_false() -> None:
 
 
 @pytest.mark.parametrize(("until_s", "violations"), [(52, {"commands/false-success"}), (56, set())])
-def test_application_has_started_when_its_required_programs_have(
+def test_application_counts_as_started_once_its_required_programs_have_started(
     until_s: float, violations: set[str]
 ) -> None:
     history = Builder({JOB: INIT_JOB}, {"shop": 0})
@@ -335,7 +341,9 @@ def test_program_of_a_lost_host_runs_again(
 @pytest.mark.parametrize(
     ("loading", "violations"), [(40, {"convergence/never-started"}), (41, set())]
 )
-def test_program_must_run_only_where_it_has_room(loading: int, violations: set[str]) -> None:
+def test_program_is_required_to_run_only_if_a_host_has_capacity_for_it(
+    loading: int, violations: set[str]
+) -> None:
     alpha = ("alpha",)
     history = Builder(
         {
@@ -348,7 +356,7 @@ def test_program_must_run_only_where_it_has_room(loading: int, violations: set[s
 
 
 @pytest.mark.parametrize("strategy", ["STOP_APPLICATION", "RESTART_APPLICATION"])
-def test_application_strategy_stops_the_other_programs(strategy: str) -> None:
+def test_application_wide_failure_strategy_must_stop_the_other_programs(strategy: str) -> None:
     history = Builder({DB: rule(1, strategy), WEB: rule()})
     history.run(DB, "alpha", 1, 50, Ending.CRASHED)
     history.run(WEB, "alpha", 1)
@@ -362,7 +370,7 @@ def test_program_starts_again_after_an_update() -> None:
     assert history.violations() == {"convergence/down-after-update"}
 
 
-def test_missing_work_is_open_until_the_deadline_and_late_work_is_a_violation() -> None:
+def test_missing_start_is_pending_until_the_deadline_and_a_late_start_is_a_violation() -> None:
     history = Builder({DB: rule()})
     history.fault(FaultKind.AGENT_DOWN, "alpha", 0, 100)
     settle_s = history.history.configuration.deadlines.settle_s
@@ -380,7 +388,7 @@ def test_missing_work_is_open_until_the_deadline_and_late_work_is_a_violation() 
     ("db_s", "violations"), [(3, set()), (5, {"order/start"}), (9, {"order/start"})]
 )
 @pytest.mark.parametrize("program", [WEB, "office:desk"])
-def test_earlier_program_goes_first_even_if_it_is_not_required(
+def test_program_earlier_in_the_sequence_must_start_first_even_if_it_is_optional(
     program: str, db_s: float, violations: set[str]
 ) -> None:
     history = Builder({DB: rule(1), program: rule(2)}, sequences={"office": 2})
@@ -495,7 +503,7 @@ def test_init_job_may_run_again_after_a_starting_failure_stopped_its_application
     assert history.violations() == set()
 
 
-def test_crash_of_an_outdated_run_need_not_restart_its_application() -> None:
+def test_crash_of_a_process_awaiting_a_rolling_restart_need_not_restart_its_application() -> None:
     history = Builder({DB: rule(1, "RESTART_APPLICATION"), WEB: rule()})
     history.command(Action.ROLLING_RESTART, 50, DB, WEB)
     history.run(WEB, "beta", 1, 51.5, STOPPED)
@@ -519,7 +527,7 @@ def test_application_starts_again_when_the_partitioned_host_that_stopped_it_retu
 # --- several events in one run ----------------------------------------------------------------
 
 
-def test_run_that_survived_one_partition_is_replaced_again_in_the_next() -> None:
+def test_program_that_survived_one_partition_may_fail_over_again_in_the_next() -> None:
     history = Builder({DB: rule()}, conciliation=ConciliationStrategy.INFANTICIDE)
     history.run(DB, "alpha", 1)
     for at_s in (100, 200):
@@ -529,7 +537,7 @@ def test_run_that_survived_one_partition_is_replaced_again_in_the_next() -> None
     assert history.violations() == set()
 
 
-def test_continue_program_stays_down_if_its_host_returns_only_for_a_moment() -> None:
+def test_program_with_strategy_continue_stays_down_if_its_host_returns_only_briefly() -> None:
     history = Builder({DB: rule(1, "CONTINUE")})
     history.run(DB, "alpha", 1, 100, Ending.POWER_LOST)
     history.take_down("alpha", 100, 110)
@@ -537,7 +545,7 @@ def test_continue_program_stays_down_if_its_host_returns_only_for_a_moment() -> 
     assert history.violations() == set()
 
 
-def test_continue_program_stays_down_if_its_host_is_lost_during_a_reload() -> None:
+def test_program_with_strategy_continue_stays_down_if_its_host_is_lost_during_a_reload() -> None:
     history = Builder({DB: rule(1, "CONTINUE")})
     history.run(DB, "alpha", 1, 100, Ending.UPDATED)
     history.fault(FaultKind.AGENT_DOWN, "alpha", 98, 101)
@@ -561,7 +569,7 @@ def test_enable_does_not_repeat_a_job() -> None:
 
 
 @pytest.mark.parametrize(("db_s", "violations"), [(100.1, set()), (105, {"order/start"})])
-def test_start_after_a_stop_is_ordered_while_the_operator_waits(
+def test_start_of_a_stopped_application_must_follow_the_sequence_while_it_is_pending(
     db_s: float, violations: set[str]
 ) -> None:
     history = Builder({DB: rule(1), WEB: rule(2)})
@@ -574,7 +582,7 @@ def test_start_after_a_stop_is_ordered_while_the_operator_waits(
     assert history.violations() == violations
 
 
-def test_low_quorum_does_not_make_a_run_lost_without_a_declaration() -> None:
+def test_low_quorum_does_not_excuse_a_stop_unless_a_host_was_declared_lost() -> None:
     history = Builder({DB: rule(1, "STOP_APPLICATION"), WEB: rule()}, quorum=1)
     history.fault(FaultKind.UNREACHABLE, "gamma", 0.5, 3)
     history.run(DB, "alpha", 5)
@@ -603,7 +611,7 @@ def test_returning_program_needs_no_init_job_if_its_application_runs_again() -> 
     assert history.violations() == set()
 
 
-def test_later_program_need_not_wait_for_one_that_has_lost_its_room() -> None:
+def test_later_program_need_not_wait_for_an_earlier_one_that_no_longer_fits_on_a_host() -> None:
     large = rule(addresses=("alpha",), expected_loading=60)
     history = Builder({DB: large, WEB: rule(2), "office:desk": large})
     history.run(WEB, "alpha", 5)

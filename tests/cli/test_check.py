@@ -346,7 +346,9 @@ def test_the_autostart_warning_shows_the_configured_value(tmp_path: Path) -> Non
     ]
 
 
-def test_autorestart_causes_no_warning_with_a_strategy_for_the_application(tmp_path: Path) -> None:
+def test_autorestart_causes_no_warning_with_the_restart_application_strategy(
+    tmp_path: Path,
+) -> None:
     rule = "<running_failure_strategy>RESTART_APPLICATION</running_failure_strategy>"
     rules = f'<application name="shop"><program name="web">{rule}</program></application>'
     assert [each for each in rules_findings(tmp_path, rules) if "program:web" in each[1]] == []

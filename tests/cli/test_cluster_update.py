@@ -164,7 +164,9 @@ def run_update(stub: Stub, tmp_path: Path, capsys: Capture, **options: Any) -> A
     return result
 
 
-def test_a_step_waits_for_10_healthy_seconds_by_default(tmp_path: Path, capsys: Capture) -> None:
+def test_next_batch_waits_until_updated_hosts_are_healthy_for_10_seconds_by_default(
+    tmp_path: Path, capsys: Capture
+) -> None:
     uptimes_s = [0.0, 5.0, 9.9, 9.9, 10.0]
 
     def health(name: str, begun: list[str]) -> Any:

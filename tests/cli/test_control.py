@@ -165,7 +165,9 @@ def test_start_waits_for_a_process_in_backoff(
 
 
 @pytest.mark.slow
-def test_stop_fails_if_a_process_runs_despite_the_fault_not_running(tmp_path: Path) -> None:
+def test_stop_fails_if_the_agent_returns_not_running_but_the_process_still_runs(
+    tmp_path: Path,
+) -> None:
     stub = Stub(stop_process=refused("NOT_RUNNING", "any text"), get_process_facts=facts("RUNNING"))
     with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="RUNNING on beta"):
         stop("web:*", conf=conf)

@@ -34,7 +34,7 @@ def configure(directory: Path, options: str, strategy: str, autostart: bool = Fa
         (f"{TWO}\ndirectors = alpha", False, ["single_director"]),
     ],
 )
-def test_lists_a_reason_in_the_configuration(
+def test_check_lists_the_configuration_settings_that_prevent_a_failover(
     tmp_path: Path, options: str, autostart: bool, reasons: list[str]
 ) -> None:
     result = json.loads(

@@ -44,7 +44,7 @@ def imported(*arguments: str) -> set[str]:
     ],
     ids=["help", "status", "agent"],
 )
-def test_a_program_loads_only_what_it_needs(
+def test_each_entry_point_imports_no_banned_module_and_few_supvisors_modules(
     arguments: list[str], ours_max: float, banned: list[str]
 ) -> None:
     modules = imported(*arguments)

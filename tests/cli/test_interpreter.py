@@ -161,7 +161,7 @@ def test_an_unknown_interpreter_is_not_reported_as_ok(tmp_path: Path, other: Env
     assert done.stdout.splitlines()[-1].startswith("Valid, but supervisord was not verified")
 
 
-def test_an_interpreter_that_hangs_is_unknown(
+def test_check_outcome_is_unknown_if_the_python_interpreter_hangs(
     tmp_path: Path, other: Environment, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (other.packages / "hang.pth").write_text("import time; time.sleep(1000)\n")
@@ -211,7 +211,9 @@ def test_root_runs_another_users_interpreter_as_that_user() -> None:
         assert {(path.stat().st_uid, path.stat().st_gid) for path in runs} == {(NOBODY_ID,) * 2}
 
 
-def test_a_forged_command_line_is_not_executed(tmp_path: Path, other: Environment) -> None:
+def test_check_does_not_run_an_interpreter_named_by_a_forged_process_command_line(
+    tmp_path: Path, other: Environment
+) -> None:
     """Any user can give a set-user-ID program, which then belongs to root, such a command line."""
     conf = write(tmp_path, BASE.replace(RPC, "pidfile = %(here)s/pid\n"))
     other.python.unlink()

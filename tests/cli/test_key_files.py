@@ -107,7 +107,7 @@ def import_text(conf: Path, text: str, *, replace: bool = False) -> None:
     ["", "\n", "\n#", "\r#", "\nx", "\nfrom=", f"\ndelta {'0' * 35}", f"\ngamma {'0' * 35}"],
     ids=["none", "newline", "comment", "return", "name", "prefix", "key", "same name"],
 )
-def test_a_host_cannot_hide_the_next_line_of_a_file_without_prefixes(
+def test_host_cannot_hide_the_next_hosts_line_in_a_key_file_without_from_prefixes(
     ending: str, confs: dict[str, Path]
 ) -> None:
     printed_by_beta = f"beta {KEY}\ngamma {FORGED}{ending}"
@@ -135,7 +135,7 @@ def test_a_host_cannot_supply_the_key_of_a_host_that_is_down(
 
 
 @pytest.mark.parametrize("keys", [(FORGED,), (REAL, FORGED)], ids=["current", "pending"])
-def test_a_known_key_changes_only_with_prefixes_and_replace(
+def test_known_key_changes_only_with_from_prefixes_and_the_replace_option(
     keys: tuple[str, ...], confs: dict[str, Path]
 ) -> None:
     conf = confs["alpha"]
@@ -150,7 +150,9 @@ def test_a_known_key_changes_only_with_prefixes_and_replace(
     assert (store(conf).peers()["gamma"], *store(conf).pending_keys().values()) == keys
 
 
-def test_a_file_without_prefixes_does_not_finish_a_rotation(confs: dict[str, Path]) -> None:
+def test_importing_a_key_file_without_from_prefixes_does_not_finish_a_key_rotation(
+    confs: dict[str, Path],
+) -> None:
     conf = confs["alpha"]
     store(conf).add("gamma", REAL)
     store(conf).add_pending("gamma", OTHER)
@@ -158,7 +160,9 @@ def test_a_file_without_prefixes_does_not_finish_a_rotation(confs: dict[str, Pat
     assert store(conf).peers() == {"gamma": REAL}
 
 
-def test_nothing_is_imported_if_a_host_claims_a_known_key(confs: dict[str, Path]) -> None:
+def test_nothing_is_imported_if_a_host_claims_the_key_of_another_host(
+    confs: dict[str, Path],
+) -> None:
     conf = confs["alpha"]
     store(conf).add("gamma", REAL)
     with pytest.raises(CommandError, match="already belongs to gamma"):
@@ -166,7 +170,7 @@ def test_nothing_is_imported_if_a_host_claims_a_known_key(confs: dict[str, Path]
     assert store(conf).peers() == {"gamma": REAL}
 
 
-def test_only_a_file_without_prefixes_causes_a_warning(
+def test_import_warns_only_if_the_key_file_has_no_from_prefixes(
     confs: dict[str, Path], capsys: pytest.CaptureFixture[str]
 ) -> None:
     import_text(confs["alpha"], f"from=beta beta {KEY}\n")

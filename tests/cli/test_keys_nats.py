@@ -129,7 +129,7 @@ def test_a_host_cannot_supply_the_key_of_a_director(lines: str, tmp_path: Path) 
 
 
 @pytest.mark.slow
-def test_only_init_needs_the_nats_extra(tmp_path: Path) -> None:
+def test_keys_nats_needs_the_nats_extra_only_with_the_init_option(tmp_path: Path) -> None:
     for library in ("nats", "nkeys"):
         write(tmp_path / "without", "raise ImportError", f"{library}.py")
     conf = write(tmp_path, WITH_SEED)
@@ -146,7 +146,9 @@ def test_only_init_needs_the_nats_extra(tmp_path: Path) -> None:
     assert not (tmp_path / "nats.nk").exists()
 
 
-def test_creates_users_for_people_without_a_configuration(tmp_path: Path) -> None:
+def test_role_options_create_nats_users_without_needing_a_configuration_file(
+    tmp_path: Path,
+) -> None:
     files = {role: tmp_path / f"my-{role}.nk" for role in Role}
     options = [word for role, path in files.items() for word in (f"--{role}", str(path))]
     lines = printed(tmp_path / "missing.conf", *options)

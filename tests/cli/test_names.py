@@ -53,7 +53,9 @@ def test_matches_name_selects_the_processes_of_a_name(
         ({"application_name": "cron", "active": ["cron:cron"], "waiting": []}, False),
     ],
 )
-def test_plan_involves_selects_the_plans_of_a_name(plan: dict[str, Any], expected: bool) -> None:
+def test_plan_involves_returns_whether_a_plan_affects_the_given_name(
+    plan: dict[str, Any], expected: bool
+) -> None:
     assert plan_involves("web", plan) is expected
 
 

@@ -83,7 +83,7 @@ def test_acting_as_restores_the_identity_after_an_error() -> None:
     assert (os.geteuid(), os.getegid(), os.getgroups()) == (0, 0, before)
 
 
-def test_root_creates_the_state_directory_where_the_user_cannot(common: Path) -> None:
+def test_root_creates_the_state_directory_if_the_agents_user_cannot_create_it(common: Path) -> None:
     common.chmod(0o755)
     create_directory_for(OWNER, str(common / "a" / "state"))
     assert (common / "a").stat().st_uid == 0
@@ -91,7 +91,9 @@ def test_root_creates_the_state_directory_where_the_user_cannot(common: Path) ->
     create_directory_for(OWNER, str(common / "a" / "state"))
 
 
-def test_root_does_not_create_the_directory_where_the_user_can(common: Path) -> None:
+def test_root_does_not_create_the_state_directory_if_the_agents_user_can_create_it(
+    common: Path,
+) -> None:
     run_as_nobody(f"mkdir {common}/his")
     create_directory_for(OWNER, str(common / "his" / "state"))
     assert os.listdir(common / "his") == []

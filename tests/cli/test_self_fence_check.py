@@ -46,5 +46,5 @@ def test_unsafe_self_fence_is_an_error(
         assert [error in str(each) for each in found.faults] == ([True] if error else [])
 
 
-def test_check_knows_the_duration_of_the_master_lease() -> None:
+def test_master_lease_duration_used_by_check_equals_the_real_lease_ttl() -> None:
     assert MASTER_LEASE_S == TTL_S

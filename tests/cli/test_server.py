@@ -188,7 +188,7 @@ MEDUSA = b"Server: Medusa/1.12\r\nContent-Type: text/xml\r\n"
         (b"HTTP/1.1 500 Internal Server Error\r\n" + MEDUSA + b"\r\n", "check its log"),
     ],
 )
-def test_a_broken_answer_of_a_supervisord_is_not_blamed_on_the_url(
+def test_broken_response_from_supervisord_is_not_reported_as_a_wrong_server_url(
     answer: bytes, words: str
 ) -> None:
     with listening(answer) as url:

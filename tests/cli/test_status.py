@@ -161,7 +161,7 @@ def test_differing_rules_digests_are_shown_per_host() -> None:
     assert shown(changed(rules={"alpha": ""})) == shown(STATUS)  # no host has rules
 
 
-def test_equal_rules_are_shown_only_on_request() -> None:
+def test_identical_rules_digests_are_shown_only_with_show_all() -> None:
     status = changed(rules={"alpha": "3f2a9c0d11aa", "beta": "3f2a9c0d11aa"})
     assert shown(status) == shown(STATUS)
     assert "3f2a9c0d11aa" in shown(status, show_all=True)[3]
@@ -170,7 +170,7 @@ def test_equal_rules_are_shown_only_on_request() -> None:
 @pytest.mark.parametrize(
     ("running", "show_all", "row_count"), [(2, False, 0), (2, True, 2), (1, False, 2)]
 )
-def test_own_programs_are_hidden_while_all_copies_run(
+def test_programs_of_supvisors_itself_are_hidden_while_all_their_copies_run(
     running: int, show_all: bool, row_count: int
 ) -> None:
     status = changed()
@@ -222,7 +222,7 @@ def test_last_seen_shows_the_age_of_the_latest_tick(age_ms: int, expected_text: 
     assert expected_text in shown(status)[3]
 
 
-def test_a_minor_failure_is_shown_without_a_major_one() -> None:
+def test_application_with_only_a_minor_failure_is_shown_as_minor() -> None:
     status = changed()
     status["applications"][0]["major_failure"] = False
     assert shown(status)[8] == "station      RUNNING  minor"

@@ -138,7 +138,7 @@ def test_why_shows_rule_placement_and_transitions(
     ]
 
 
-def test_why_shows_each_slot_with_its_hint(
+def test_why_shows_the_state_and_hint_of_each_replica(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     slots = [
@@ -196,7 +196,9 @@ def test_why_shows_a_disabled_process_and_its_extra_arguments(
     assert "beta yes, once it is enabled" in result
 
 
-def test_facts_has_one_row_per_host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_facts_command_prints_one_row_per_host(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with serving(Stub(get_process_facts=FACTS), tmp_path) as conf:
         facts("web:db", conf=conf)
     assert lines(capsys.readouterr().out) == [
@@ -206,7 +208,7 @@ def test_facts_has_one_row_per_host(tmp_path: Path, capsys: pytest.CaptureFixtur
     ]
 
 
-def test_facts_common_to_all_hosts_are_printed_once(
+def test_facts_command_prints_values_common_to_all_hosts_once(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     more = {"decided": "no address fits", "wanted": "disabled"}
@@ -227,7 +229,7 @@ def test_facts_common_to_all_hosts_are_printed_once(
         ({"exit_code": "", "spawn_error": "can't find command"}, "can't find command"),
     ],
 )
-def test_facts_shows_how_the_last_run_exited(
+def test_facts_command_shows_how_the_last_run_exited(
     changes: dict[str, Any], words: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(get_process_facts=[{**FACTS[0], **changes}]), tmp_path) as conf:
@@ -235,7 +237,7 @@ def test_facts_shows_how_the_last_run_exited(
     assert words in lines(capsys.readouterr().out)[1]
 
 
-def test_facts_prints_a_message_when_no_host_has_reported(
+def test_facts_command_prints_a_message_when_no_host_has_reported(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(get_process_facts=[]), tmp_path) as conf:

@@ -63,7 +63,7 @@ def test_gaps_match_only_for_the_selected_headers() -> None:
     assert not event_filter.matches(Gap("event", 1, 2))
 
 
-def test_missed_events_match_when_the_events_themselves_could() -> None:
+def test_missed_events_notice_matches_a_filter_if_the_missed_events_could_have_matched() -> None:
     missed = Missed("alpha", "b1", 1, 2)
     assert EventFilter(applications=frozenset({"web"}), addresses=frozenset({"alpha"})).matches(
         missed

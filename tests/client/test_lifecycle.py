@@ -42,7 +42,9 @@ class Patient(Recorder):
     _Poll_timeout = int(TIMEOUT_S * 10_000)
 
 
-def test_stop_wakes_and_joins(listen: Listen, publisher: Publisher) -> None:
+def test_stop_wakes_the_client_thread_and_waits_for_it_to_exit(
+    listen: Listen, publisher: Publisher
+) -> None:
     interface = listen(publisher.port, "", kind=Patient)
     publisher.next_subscription()
     interface.stop()
@@ -88,7 +90,7 @@ def test_stop_can_be_called_from_a_callback(listen: Listen, publisher: Publisher
     assert interface.callback_errors == 0
 
 
-def test_stop_waits_even_after_ctrl_c_has_broken_a_join(
+def test_stop_waits_for_the_client_thread_even_after_ctrl_c_interrupted_a_join(
     listen: Listen, publisher: Publisher
 ) -> None:
     """A thread that still prints while the interpreter ends would make it abort."""
@@ -142,7 +144,9 @@ def test_join_notices_a_ctrl_c_that_did_not_interrupt_its_wait(
     assert not interface.stop_event.is_set()
 
 
-def test_stop_event_alone_ends_the_thread(listen: Listen, publisher: Publisher) -> None:
+def test_setting_stop_event_ends_the_client_thread_without_a_call_to_stop(
+    listen: Listen, publisher: Publisher
+) -> None:
     interface = listen(publisher.port, "")
     publisher.next_subscription()
     interface.stop_event.set()
@@ -165,7 +169,7 @@ def test_subscribing_after_stop_is_harmless(listen: Listen, publisher: Publisher
     interface.stop()
 
 
-def test_the_thread_keeps_a_program_alive_even_if_a_daemon_made_it(
+def test_client_thread_is_not_a_daemon_even_if_a_daemon_thread_created_it(
     context: zmq.Context[Any],
 ) -> None:
     made = []
@@ -274,7 +278,9 @@ def test_waking_a_busy_thread_never_blocks(listen: Listen, publisher: Publisher)
     assert publisher.next_subscription() == b"\x01event"
 
 
-def test_a_wake_up_is_consumed_once(listen: Listen, publisher: Publisher) -> None:
+def test_client_thread_does_not_busy_loop_after_a_wake_up(
+    listen: Listen, publisher: Publisher
+) -> None:
     """A wake-up that stayed pending would keep the thread spinning."""
     spins = threading.Event()
 

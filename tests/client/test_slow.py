@@ -25,7 +25,7 @@ MESSAGES = 400_000
 HEARTBEATS_S = 12.0
 
 
-def test_no_reader_is_aborted_when_a_publisher_ends() -> None:
+def test_slow_clients_do_not_crash_when_the_publisher_closes() -> None:
     context = zmq.Context()
     publisher = context.socket(zmq.XPUB)
     publisher.setsockopt(zmq.XPUB_VERBOSE, 1)

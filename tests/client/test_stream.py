@@ -155,7 +155,7 @@ def test_a_cursor_resumes_the_stream_after_a_restart(make_agent: MakeSite) -> No
     run(scenario())
 
 
-def test_since_gives_a_gap_when_there_is_no_journal(make_agent: MakeSite) -> None:
+def test_connect_with_since_reports_a_gap_when_there_is_no_journal(make_agent: MakeSite) -> None:
     agent = make_agent(journal=False)
 
     async def scenario() -> None:

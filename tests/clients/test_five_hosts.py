@@ -134,7 +134,7 @@ def is_still(hosts: Cluster) -> bool:
 
 @pytest.mark.timeout(ROUNDS * 200)
 @pytest.mark.long("soak")
-def test_received_and_lost_events_match_the_supervisords(
+def test_clients_receive_or_report_as_missed_every_event_across_agent_restarts(
     hosts: Cluster, followers: Followers
 ) -> None:
     for site in hosts.by_name.values():

@@ -32,12 +32,14 @@ def names(column: int) -> set[str]:
 
 
 @pytest.mark.parametrize("page", SOURCES)
-def test_client_pages_have_the_same_table(page: str) -> None:
+def test_documentation_pages_of_all_clients_have_the_same_api_table(page: str) -> None:
     assert section(page) == section("java-client.md")
 
 
 @pytest.mark.parametrize(("column", "page"), list(enumerate(SOURCES, 1)))
-def test_names_in_the_table_exist_in_the_sources(column: int, page: str) -> None:
+def test_names_in_the_documented_api_table_exist_in_the_client_sources(
+    column: int, page: str
+) -> None:
     files = [file for folder in SOURCES[page] for file in sorted((ROOT / folder).rglob("*.*"))]
     text = "\n".join(
         f"{file.stem}\n{file.read_text('utf-8')}"

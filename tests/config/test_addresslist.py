@@ -92,7 +92,7 @@ def test_an_entry_round_trips_through_str(entry: AddressEntry) -> None:
 
 
 @given(st.text())
-def test_any_text_gives_entries_or_problems(text: str) -> None:
+def test_any_address_list_text_parses_to_entries_or_reported_errors(text: str) -> None:
     entries, problems = parse_address_list(text, read_port)
     assert len(entries) == text.count(",") + 1 or problems
 

@@ -32,7 +32,7 @@ def test_a_member_in_nats_mode_needs_no_address_list(identifier: str, name: str)
     assert {entry.name for entry in settings.known} == {name, "d1", "d2", "d3"}
 
 
-def test_member_and_director_have_equal_option_digests_despite_their_lists() -> None:
+def test_member_and_director_have_equal_option_digests_despite_different_address_lists() -> None:
     member, _ = parse(NATS_OPTIONS, identifier="m1")
     director, _ = parse({**NATS_OPTIONS, "address_list": f"{LIST}, m3, m4, m5"}, identifier="d1")
     assert digests(member)[1] == digests(director)[1]

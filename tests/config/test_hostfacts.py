@@ -43,12 +43,12 @@ not-an-address gamma
 """
 
 
-def test_local_addresses_are_found_and_no_networks_or_broadcasts() -> None:
+def test_local_ip_addresses_exclude_network_and_broadcast_addresses() -> None:
     assert list(ipv4_addresses(FIB_TRIE)) == ["192.0.2.7", "127.0.0.1", "192.0.2.7"]
     assert list(ipv6_addresses(IF_INET6)) == ["::1", "2001:db8::7"]
 
 
-def test_names_of_own_addresses_are_found() -> None:
+def test_names_of_local_ip_addresses_are_read_from_the_hosts_file() -> None:
     facts = HostFacts(("alpha",), ("192.0.2.7", "2001:db8::7"))
     assert list(names_in_hosts(HOSTS, facts)) == [
         "localhost",

@@ -85,7 +85,9 @@ def test_locate_agrees_with_configparser(lines: list[str]) -> None:
 
 
 @given(st.text(), st.text(), st.text())
-def test_any_text_can_be_searched(text: str, section: str, option: str) -> None:
+def test_locate_returns_none_or_a_valid_line_number_for_any_text(
+    text: str, section: str, option: str
+) -> None:
     line = locate(text, section, option)
     assert line is None or 1 <= line <= text.count("\n") + 1
 
@@ -106,7 +108,7 @@ def test_an_unset_option_is_attributed_to_the_main_file(tmp_path: Path) -> None:
     assert locate_in_files(main)("event_port") == (main, None)
 
 
-def test_a_file_that_cannot_be_read_has_no_lines(tmp_path: Path) -> None:
+def test_option_in_an_unreadable_file_is_located_without_a_line_number(tmp_path: Path) -> None:
     assert locate_in_files(str(tmp_path))("event_port") == (str(tmp_path), None)
     assert locate_in_files("")("event_port") == ("", None)
     assert locate_in_files()("event_port") == ("", None)

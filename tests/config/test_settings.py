@@ -298,7 +298,7 @@ def test_the_default_quorum_is_a_majority_for_three_or_more_hosts(count: int, qu
     assert default_quorum(count) == quorum
 
 
-def test_all_errors_are_reported_together_in_table_order() -> None:
+def test_all_errors_are_reported_together_in_the_order_of_the_option_table() -> None:
     lines = errors_of(
         {"zebra": "1", "user": "", "event_port": "x", "address_list": "a b", "apple": "2"}
     )

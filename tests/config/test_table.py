@@ -118,11 +118,11 @@ BAD = [
 ]
 
 
-def test_the_table_has_all_options_once() -> None:
+def test_option_table_lists_every_option_once() -> None:
     assert [option.name for option in OPTIONS] == NAMES.split()
 
 
-def test_every_setting_has_its_option() -> None:
+def test_every_settings_field_has_a_configuration_option() -> None:
     fields = {option.field or option.name for option in OPTIONS}
     assert fields | {"local", "quorum_follows", "removed"} == {
         field.name for field in dataclasses.fields(Settings)

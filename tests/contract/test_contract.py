@@ -260,7 +260,7 @@ def test_second_response_to_a_fetch_is_dropped(driver: Driver, alpha: Agent, bet
     assert alpha.story() == ["list 0"]
 
 
-def test_nothing_yet_response_is_not_delivered_to_the_core(
+def test_response_that_no_snapshot_exists_yet_is_not_delivered_to_the_core(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     met(driver, alpha, beta)
@@ -822,7 +822,7 @@ def test_fetch_through_a_third_host_returns_the_new_incarnation(driver: Driver) 
     assert three.alpha.story()[-1] == "got 1"
 
 
-def test_third_host_without_a_snapshot_responds_with_nothing_yet(driver: Driver) -> None:
+def test_third_host_without_a_snapshot_responds_that_it_has_none_yet(driver: Driver) -> None:
     gamma = driver.agent("gamma")
     alpha = driver.puppet("alpha", gamma)
     alpha.ask("gamma", CODEC.encode(StreamRequest(1, "beta", "b1")))

@@ -504,7 +504,9 @@ def test_event_client_key_is_rejected_on_the_bus() -> None:
 
 
 @pytest.mark.parametrize(("domain", "opens"), [(b"events", True), (b"bus", False), (b"x", False)])
-def test_client_key_is_accepted_only_in_the_events_domain(domain: bytes, opens: bool) -> None:
+def test_event_client_key_is_accepted_only_on_sockets_of_the_events_zap_domain(
+    domain: bytes, opens: bool
+) -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
             assert EVENTS_DOMAIN == b"events"

@@ -238,7 +238,7 @@ def test_extreme_integer_neither_crashes_the_core_nor_corrupts_its_output(sample
         member.rest(1)
 
 
-def test_extreme_numbers_of_runs_and_commands_are_rejected_and_counted() -> None:
+def test_out_of_range_run_and_command_numbers_are_rejected_and_counted() -> None:
     """No later run or command could exceed such a number."""
     kinds = ("Run", "RunCommand", "ProgramReport", "Location")
     member = Member(0)

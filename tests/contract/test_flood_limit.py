@@ -46,7 +46,7 @@ def test_messages_and_bytes_count_towards_the_limit_of_their_sender() -> None:
     assert limit.muted == {"m", "other"}
 
 
-def test_the_mute_doubles_during_a_flood_and_is_reset_after_it() -> None:
+def test_time_for_which_a_flooding_host_is_ignored_doubles_and_resets_after_the_flood() -> None:
     limit = FloodLimit()
     now_s = 0
     durations_s = []
@@ -162,7 +162,7 @@ def cluster(hosts: NatsHosts, tmp_path: Path) -> Iterator[Cluster]:
     [(MESSAGES_MAX, b""), (100, b'{"type":')],
     ids=["empty", "imitation of a server response"],
 )
-def test_the_server_stops_delivering_a_flood(
+def test_nats_server_stops_delivering_messages_of_a_host_that_exceeds_the_rate_limit(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch, limit: int, data: bytes
 ) -> None:
     monkeypatch.setattr(flood_limit, "MUTE_MIN_S", 600)
@@ -211,7 +211,7 @@ def test_the_server_delivers_nothing_of_a_fenced_member_until_it_is_unfenced(
 
 
 @pytest.mark.slow
-def test_directors_do_not_wait_for_the_backlog_of_members(
+def test_director_heartbeats_and_lease_writes_are_not_delayed_by_a_member_backlog(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     backlog = 100_000
@@ -254,7 +254,7 @@ class SlowList(list[Any]):
 
 @pytest.mark.slow
 @pytest.mark.long("live-long")
-def test_the_loss_of_only_the_members_connection_is_reported_and_repaired(
+def test_director_reports_and_reopens_its_lost_nats_connection_for_member_traffic(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The server disconnects a slow consumer. No member may become SILENT because of that."""

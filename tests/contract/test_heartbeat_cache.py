@@ -25,7 +25,9 @@ def cache() -> HeartbeatCache:
     return made
 
 
-def test_a_heartbeat_with_only_new_numbers_is_not_decoded_again(cache: HeartbeatCache) -> None:
+def test_heartbeat_that_differs_only_in_counters_and_timestamps_is_not_decoded_again(
+    cache: HeartbeatCache,
+) -> None:
     following = HeartbeatEnvelope("b1", 60, 1_800_000_001_000, replace(HEARTBEAT, number=8))
     first, second = (cache.decode("beta", data) for data in (FIRST, CODEC.encode(following)))
     assert isinstance(first, HeartbeatEnvelope)

@@ -125,7 +125,9 @@ def test_host_without_peers_opens_no_port(driver: MeshDriver) -> None:
 
 
 @pytest.mark.parametrize("offset", [0, 2])
-def test_links_to_its_first_peer_once_its_own_port_is_free(driver: MeshDriver, offset: int) -> None:
+def test_host_connects_to_its_first_peer_once_its_own_port_is_free(
+    driver: MeshDriver, offset: int
+) -> None:
     own = driver.ends["alpha"]
     beta = driver.ends["beta"]
     taken: list[Any] = []

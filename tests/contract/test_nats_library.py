@@ -85,7 +85,9 @@ def private(client: Client, name: str) -> Any:
     [{"subject": "\xff"}, {"reply": "\xff"}, {"reply": "a\fb"}, {"headers": b"NATS/1.0"}],
     ids=["subject is not UTF-8", "reply is not UTF-8", "form feed in reply", "truncated header"],
 )
-def test_one_message_stops_the_library_from_reading(nats_url: str, poison: dict[str, Any]) -> None:
+def test_malformed_message_stops_the_nats_library_from_reading_but_not_our_client(
+    nats_url: str, poison: dict[str, Any]
+) -> None:
     async def run() -> None:
         prefix = secrets.token_hex()
         received: list[NatsMessage] = []
@@ -191,7 +193,7 @@ def test_the_library_raises_in_a_background_task_after_a_reset(
     assert (asyncio.run(run()) is None) == is_patched
 
 
-def test_only_the_overrides_use_private_names_of_the_library() -> None:
+def test_only_the_overrides_module_uses_private_attributes_of_the_nats_library() -> None:
     names = {name for name in dir(Client()) if name.startswith("_") and not name.endswith("__")}
     path = Path(inspect.getfile(overrides))
     used = {

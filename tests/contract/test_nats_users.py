@@ -150,7 +150,7 @@ def test_a_reader_cannot_direct_responses_to_hosts_or_into_the_stream(
         ("table", "memory", "is not stored on the disks"),
     ],
 )
-def test_the_operator_can_delete_what_a_warning_says_to_delete(
+def test_operator_may_delete_the_misconfigured_stream_or_bucket_named_in_a_warning(
     hosts: NatsHosts, nats_servers: NatsServers, kind: str, storage: str, warning: str
 ) -> None:
     subjects = hosts.subjects

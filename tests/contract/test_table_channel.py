@@ -78,11 +78,11 @@ def test_invalid_message_is_dropped_and_counted(message: TableMessage) -> None:
         ApplicationRecord("a", round=NUMBER_MAX),
     ],
 )
-def test_record_that_no_later_one_could_exceed_is_dropped(record: TableRecord) -> None:
+def test_record_with_a_number_too_high_to_be_superseded_is_dropped(record: TableRecord) -> None:
     assert deliver("alpha", TableUpdate(EPOCH, Batch(records=(record,)))) == ([], ["alpha"])
 
 
-def test_assignment_of_the_longest_name_that_a_member_may_report_arrives() -> None:
+def test_assignment_with_the_longest_allowed_process_name_is_delivered() -> None:
     namespec = f"{'g' * NAME_LENGTH_MAX}:{'p' * NAME_LENGTH_MAX}"
     update = TableUpdate(EPOCH, Batch(records=(Assignment(namespec, "", RunRecord("m", "1", 1)),)))
     assert deliver("alpha", update) == ([TableMessageReceived("alpha", update)], [])

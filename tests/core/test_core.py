@@ -40,7 +40,7 @@ AT_S = 1_700_000_000
 # --- the way to OPERATION --------------------------------------------------------------------
 
 
-def test_initialization_is_published_first_then_each_address() -> None:
+def test_startup_publishes_the_initialization_state_and_then_each_host_status() -> None:
     core = Core(["alpha", "beta"], "alpha")
     assert bodies(core.handle(0.0, Started())) == [
         SupvisorsStatus(SupvisorsState.INITIALIZATION),
@@ -221,7 +221,7 @@ def test_unchanged_application_status_is_not_published_again() -> None:
     assert [type(body).__name__ for body in bodies(outputs)] == ["ProcessEvent", "ProcessStatus"]
 
 
-def test_a_process_that_the_list_lacks_is_added_with_a_warning() -> None:
+def test_event_of_an_unknown_process_adds_the_process_with_a_warning() -> None:
     source = tap(web="RUNNING")
     core = started(source)
     outputs = core.handle(1.0, source.change("shop", "db", S.FATAL))
@@ -241,7 +241,7 @@ def test_a_process_that_the_list_lacks_is_added_with_a_warning() -> None:
 # --- lists and groups ------------------------------------------------------------------------
 
 
-def test_a_new_list_publishes_only_what_differs() -> None:
+def test_new_snapshot_publishes_only_the_changed_statuses() -> None:
     source = tap(web="RUNNING", db="STOPPED", log="EXITED")
     core = started(source)
     source.change("shop", "db", S.RUNNING, wall_ns=2_000_000_000)
@@ -309,7 +309,7 @@ def test_adding_and_removing_a_group_publishes_its_statuses() -> None:
     ]
 
 
-def test_a_group_that_comes_again_is_published_again() -> None:
+def test_statuses_of_a_removed_group_are_published_again_when_it_is_readded() -> None:
     source = tap(web="STOPPED")
     core = started(source)
     core.handle(1.0, source.remove("shop"))
@@ -350,7 +350,7 @@ def test_address_status_is_republished_every_five_seconds_with_the_latest_timest
     assert bodies(core.handle(10.5, Wake())) == refreshed
 
 
-def test_the_first_refresh_is_counted_from_the_start() -> None:
+def test_first_periodic_status_refresh_is_due_five_seconds_after_startup() -> None:
     core = Core(["alpha"], "alpha")
     assert core.deadline() is None
     core.handle(2.0, Started())
@@ -386,7 +386,7 @@ def test_state_is_unchanged_when_only_the_agent_exits() -> None:
     ]
 
 
-def test_a_reload_under_a_living_agent_leads_back_to_operation() -> None:
+def test_state_returns_to_operation_when_supervisord_reloads_and_the_agent_stays_up() -> None:
     source = tap(web="STOPPED")
     core = started(source)
     core.handle(1.0, source.leaving("reload"))

@@ -110,7 +110,7 @@ def test_dry_run_reports_that_losing_the_only_director_prevents_repairs() -> Non
     assert "no director" in try_loss(core.view(), core.snapshot, "alpha").problems[0]
 
 
-def test_loss_explains_why_a_program_would_stay_down() -> None:
+def test_host_loss_dry_run_explains_why_a_program_would_stay_down() -> None:
     cluster = ManagedCluster(
         {"shop:web": ProcessRule(start_sequence=1, addresses=("beta", "gamma"))}
     )
@@ -120,7 +120,7 @@ def test_loss_explains_why_a_program_would_stay_down() -> None:
     assert "running_failure_strategy is CONTINUE (the default)" in outcome.notes[0]
 
 
-def test_loss_leaves_out_a_start_that_had_failed_before() -> None:
+def test_host_loss_dry_run_omits_a_program_whose_start_had_already_failed() -> None:
     cluster = ManagedCluster({"shop:web": ProcessRule()})
     cluster.refuses = {"shop:web": "NO_FILE"}
     cluster.ask_master("start_process", "shop:web", address="beta")
@@ -128,7 +128,7 @@ def test_loss_leaves_out_a_start_that_had_failed_before() -> None:
     assert try_loss(cluster.core.view(), cluster.core.snapshot, "beta") == DryRunOutcome()
 
 
-def test_loss_predicts_the_failover_of_a_self_fenced_program_on_any_host() -> None:
+def test_host_loss_dry_run_predicts_the_failover_of_a_self_fenced_program_on_any_host() -> None:
     text = (CASES / "self_fence_host_lost.txt").read_text().partition("--- expected ---")[0]
     dump = read_dump(text[text.index("[cluster]") :])
     run = dump.applications[0].slots[0].run

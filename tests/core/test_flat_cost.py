@@ -149,7 +149,7 @@ def test_automatic_start_cost_is_linear_in_the_number_of_processes(
 
 
 @pytest.mark.parametrize("is_one_application", [True, False])
-def test_the_automatic_start_evaluates_each_slot_only_a_few_times(is_one_application: bool) -> None:
+def test_automatic_start_evaluates_each_process_only_a_few_times(is_one_application: bool) -> None:
     def group(host: str, number: int) -> str:
         return "app" if is_one_application else f"{host}-{number % 5}"
 

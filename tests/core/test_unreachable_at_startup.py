@@ -83,7 +83,7 @@ def test_automatic_start_waits_for_a_host_that_only_peers_can_reach() -> None:
 @pytest.mark.parametrize(
     ("action", "name"), [("start_process", "shop:web"), ("restart_application", "shop")]
 )
-def test_commands_do_not_start_a_program_assigned_to_an_unreported_host(
+def test_commands_do_not_start_a_program_whose_assigned_host_has_not_reported_yet(
     action: RequestAction, name: str
 ) -> None:
     it = joined()

@@ -9,7 +9,7 @@ TESTS = Path(__file__).parents[1]
 PAGE = (TESTS.parent / "docs" / "guarantees.md").read_text()
 
 
-def test_named_tests_exist() -> None:
+def test_tests_named_on_the_guarantees_page_exist() -> None:
     sources = (path.read_text() for path in TESTS.rglob("test_*.py"))
     defined = {name for text in sources for name in re.findall(r"def (test_\w+)\(", text)}
     named = set(re.findall(r"`(test_\w+)`", PAGE))
@@ -17,13 +17,13 @@ def test_named_tests_exist() -> None:
     assert named - defined == set()
 
 
-def test_named_golden_cases_exist() -> None:
+def test_golden_case_files_named_on_the_guarantees_page_exist() -> None:
     named = set(re.findall(r"`(\w+\.txt)`", PAGE))
     assert named
     assert named - {path.name for path in (TESTS / "golden" / "cases").iterdir()} == set()
 
 
-def test_every_promise_names_its_limits_and_a_test() -> None:
+def test_every_documented_guarantee_names_its_limits_and_a_test() -> None:
     _, _, promises = PAGE.partition("## How the promises are checked")
     sections = promises.split("\n## ")[1:]
     assert sections

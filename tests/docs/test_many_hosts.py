@@ -92,7 +92,7 @@ def hostile_ssh(output: str) -> str:
 
 
 @pytest.mark.parametrize("page", ["many-hosts.md", "command-line.md"])
-def test_the_loop_does_not_let_a_host_supply_the_key_of_another(
+def test_documented_shell_loop_does_not_let_a_host_supply_the_key_of_another(
     page: str, stores: dict[str, KeyStore], tmp_path: Path
 ) -> None:
     loop = re.search(
@@ -111,7 +111,9 @@ def test_the_loop_does_not_let_a_host_supply_the_key_of_another(
 
 
 @pytest.mark.parametrize("page", ["large-clusters.md", "command-line.md"])
-def test_the_nats_loop_rejects_a_changed_or_forged_key(page: str, tmp_path: Path) -> None:
+def test_documented_nats_shell_loop_rejects_a_changed_or_forged_key(
+    page: str, tmp_path: Path
+) -> None:
     found = blocks("", PAGE.parent / page) + blocks("text", PAGE.parent / page)
     (script,) = (text.replace("ssh d1 ", "") for text in found if "keys nats --init" in text)
     options = "[supvisors]\ncluster = nats://n1\ndirectors = beta\nstate_dir = none\n"

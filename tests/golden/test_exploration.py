@@ -19,7 +19,7 @@ def all_events(application: str) -> tuple[str, ...]:
 
 
 @pytest.mark.parametrize("application", APPLICATIONS)
-def test_any_event_during_the_first_start_is_safe(application: str) -> None:
+def test_no_single_event_during_the_first_start_violates_a_property(application: str) -> None:
     assert explore(Search(application, 1, all_events(application), is_settled_first=False)) > 400
 
 
@@ -32,19 +32,19 @@ def test_any_event_during_the_first_start_is_safe(application: str) -> None:
         pytest.param(Search("replicas", 2, REPLICAS), id="replicas"),
     ],
 )
-def test_related_events_in_a_running_cluster_are_safe(search: Search) -> None:
+def test_related_events_in_a_running_cluster_violate_no_property(search: Search) -> None:
     assert explore(search) > 400
 
 
 @pytest.mark.long("soak")
 @pytest.mark.parametrize("application", APPLICATIONS)
-def test_any_two_events_are_safe(application: str) -> None:
+def test_no_pair_of_events_violates_a_property(application: str) -> None:
     assert explore(Search(application, 2, all_events(application), is_settled_first=False)) > 10_000
 
 
 @pytest.mark.long("soak")
 @pytest.mark.parametrize("events", [COMMANDS, HOSTS], ids=["commands", "hosts"])
-def test_three_related_events_are_safe(events: tuple[str, ...]) -> None:
+def test_three_related_events_violate_no_property(events: tuple[str, ...]) -> None:
     assert explore(Search("together", 3, events)) > 10_000
 
 
@@ -83,6 +83,8 @@ def test_three_related_events_are_safe(events: tuple[str, ...]) -> None:
         ),
     ],
 )
-def test_each_property_can_be_violated(violated: str, event: str, mutant: Mutant) -> None:
+def test_exploration_detects_a_violation_of_each_property_in_broken_code(
+    violated: str, event: str, mutant: Mutant
+) -> None:
     with pytest.raises(ViolationError, match=f"^{violated}:"):
         explore(Search("spread", 1, (event,)), load(mutant))

@@ -16,7 +16,7 @@ from tests.golden.steps import describe
 
 
 @pytest.mark.parametrize("path", PATHS, ids=lambda path: path.stem)
-def test_reconcile_gives_the_recorded_result(path: Path, pytestconfig: pytest.Config) -> None:
+def test_reconcile_output_matches_the_golden_file(path: Path, pytestconfig: pytest.Config) -> None:
     case = read_case(path)
     input_text = write_dump(case.dump)
     actual = list(describe(case.dump))

@@ -17,7 +17,7 @@ def differs(function: Reconcile, path: Path) -> bool:
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: f"{mutant.module}-{mutant.case}")
-def test_a_golden_file_catches_the_mutant(mutant: Mutant) -> None:
+def test_golden_files_detect_each_deliberately_injected_bug(mutant: Mutant) -> None:
     function = load(mutant)
     paths = sorted(PATHS, key=lambda path: path.stem != mutant.case)
     assert any(differs(function, path) for path in paths), f"no golden file catches {mutant}"

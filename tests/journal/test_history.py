@@ -68,7 +68,7 @@ def test_log_entry_is_converted_to_a_history_entry(
     assert entries(history) == [line]
 
 
-def test_a_declared_loss_has_its_own_kind() -> None:
+def test_host_lost_log_entry_becomes_a_history_entry_of_kind_loss() -> None:
     history = SystemHistory(None)
     history.add(note("a host's agent restarted", address="a"))
     history.add(note("host lost", address="b", processes="shop:db"))

@@ -78,7 +78,7 @@ def test_disk_usage_is_bounded_during_a_flood_of_large_events(
     assert any("events are missing" in warning for warning in harness.journal.warnings())
 
 
-def test_skipped_events_do_not_grow_the_spool_without_limit(
+def test_skipping_events_does_not_grow_the_write_ahead_spool_files_without_limit(
     open_journal: Open, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(spool, "LONG_BYTES", 10_000)
@@ -114,7 +114,9 @@ def test_events_repeated_after_a_restart_are_not_duplicated(open_journal: Open) 
     assert again.journal.safe[0] == harness.journal.safe[0]
 
 
-def test_add_returns_the_same_number_for_the_latest_event_of_a_host(open_journal: Open) -> None:
+def test_adding_the_latest_event_of_a_host_again_returns_the_same_journal_number(
+    open_journal: Open,
+) -> None:
     harness = open_journal()
     assert [harness.number(5), harness.number(6), harness.number(1, "beta")] == [1, 2, 3]
     assert [harness.number(6), harness.number(1, "beta")] == [2, 3], "the latest of each address"
@@ -284,7 +286,7 @@ def test_events_lost_to_a_full_disk_leave_a_gap_and_a_warning(
     harness.until(lambda: any("written again lost=1999" in said for said in harness.log.lines))
 
 
-def test_numbers_that_were_lost_are_not_used_again(
+def test_journal_numbers_of_lost_events_are_not_reused_after_a_restart(
     open_journal: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(write_buffer, "COUNT_MAX", 1)
@@ -339,7 +341,7 @@ def test_reads_do_not_wait_for_a_blocked_write(open_journal: Open) -> None:
     assert numbers(harness.read(0)) == [1, 2, 3, 4]
 
 
-def test_a_directory_that_cannot_be_made_is_an_error(tmp_path: Path) -> None:
+def test_opening_the_journal_fails_if_its_directory_cannot_be_created(tmp_path: Path) -> None:
     (tmp_path / "journal").write_text("a file")
     with pytest.raises((OSError, sqlite3.OperationalError)):
         JournalHarness(tmp_path)

@@ -42,7 +42,9 @@ os.kill(os.getpid(), signal.SIGKILL)
 """
 
 
-def test_skipped_positions_survive_a_kill(tmp_path: Path) -> None:
+def test_positions_recorded_by_skip_to_survive_a_kill_of_the_journal_process(
+    tmp_path: Path,
+) -> None:
     subprocess.run([sys.executable, "-c", PASSER, str(tmp_path)], check=False)
     expected = {"alpha": [("b2", 3), ("b1", 1)], "beta": [("b1", 7)]}
     for _ in range(2):  # the second time it is in the file

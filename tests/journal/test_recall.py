@@ -122,7 +122,7 @@ def test_response_lists_every_known_incarnation(tmp_path: Path) -> None:
     harness.close()
 
 
-def test_skipped_positions_survive_a_restart(tmp_path: Path) -> None:
+def test_positions_recorded_by_skip_to_survive_reopening_the_journal(tmp_path: Path) -> None:
     harness = JournalHarness(tmp_path)
     harness.add(10)
     harness.journal.skip_to(("alpha", "b1", 20))
@@ -149,7 +149,7 @@ def test_page_has_fewer_events_when_they_are_large(tmp_path: Path) -> None:
     harness.close()
 
 
-def test_a_file_without_marks_is_searched_from_its_beginning(
+def test_journal_without_an_index_of_event_positions_is_searched_from_its_beginning(
     tmp_path: Path, forget_marks: Callable[[Path], None]
 ) -> None:
     harness = JournalHarness(tmp_path)

@@ -20,7 +20,9 @@ def left(directory: Path) -> list[bytes]:
         spool.close()
 
 
-def test_truncating_the_inactive_file_keeps_the_records_since_the_switch(tmp_path: Path) -> None:
+def test_truncating_the_inactive_spool_file_keeps_the_records_of_the_active_file(
+    tmp_path: Path,
+) -> None:
     spool = Spool(str(tmp_path))
     spool.append(b"1")
     spool.append(b"2")

@@ -32,7 +32,7 @@ def peer_file(store: KeyStore, name: str) -> Path:
     return Path(store.directory, "peers", f"{name}.pub")
 
 
-def test_init_makes_a_pair_that_only_its_owner_reads(tmp_path: Path) -> None:
+def test_init_creates_a_key_pair_that_only_its_owner_can_read(tmp_path: Path) -> None:
     store = KeyStore(str(tmp_path / "a" / "state"))
     assert not store.has_own()
     public = store.init()
@@ -50,7 +50,7 @@ def test_repr_hides_the_secret_key(store: KeyStore) -> None:
     assert keys.secret not in repr(keys)
 
 
-def test_init_never_overwrites(store: KeyStore) -> None:
+def test_init_never_overwrites_an_existing_key(store: KeyStore) -> None:
     before = Path(store.own_path).read_bytes()
     with pytest.raises(KeysError, match="this host already has a key, which is never overwritten"):
         store.init()
@@ -67,7 +67,7 @@ def test_a_temporary_file_from_an_interrupted_init_is_ignored(tmp_path: Path) ->
     assert sorted(os.listdir(store.directory)) == ["peers", "self"]
 
 
-def test_keys_of_others_are_added_replaced_and_removed(store: KeyStore) -> None:
+def test_peer_keys_can_be_added_replaced_and_removed(store: KeyStore) -> None:
     beta = new_key()
     gamma = new_key()
     other = new_key()

@@ -220,7 +220,9 @@ def test_fact_10_the_agent_outlives_a_supervisord_that_was_killed(host: LiveHost
     assert list(host.tmpdir.iterdir()) == []
 
 
-def test_fact_10_only_the_agent_may_connect_to_the_tap_socket(host: LiveHost, probe: Probe) -> None:
+def test_fact_10_only_the_agent_may_connect_to_the_socket_of_the_plugin(
+    host: LiveHost, probe: Probe
+) -> None:
     host.write(SLEEPER)
     host.start()
     path = tap_of(probe)

@@ -94,7 +94,9 @@ def test_clone_is_rejected_even_while_the_agents_restart(
             assert "spawned: 'db'" not in clone.log()
 
 
-def test_a_clone_takes_the_name_of_a_dead_member_on_command(tmp_path: Path) -> None:
+def test_cloned_host_takes_the_name_of_a_dead_member_only_after_cluster_replace(
+    tmp_path: Path,
+) -> None:
     with running(tmp_path, "nats", "beta") as hosts:
         director = hosts.by_name["alpha"].rpc().supvisors
         boot = wait_for(lambda: streamed_boot(hosts.by_name["beta"]), hosts.logs, every_s=0.3)

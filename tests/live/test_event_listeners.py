@@ -52,7 +52,7 @@ def test_agent_and_http_server_failures_reach_status_but_no_event_listener(host:
     assert groups_seen(host) == {"all", "broken"}
 
 
-def test_a_listener_that_is_older_than_the_plugin_sees_no_failure_of_the_agent(
+def test_event_listener_started_before_the_plugin_is_loaded_gets_no_agent_failure(
     host: LiveHost,
 ) -> None:
     """`update` adds the agent, but it cannot run until supervisord is restarted."""

@@ -87,7 +87,9 @@ def daemon(directory: Path, conf: str | Path) -> Iterator[int]:
         os.kill(pid, signal.SIGKILL)
 
 
-def test_a_copy_of_a_configuration_does_not_reload_the_original(tmp_path: Path) -> None:
+def test_init_reload_on_a_copied_configuration_does_not_reload_the_original_supervisord(
+    tmp_path: Path,
+) -> None:
     text = PLAIN.replace("%(here)s", str(tmp_path))
     with daemon(tmp_path, write(tmp_path, text)):
         copy = write(tmp_path / "copy", text)
@@ -115,7 +117,9 @@ def test_check_fails_if_a_reload_would_find_the_http_port_taken(tmp_path: Path) 
     assert "would exit on a reload" in done.stdout
 
 
-def test_check_fails_for_a_variable_that_only_the_shell_has(tmp_path: Path) -> None:
+def test_check_fails_for_an_environment_variable_set_in_the_shell_but_not_in_supervisord(
+    tmp_path: Path,
+) -> None:
     conf = write(tmp_path, PLAIN)
     with daemon(tmp_path, conf):
         conf.write_text(f"{PLAIN}{RPC}[program:a]\ncommand = %(ENV_TOOL)s %(ENV_PATH)s\n")

@@ -161,7 +161,7 @@ def test_killing_nats_servers_in_turn_loses_no_host_or_event(cluster: NatsCluste
     cluster.wait_stored(MEMBER)
 
 
-def test_command_with_the_token_of_a_former_master_is_rejected(cluster: NatsCluster) -> None:
+def test_command_with_the_lease_token_of_a_former_master_is_rejected(cluster: NatsCluster) -> None:
     old = cluster.probe.vote_of(cluster.observer.wait_master()[0])
     others = [name for name in NAMES if name != old.address]
     with cluster.observer.untouched():

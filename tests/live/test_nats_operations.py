@@ -190,7 +190,9 @@ def test_documented_nats_commands_are_permitted(cluster: NatsCluster) -> None:
 
 
 @pytest.mark.needs("nats-cli")
-def test_the_commands_of_the_warnings_restore_missing_replicas(cluster: NatsCluster) -> None:
+def test_commands_suggested_by_warnings_restore_missing_stream_replicas(
+    cluster: NatsCluster,
+) -> None:
     def set_replicas(stream: str, count: int) -> None:
         config = request(cluster.nats_servers, Role.OPERATOR, api("INFO", stream))["config"]
         request(
@@ -262,7 +264,7 @@ def test_warns_about_a_removed_server_until_a_new_one_starts(cluster: NatsCluste
     cluster.check_that_events_are_stored()
 
 
-def test_the_directors_restore_the_table_after_all_servers_lose_their_disks(
+def test_directors_restore_the_assignment_table_after_all_nats_servers_lose_their_disks(
     cluster: NatsCluster,
 ) -> None:
     nats_servers = cluster.nats_servers

@@ -116,7 +116,7 @@ def example_on(name: str) -> dict[str, list[str]]:
     return {namespec: [name] for namespec in EXAMPLE}
 
 
-def test_the_example_moves_when_the_first_host_is_killed(hosts: Hosts) -> None:
+def test_example_application_fails_over_when_the_first_host_is_killed(hosts: Hosts) -> None:
     hosts.form_cluster()
     hosts.wait_running({**example_on("alpha"), "mine:mine": list(NAMES)}, *NAMES)
     status = hosts.status("gamma")

@@ -164,7 +164,9 @@ def _lose(hosts: NetCluster, observer: Observer, partition: Partition, auto_fenc
         )
 
 
-def test_orphans_are_not_duplicated_while_their_host_cannot_reach_nats(tmp_path: Path) -> None:
+def test_programs_of_a_killed_supervisord_are_not_duplicated_while_nats_is_unreachable(
+    tmp_path: Path,
+) -> None:
     """No heartbeat arrives. The agent, then the next supervisord, responds to liveness probes."""
     name = MEMBERS[0]
     with _launched(tmp_path, auto_fence=False) as hosts:

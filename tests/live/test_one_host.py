@@ -205,7 +205,7 @@ def test_extra_arguments_apply_to_the_named_host_alone(
     assert (arguments("alpha"), arguments("gamma")) == (["1000"], ["1000", "7"])
 
 
-def test_restart_on_host_restarts_only_that_duplicate_or_http_server(
+def test_restart_on_host_restarts_a_duplicate_or_http_server_only_on_the_named_host(
     hosts: Cluster, beta: Host
 ) -> None:
     rpc = beta.supervisord.rpc().supvisors

@@ -215,7 +215,9 @@ def test_fact_06_two_http_servers_have_one_plugin(host: LiveHost, probe: Probe) 
     assert host.rpc().supvisors.get_process_info("b") == ["get_process_info", "b"]
 
 
-def test_fact_06_the_tap_serves_the_process_that_daemonised(host: LiveHost, probe: Probe) -> None:
+def test_fact_06_plugin_reports_events_after_supervisord_daemonises(
+    host: LiveHost, probe: Probe
+) -> None:
     host.write(SLEEPER, base=BASE.replace("nodaemon = true", "nodaemon = false"))
     host.launch()
     assert host.wait_ended() == 0, "the process that was started is not the daemon"
@@ -274,7 +276,9 @@ def test_fact_11_every_fault_is_one_that_supervisorctl_knows(host: LiveHost, pro
     assert unknown.value.faultCode == Faults.UNKNOWN_METHOD
 
 
-def test_fact_15_identity_and_numbers_survive_a_reload(host: LiveHost, probe: Probe) -> None:
+def test_fact_15_boot_id_and_record_numbering_survive_a_supervisord_reload(
+    host: LiveHost, probe: Probe
+) -> None:
     host.write(SLEEPER)
     host.start()
     for number in (1, 2):

@@ -75,7 +75,7 @@ def test_fact_13_failed_start_reports_its_reason(host: LiveHost, probe: Probe) -
         assert probe.inputs.states(name) == [STARTING, BACKOFF, FATAL]
 
 
-def test_fact_14_extra_arguments_hold_until_the_next_plain_start(
+def test_fact_14_extra_arguments_are_kept_until_a_manual_start_without_arguments(
     host: LiveHost, probe: Probe
 ) -> None:
     host.write(

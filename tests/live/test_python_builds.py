@@ -81,7 +81,7 @@ def platform_names(source: Path) -> set[tuple[str, str]]:
     return found - {("socket", name) for name in dir(socket.socket)}
 
 
-def test_sources_use_optional_names_only_with_a_fallback() -> None:
+def test_sources_use_platform_dependent_python_apis_only_with_a_fallback() -> None:
     unportable = {
         f"{module}.{name}"
         for source in Path(supvisors.__file__).parent.rglob("*.py")
@@ -93,7 +93,9 @@ def test_sources_use_optional_names_only_with_a_fallback() -> None:
 
 
 @pytest.mark.slow
-def test_http_hooks_and_orphan_adoption_work_without_optional_names(tmp_path: Path) -> None:
+def test_http_hooks_and_orphan_adoption_work_without_platform_dependent_python_apis(
+    tmp_path: Path,
+) -> None:
     with receiving() as receiver, hosted(tmp_path) as host:
         live_host = host.supervisord
         live_host.module_path("sitecustomize.py").write_text(SITECUSTOMIZE)

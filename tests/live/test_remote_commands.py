@@ -34,7 +34,9 @@ killasgroup = true
 
 
 @pytest.mark.parametrize("password", [False, True])
-def test_a_server_without_a_password_controls_no_other_host(host: LiveHost, password: bool) -> None:
+def test_inet_http_server_without_a_password_rejects_cluster_commands(
+    host: LiveHost, password: bool
+) -> None:
     port = free_port()
     users = "username = me\npassword = secret\n" if password else ""
     host.write(f"[inet_http_server]\nport = 127.0.0.1:{port}\n{users}\n{PROGRAMS}")

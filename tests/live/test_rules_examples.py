@@ -199,7 +199,9 @@ def test_the_examples_include_the_readme_the_documentation_and_the_example_file(
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
-def test_check_lists_exactly_the_programs_that_an_example_marks(tmp_path: Path, name: str) -> None:
+def test_check_lists_exactly_the_programs_that_an_example_marks_as_having_no_failover(
+    tmp_path: Path, name: str
+) -> None:
     example = Example(EXAMPLES[name])
     with example.cluster(tmp_path) as hosts:
         assert listed_by_check(hosts).keys() == example.marked
@@ -232,7 +234,9 @@ def test_an_example_runs_again_after_a_host_is_killed(tmp_path: Path, name: str)
 
 
 @pytest.mark.long("live-long")
-def test_check_lists_exactly_the_programs_that_stay_down(tmp_path: Path) -> None:
+def test_check_lists_exactly_the_programs_that_do_not_fail_over_when_a_host_is_killed(
+    tmp_path: Path,
+) -> None:
     example = Example(EVERY_REASON)
     with example.cluster(tmp_path) as hosts:
         listed = listed_by_check(hosts)

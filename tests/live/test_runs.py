@@ -201,7 +201,7 @@ stopwaitsecs = 1
 """
 
 
-def test_children_survive_an_expected_exit_and_any_end_of_an_unmanaged_program(
+def test_child_processes_survive_if_their_parent_exits_as_expected_or_is_unmanaged(
     host: LiveHost, probe: Probe
 ) -> None:
     driver = PluginDriver(host, probe, INIT_JOB)
@@ -257,7 +257,9 @@ def make(supervisord):
 
 
 @pytest.mark.long("live-long")
-def test_an_update_by_another_plugin_is_no_local_stop(host: LiveHost, probe: Probe) -> None:
+def test_group_update_by_another_plugin_is_not_recorded_as_a_manual_stop(
+    host: LiveHost, probe: Probe
+) -> None:
     """The dashboard stops `standby` when `job` starts, and updates when `wrapper` starts."""
     host.module_path("dashboard.py").write_text(DASHBOARD)
     driver = PluginDriver(

@@ -33,7 +33,7 @@ def staging(module_host: LiveHost) -> LiveHost:
     return host
 
 
-def test_second_supervisord_refuses_the_directory_and_ignores_its_stops(
+def test_second_supervisord_rejects_a_state_dir_in_use_and_ignores_the_stops_saved_there(
     staging: LiveHost, host: LiveHost
 ) -> None:
     options = f"event_port = {host.event_port}\nhttp_port = {free_port()}"
@@ -57,7 +57,9 @@ def test_command_line_uses_the_agents_directory_in_another_environment(
     assert list((staging.directory / "state/tokens").iterdir())
 
 
-def test_stops_survive_moving_both_the_pid_file_and_the_socket(host: LiveHost) -> None:
+def test_disabled_program_stays_stopped_after_the_pid_file_and_the_socket_are_moved(
+    host: LiveHost,
+) -> None:
     host.write(WEB)
     host.start()
     host.wait_state("web", "RUNNING")
@@ -74,7 +76,9 @@ def test_stops_survive_moving_both_the_pid_file_and_the_socket(host: LiveHost) -
     assert host.info("web")["description"] == "Not started"
 
 
-def test_supervisords_with_one_file_and_one_pid_file_do_not_share_stops(host: LiveHost) -> None:
+def test_supervisords_with_the_same_config_and_pid_file_do_not_share_saved_stops(
+    host: LiveHost,
+) -> None:
     base = BASE.replace("file = %(here)s/supervisor.sock", "file = %(ENV_SOCKET)s")
     host.write(WEB, base=base)
     host.environment["SOCKET"] = str(host.directory / "supervisor.sock")

@@ -68,7 +68,7 @@ def test_the_agent_starts_once_its_files_exist_and_its_ports_are_free(host: Live
 
 @pytest.mark.long("live-long")
 @pytest.mark.parametrize("has_run_before", [False, True])
-def test_a_wait_that_is_over_is_not_reported_as_a_crash_loop(
+def test_earlier_start_retries_on_a_busy_port_are_not_reported_as_a_crash_loop(
     host: LiveHost, has_run_before: bool
 ) -> None:
     host.write()

@@ -52,7 +52,7 @@ STATION: Final = """
 NODES: Final = {"station:archive": "alpha", "station:radar": "beta", "station:display": "gamma"}
 
 
-def test_fixed_nodes_wait_for_a_mount_and_keep_their_programs(tmp_path: Path) -> None:
+def test_programs_pinned_to_hosts_wait_for_a_mount_and_do_not_move(tmp_path: Path) -> None:
     mounted = tmp_path / "mounted"
     waits = f"sh -c 'until [ -e {mounted} ]; do sleep 0.05; done'"
     written = programs(
@@ -135,7 +135,9 @@ FACTORY: Final = """
 """
 
 
-def test_items_share_the_servers_evenly_and_move_when_one_fails(tmp_path: Path) -> None:
+def test_programs_are_spread_evenly_over_the_servers_and_move_when_a_server_fails(
+    tmp_path: Path,
+) -> None:
     written = programs({"bus": ("broker",), "factory": ITEMS})
     with managed(tmp_path, FACTORY, written=written) as hosts:
         hosts.start()

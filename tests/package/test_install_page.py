@@ -63,7 +63,9 @@ def test_pip_adds_supvisors_to_a_running_supervisord(host: Host) -> None:
     assert host.run("/opt/supervisor/bin/supervisorctl pid") == pid
 
 
-def test_the_unit_runs_a_new_environment_and_keeps_programs_over_a_crash(host: Host) -> None:
+def test_systemd_unit_runs_a_new_virtualenv_and_keeps_programs_after_a_supervisord_crash(
+    host: Host,
+) -> None:
     host.run("apt install -y python3-venv")
     follow(host, NEW)
     assert host.run("systemd-analyze verify /etc/systemd/system/supervisord.service") == ""
@@ -84,7 +86,7 @@ def test_the_unit_runs_a_new_environment_and_keeps_programs_over_a_crash(host: H
     assert host.attempt("pgrep -xf 'sleep infinity'") == (1, "")
 
 
-def test_the_unit_runs_and_reloads_a_nats_server(host: Host) -> None:
+def test_systemd_unit_runs_and_reloads_a_nats_server(host: Host) -> None:
     server = Path(sys.executable).with_name("nats-server")
     host.write("/usr/local/bin/nats-server", server.read_bytes())
     host.run("chmod +x /usr/local/bin/nats-server")

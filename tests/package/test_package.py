@@ -95,7 +95,7 @@ def test_a_reload_loads_the_plugin_into_the_supervisord_that_was_running(host: H
     assert "alpha" in host.run("supervisorctl smaster")
 
 
-def test_neither_python_sees_the_libraries_of_the_other(host: Host) -> None:
+def test_system_python_and_bundled_python_do_not_see_each_others_libraries(host: Host) -> None:
     modules = ("supervisor", "psutil", "zmq", "typer", "lxml", "textual", "nats", "debconf")
     host.run("touch /usr/lib/python3/dist-packages/debconf.py")
     system = locate(host, "/usr/bin/python3", *modules)
@@ -203,7 +203,7 @@ def test_removal_keeps_the_programs_and_reinstalling_restores_supvisors(host: Ho
     assert pids(host) == before[0]
 
 
-def test_a_purge_leaves_the_keys_and_a_supervisord_that_reloads_and_starts(host: Host) -> None:
+def test_apt_purge_keeps_the_keys_and_supervisord_can_still_reload_and_start(host: Host) -> None:
     host.run("python3 -O -c 'import supvisors.plugin'")  # writes bytecode that dpkg does not know
     keys = host.run("find /var/lib/supvisors/keys -type f -exec sha256sum {} +")
     before = pids(host)

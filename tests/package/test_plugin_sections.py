@@ -63,7 +63,7 @@ def test_only_our_sections_are_disabled_and_then_restored_exactly(
     assert snapshot(tmp_path) == before
 
 
-def test_a_linked_file_stays_a_link(tmp_path: Path) -> None:
+def test_symlinked_configuration_file_stays_a_symlink_after_editing(tmp_path: Path) -> None:
     (tmp_path / "main.conf").write_text(MAIN)
     (tmp_path / "target").write_text(PLUGIN)
     (tmp_path / "part.ini").symlink_to("target")
@@ -80,7 +80,7 @@ def test_a_linked_file_stays_a_link(tmp_path: Path) -> None:
         (f"{MAIN}[rpcinterface:supvisors]\n  {FACTORY}  [program:web]\n", "", "indentation"),
     ],
 )
-def test_nothing_changes_if_the_result_is_not_known_to_be_valid(
+def test_no_file_changes_if_the_edited_configuration_might_be_invalid(
     tmp_path: Path, main: str, included: str, fact: str
 ) -> None:
     write(tmp_path, main, included)
@@ -113,7 +113,9 @@ def test_the_first_file_is_restored_if_the_second_cannot_be_replaced(
     assert snapshot(tmp_path) == before
 
 
-def test_lines_are_not_restored_if_their_header_was_deleted(tmp_path: Path) -> None:
+def test_disabled_lines_are_not_restored_if_their_section_header_was_deleted(
+    tmp_path: Path,
+) -> None:
     write(tmp_path, MAIN, f"[program:web]\ncommand = web\n{MARK}command = agent\n")
     with pytest.raises(SCRIPT["UnsafeError"], match="edited"):
         edit(tmp_path, enable=True)

@@ -97,7 +97,9 @@ def test_failure_stays_visible_across_views_until_dismissed(tab: Tab) -> None:
     expect(tab.detail.get_by_role("log")).to_contain_text("no disk")
 
 
-def test_an_application_shows_its_steps_and_then_its_progress(tab: Tab, shop: Shop) -> None:
+def test_application_action_shows_its_planned_steps_and_then_its_progress(
+    tab: Tab, shop: Shop
+) -> None:
     tab.go("applications?show=application:shop")
     expect(tab.grid("Start sequence")).to_contain_text(
         re.compile("1shop:loader.*2shop:db.*3shop:web_9.*3shop:web_10")

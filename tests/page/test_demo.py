@@ -84,7 +84,9 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
         process.wait(TIMEOUT_S)
 
 
-def test_demo_ui_answers_four_basic_questions(context: BrowserContext, demo: RunningDemo) -> None:
+def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
+    context: BrowserContext, demo: RunningDemo
+) -> None:
     assert "skips a step" not in demo.output.read_text()
     assert "Look at 'Problems'" in demo.output.read_text()
     page = context.new_page()
@@ -121,7 +123,7 @@ def test_demo_ui_answers_four_basic_questions(context: BrowserContext, demo: Run
         pytest.param(360, "light", marks=pytest.mark.long("live-long")),
     ],
 )
-def test_every_view_passes_axe_and_fits(
+def test_every_view_passes_accessibility_checks_and_fits_the_viewport(
     browser: Browser, demo: RunningDemo, width_px: int, look: str
 ) -> None:
     links = {view: view for view in VIEWS} | {

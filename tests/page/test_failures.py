@@ -31,7 +31,9 @@ def expect_stale(tab: Tab, words: str) -> None:
 
 # A browser opens at most six HTTP connections to one server, so seven tabs exceed that limit.
 @pytest.mark.parametrize("count", [7, pytest.param(14, marks=pytest.mark.long("live-long"))])
-def test_many_tabs_are_live_at_once(context: BrowserContext, shop: Shop, count: int) -> None:
+def test_many_open_browser_tabs_all_receive_live_updates(
+    context: BrowserContext, shop: Shop, count: int
+) -> None:
     tabs = [Tab(context, f"{shop.admin.url}/#/processes") for _ in range(count)]
     for tab in tabs:
         expect(tab.row("tool:idle")).to_contain_text("STOPPED")

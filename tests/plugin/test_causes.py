@@ -39,7 +39,7 @@ def test_cause_is_empty_before_the_first_start() -> None:
     assert (Causes().cause, Causes().restarts) == ("", 0)
 
 
-def test_a_start_and_a_stop_have_the_cause_that_is_given() -> None:
+def test_start_and_stop_record_the_explicitly_given_cause() -> None:
     tracked = Causes()
     with tracked.attributed_to("rule of rank 2"):
         tracked.record_start(ProcessStates.STOPPED)

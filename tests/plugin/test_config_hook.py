@@ -181,7 +181,7 @@ def test_the_agents_program_is_added() -> None:
     assert "user" not in section
 
 
-def test_the_agents_program_runs_as_the_user_of_the_option() -> None:
+def test_agent_program_section_gets_the_configured_user() -> None:
     parser = parser_of("")
     add_agent_program(parser, "nobody")
     assert parser.get(PROGRAM_SECTION, "user") == "nobody"
@@ -334,7 +334,7 @@ def test_unknown_user_is_reported_and_not_applied_to_the_agent(
     assert program(found).uid is None
 
 
-def test_the_agent_runs_as_the_user_of_the_option(tmp_path: Path) -> None:
+def test_agent_runs_as_the_user_given_in_the_user_option(tmp_path: Path) -> None:
     own_user = str(os.getuid())
     found = read(tmp_path, f"{PLUGIN}[supvisors]\nuser = {own_user}\n")
     assert found.supvisors.problems == {}

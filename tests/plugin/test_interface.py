@@ -95,7 +95,7 @@ def test_responses_are_matched_to_calls_in_any_order() -> None:
         ("UNKNOWN_TO_SUPERVISOR", Faults.FAILED),
     ],
 )
-def test_a_fault_of_the_agent_becomes_one_of_supervisors(name: str, code: int) -> None:
+def test_fault_from_the_agent_is_raised_as_a_supervisor_rpc_error(name: str, code: int) -> None:
     agent = Agent()
     calls = calls_to(agent)
     ask = calls.forward("method", ())

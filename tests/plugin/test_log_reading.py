@@ -277,7 +277,7 @@ def test_a_file_substituted_for_a_backup_is_not_read(
 
 
 @pytest.mark.needs("root")
-def test_later_content_of_a_file_that_supervisord_was_led_to_is_not_read(
+def test_file_symlinked_in_place_of_the_log_before_the_start_is_not_read(
     program: Program, secret: Path
 ) -> None:
     secret.write_text("")

@@ -65,7 +65,9 @@ def left_by_a_kill(start: Open, program: PidEntry = PROGRAM) -> Path:
     "successor",
     [RUNNING, replace(RUNNING, conf=["/new.conf"]), replace(RUNNING, pidfile=["/new.pid"])],
 )
-def test_successor_adopts_even_if_one_path_has_changed(start: Open, successor: Instance) -> None:
+def test_next_supervisord_adopts_the_processes_even_if_one_of_its_paths_changed(
+    start: Open, successor: Instance
+) -> None:
     directory = left_by_a_kill(start)
     table, left = start(successor)
     assert left == (PROGRAM,)

@@ -19,7 +19,9 @@ def crashed(run_s: int) -> ProcessHealth:
 
 
 @pytest.mark.parametrize(("run_s", "recovery_s"), [(15, 30), (86_400, 120)])
-def test_recovery_takes_twice_the_failed_run_up_to_a_limit(run_s: int, recovery_s: int) -> None:
+def test_process_recovers_after_twice_the_duration_of_its_crashed_run_up_to_a_limit(
+    run_s: int, recovery_s: int
+) -> None:
     health = crashed(run_s)
     assert (health.crashes, health.healthy_since_s) == (1, 0)
     assert not health.has_recovered(recovery_s - 1)
@@ -27,7 +29,7 @@ def test_recovery_takes_twice_the_failed_run_up_to_a_limit(run_s: int, recovery_
 
 
 @pytest.mark.parametrize(("stopped_s", "has_recovered"), [(5, False), (40, True)])
-def test_a_stopped_process_has_recovered_only_if_it_did_before_the_stop(
+def test_stopped_process_counts_as_recovered_only_if_it_recovered_before_the_stop(
     stopped_s: int, has_recovered: bool
 ) -> None:
     health = crashed(15)

@@ -36,7 +36,7 @@ def files_in(directory: object, logger: Any, uid: int = OWN) -> RunFiles:
     return files
 
 
-def test_intents_are_imported_until_the_agent_saves_instructions(
+def test_old_intents_file_is_used_until_the_agent_saves_an_instructions_file(
     tmp_path: Path, logger: Any
 ) -> None:
     intents = [

@@ -70,7 +70,7 @@ def test_expired_deadlines_cause_one_immediate_iteration() -> None:
     assert wakeups.shorten(1.0) == 1.0
 
 
-def test_repeated_soon_causes_one_immediate_iteration() -> None:
+def test_repeated_immediate_wake_up_requests_cause_one_loop_iteration() -> None:
     wakeups = wakeups_with()
     wakeups.soon()
     wakeups.soon()
@@ -78,7 +78,7 @@ def test_repeated_soon_causes_one_immediate_iteration() -> None:
     assert wakeups.shorten(1.0) == 1.0
 
 
-def test_soon_keeps_pending_deadlines() -> None:
+def test_immediate_wake_up_request_keeps_the_pending_deadlines() -> None:
     wakeups = wakeups_with(0.5)
     wakeups.soon()
     assert wakeups.shorten(1.0) == 0
@@ -214,7 +214,7 @@ def test_child_exit_interrupts_the_poll(
     assert handled == [signal.SIGCHLD]
 
 
-def test_a_signal_wakes_once(
+def test_signal_interrupts_the_poll_only_once(
     wakeups: Wakeups, poller: Any, socket_map: dict[int, Any], handled: list[int]
 ) -> None:
     os.kill(os.getpid(), signal.SIGUSR2)

@@ -125,7 +125,7 @@ def test_heartbeat_carries_the_current_sequence_numbers() -> None:
         assert heartbeat.positions.journal is None
 
 
-def test_nothing_of_dialect_2_is_encoded_for_stock_clients() -> None:
+def test_no_dialect_2_message_is_encoded_if_only_dialect_1_clients_are_connected() -> None:
     with publisher_harness() as harness:
         harness.client(b"")
         harness.until_wanted(b"event")
@@ -196,7 +196,7 @@ class Joiner:
         self.last = max(seq, self.last)
 
 
-def test_200_clients_that_join_a_stream_miss_nothing() -> None:
+def test_200_clients_that_connect_while_events_are_published_miss_nothing() -> None:
     """What is published meanwhile comes as fast as it goes."""
     with publisher_harness() as harness:
         for number in range(500):

@@ -114,7 +114,7 @@ def test_registrations_match_the_model_after_any_sequence_of_steps(
 
 
 @given(st.lists(st.sampled_from(TOPICS_1), max_size=20))
-def test_a_stock_client_is_registered_for_nothing_of_dialect_2(topics: list[bytes]) -> None:
+def test_dialect_1_client_is_not_subscribed_to_any_dialect_2_topic(topics: list[bytes]) -> None:
     registrations = Registrations()
     pipe = Pipe()
     for topic in topics:
@@ -123,19 +123,19 @@ def test_a_stock_client_is_registered_for_nothing_of_dialect_2(topics: list[byte
     assert b"" not in pipe.registered
 
 
-def test_a_snapshot_registers_its_live_topics_in_the_same_step() -> None:
+def test_snapshot_request_also_subscribes_the_client_to_live_updates() -> None:
     change = Registrations().subscribe(1, SNAPSHOT.topic)
     assert change.request == SNAPSHOT
     assert set(change.add) == {SNAPSHOT.topic, TOPICS["process"], TOPICS["event"], REMOVED}
 
 
-def test_a_replay_registers_the_live_events_in_the_same_step() -> None:
+def test_replay_request_also_subscribes_the_client_to_live_events() -> None:
     change = Registrations().subscribe(1, REPLAY.topic)
     assert change.request == REPLAY
     assert set(change.add) == {REPLAY.topic, TOPICS["event"]}
 
 
-def test_unsubscribing_a_request_leaves_its_live_topics() -> None:
+def test_unsubscribing_from_a_snapshot_request_keeps_the_live_subscriptions() -> None:
     registrations = Registrations()
     registrations.subscribe(1, SNAPSHOT.topic)
     change = registrations.unsubscribe(1, SNAPSHOT.topic)
@@ -175,7 +175,7 @@ def test_unsubscribing_from_another_clients_topic_has_no_effect() -> None:
     assert registrations.wants(live)
 
 
-def test_memory_of_topics_does_not_grow_with_slots() -> None:
+def test_repeated_replay_requests_leave_no_topics_in_memory_after_unsubscribing() -> None:
     registrations = Registrations()
     for number in range(1000):
         topic = ReplayRequest("me", number % 8, "j", after=number).topic

@@ -36,7 +36,7 @@ def test_withdrawn_request_is_not_served() -> None:
     assert len(waiting) == 0
 
 
-def test_pending_requests_per_connection_are_limited_to_the_slot_count() -> None:
+def test_number_of_pending_requests_per_connection_is_limited() -> None:
     waiting = RequestQueue(0.0)
     for number in range(100):
         waiting.add(pending(1, number % SLOTS, client=str(number)))
@@ -71,7 +71,7 @@ def test_bytes_per_second_are_bounded() -> None:
     assert now_s <= 200 * size / BYTES_PER_S + 200 * 1e-5
 
 
-def test_next_request_waits_until_the_pause_is_over() -> None:
+def test_next_request_is_not_served_until_the_rate_limit_pause_is_over() -> None:
     waiting = RequestQueue(0.0)
     waiting.add(pending(1))
     assert waiting.pop_due(0.0) is not None

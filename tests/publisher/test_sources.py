@@ -5,7 +5,7 @@ from __future__ import annotations
 from supvisors.publisher.publisher import POSITION_REPEATS, SourcePositions
 
 
-def test_recent_lists_a_changed_position_a_limited_number_of_times() -> None:
+def test_new_event_position_of_a_host_is_listed_as_recent_a_limited_number_of_times() -> None:
     sources = SourcePositions({"alpha": [("b2", 7), ("b1", 30)]})
     assert sources.recent() == {}
     sources.advance(("beta", "b1", 1))
@@ -17,7 +17,7 @@ def test_recent_lists_a_changed_position_a_limited_number_of_times() -> None:
     assert sources.all() == {"alpha": ("b2", 7), "beta": ("b1", 2)}
 
 
-def test_position_never_moves_backwards() -> None:
+def test_event_position_of_a_host_never_moves_backwards() -> None:
     sources = SourcePositions({"alpha": [("b2", 7), ("b1", 30)]})
     sources.advance(("alpha", "b2", 5))
     sources.advance(("alpha", "b1", 30))

@@ -22,14 +22,14 @@ def program(elements: str) -> ProcessRule:
     return book(text).process("shop", "web")
 
 
-def test_a_reference_inherits_the_values_of_its_model() -> None:
+def test_program_inherits_the_values_of_the_model_that_it_references() -> None:
     assert program("<reference>server</reference>") == ProcessRule(
         required=True, start_sequence=1, expected_loading=20, single=False
     )
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_own_elements_override_the_reference_in_any_order(order: int) -> None:
+def test_program_elements_override_the_referenced_model_in_any_order(order: int) -> None:
     elements = [
         "<reference>server</reference>",
         "<loading>5</loading>",
@@ -105,7 +105,7 @@ def test_required_without_a_start_sequence_is_ignored_with_a_warning(rank: str) 
     assert book(text).process("shop", "web") == ProcessRule(expected_loading=1)
 
 
-def test_required_from_a_model_is_reported_at_the_program() -> None:
+def test_warning_about_required_inherited_from_a_model_names_the_line_of_the_program() -> None:
     text = (
         '<root><model name="m"><required>true</required></model>\n'
         '<application name="shop"><program name="web"><reference>m</reference></program>'
@@ -114,5 +114,5 @@ def test_required_from_a_model_is_reported_at_the_program() -> None:
     assert warnings(text) == [f"{FILE}:2: {REQUIRED}"]
 
 
-def test_a_model_that_nothing_refers_to_is_not_warned_of() -> None:
+def test_unreferenced_model_causes_no_warning() -> None:
     assert warnings('<root><model name="m"><required>true</required></model></root>') == []

@@ -37,7 +37,9 @@ def restarting() -> RunTracker:
     ("fields", "rejection"),
     [({"stopped_at": 10}, Rejection.STOPPED), ({"is_disabled": True}, Rejection.DISABLED)],
 )
-def test_a_rejected_start_uses_up_its_id(fields: dict[str, Any], rejection: Rejection) -> None:
+def test_run_id_of_a_rejected_start_cannot_be_reused(
+    fields: dict[str, Any], rejection: Rejection
+) -> None:
     runs = tracker(**fields)
     assert runs.start_by_command(WEB, RunCommand("now", 1, 10)) is rejection
     runs.instruct(Instructions())
@@ -54,7 +56,7 @@ def test_timestamps_exceed_all_known_ones_when_the_clock_is_behind() -> None:
     assert last(runs).generation == 102
 
 
-def test_an_untrusted_start_has_no_generation_and_respects_a_stop() -> None:
+def test_untrusted_manual_start_has_generation_0_and_cannot_override_a_stop() -> None:
     assert tracker(stopped_at=1).start_manually(WEB, is_trusted=False) is Rejection.STOPPED
     runs = tracker()
     assert runs.start_manually(WEB, is_trusted=False) is None
@@ -79,13 +81,13 @@ def test_a_pending_autorestart_ends_with_a_stop_a_shutdown_or_a_disable() -> Non
 
 
 @pytest.mark.parametrize("is_connected", [False, True])
-def test_a_crash_is_left_to_the_cluster_only_while_connected(is_connected: bool) -> None:
+def test_crash_skips_autorestart_only_while_connected_to_the_cluster(is_connected: bool) -> None:
     runs = tracker(is_connected=is_connected, reports_crashes=True)
     runs.autostart(WEB)
     assert runs.exited(WEB, is_expected=False, autorestarts=True) is not is_connected
 
 
-def test_ending_a_stop_does_not_trigger_a_skipped_autostart() -> None:
+def test_skipped_autostart_does_not_happen_later_when_the_stop_is_lifted() -> None:
     runs = tracker(is_stopped_elsewhere=True)
     assert runs.autostart(WEB) is Rejection.STOPPED
     runs.instruct(Instructions())
@@ -105,7 +107,7 @@ def test_a_member_autostarts_only_the_managed_programs_that_it_had_before() -> N
     assert runs.autostart("unmanaged:new") is None
 
 
-def test_an_untrusted_stop_does_not_outlive_its_group() -> None:
+def test_untrusted_stop_is_forgotten_when_its_group_is_removed() -> None:
     runs = tracker(is_managed=True)
     runs.autostart(WEB)
     runs.stop_locally(WEB, caller=1, is_trusted=False)
@@ -116,7 +118,7 @@ def test_an_untrusted_stop_does_not_outlive_its_group() -> None:
 
 
 @pytest.mark.parametrize("is_managed", [False, True])
-def test_a_separate_stop_outlives_its_group(is_managed: bool) -> None:
+def test_stop_is_remembered_when_another_caller_later_removes_the_group(is_managed: bool) -> None:
     runs = tracker(is_managed=is_managed)
     runs.autostart(WEB)
     runs.stop_locally(WEB, caller=1)

@@ -32,7 +32,7 @@ class Host:
         return run.phase if run is not None else None
 
 
-def test_only_the_master_starts_the_program_and_only_under_a_lease() -> None:
+def test_self_fenced_program_is_started_only_by_the_master_and_only_with_a_lease() -> None:
     host = Host()
     assert host.runs.start_by_command(DB, host.command()) is Rejection.NO_LEASE
     host.runs.renew(80.0)
@@ -44,7 +44,7 @@ def test_only_the_master_starts_the_program_and_only_under_a_lease() -> None:
     assert host.runs.start_by_command(DB, host.command()) is None
 
 
-def test_lease_counts_from_the_latest_named_heartbeat() -> None:
+def test_lease_duration_is_measured_from_the_latest_acknowledged_heartbeat() -> None:
     host = Host().running()
     host.now_s = 110.0
     host.runs.renew(105.0)
@@ -56,14 +56,14 @@ def test_lease_counts_from_the_latest_named_heartbeat() -> None:
     assert (host.phase, host.runs.take_fenced(), host.runs.fence_due_s) == (Phase.FENCED, [], None)
 
 
-def test_renewal_that_comes_after_the_expiry_does_not_save_the_run() -> None:
+def test_program_is_still_self_fenced_if_the_lease_is_renewed_after_it_expired() -> None:
     host = Host().running()
     host.now_s = 200.0
     host.runs.renew(199.0)
     assert host.runs.take_fenced() == [DB]
 
 
-def test_start_from_before_a_gap_in_the_lease_is_rejected_under_the_next_lease() -> None:
+def test_start_command_sent_before_the_lease_expired_is_rejected_under_the_next_lease() -> None:
     host = Host()
     host.runs.renew(99.0)
     delayed = host.command()
@@ -85,7 +85,7 @@ def test_autorestart_needs_the_lease() -> None:
     assert host.phase is Phase.FENCED
 
 
-def test_run_keeps_its_time_when_the_rule_is_removed() -> None:
+def test_running_program_keeps_its_self_fence_deadline_when_the_rule_is_removed() -> None:
     host = Host().running()
     host.runs.instruct(Instructions())
     assert host.runs.fence_due_s == 119.0

@@ -37,7 +37,7 @@ def test_default_is_beside_the_configuration_file_and_is_not_created(tmp_path: P
     assert list((tmp_path / "etc").iterdir()) == []
 
 
-def test_an_existing_system_directory_is_used_when_the_first_choice_becomes_possible(
+def test_existing_system_directory_is_preferred_to_creating_the_default_directory(
     tmp_path: Path,
 ) -> None:
     system = in_system_directory(tmp_path)
@@ -98,7 +98,7 @@ def of_file(conf: Path) -> str | None:
     ("link", "releases"),
     [("current", "releases"), ("live", "releases"), ("current", "builds"), ("current", ".")],
 )
-def test_default_is_the_same_for_all_releases_and_spellings(
+def test_default_directory_is_the_same_for_every_release_with_or_without_its_symlink(
     tmp_path: Path, link: str, releases: str
 ) -> None:
     for number in ("1", "2"):
@@ -109,14 +109,16 @@ def test_default_is_the_same_for_all_releases_and_spellings(
             assert of_file(release / "config/s.conf") == str(tmp_path / f"{link}-config-s.state")
 
 
-def test_two_links_into_one_directory_of_releases_get_different_defaults(tmp_path: Path) -> None:
+def test_two_symlinks_to_the_same_release_get_different_default_directories(tmp_path: Path) -> None:
     (tmp_path / "releases/1").mkdir(parents=True)
     for link in ("staging", "prod"):
         (tmp_path / link).symlink_to("releases/1")
     assert of_file(tmp_path / "staging/s.conf") != of_file(tmp_path / "prod/s.conf")
 
 
-def test_a_link_to_the_file_leads_to_the_existing_directory(tmp_path: Path) -> None:
+def test_symlink_to_the_configuration_file_finds_the_existing_state_directory(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "real/s.state").mkdir(parents=True)
     (tmp_path / "alias.conf").symlink_to("real/s.conf")
     assert of_file(tmp_path / "alias.conf") == str(tmp_path / "real/s.state")

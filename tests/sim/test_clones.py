@@ -148,7 +148,7 @@ def test_a_clone_is_rejected_while_the_agent_is_down_and_the_directors_restart(
 
 
 @pytest.mark.parametrize("topology", [NATS, pytest.param(MESH, marks=LONG)])
-def test_a_host_keeps_its_name_through_a_reboot_while_a_clone_waits(topology: Topology) -> None:
+def test_rebooting_host_does_not_lose_its_name_to_a_cloned_machine(topology: Topology) -> None:
     cluster = Cluster(topology, "delta" if topology is NATS else "gamma")
     clone = cluster.clone()
     cluster.wait(6.0)
@@ -184,7 +184,7 @@ def test_a_clone_replaces_a_dead_host_only_on_command(topology: Topology, host: 
 
 
 @LONG
-def test_a_waiting_clone_gets_the_name_from_a_master_that_was_promoted_meanwhile() -> None:
+def test_cloned_machine_can_replace_a_dead_host_under_a_newly_promoted_master() -> None:
     cluster = Cluster(NATS, "delta", has_roster=True)
     clone = cluster.clone()
     cluster.wait(6.0)
@@ -261,7 +261,7 @@ def test_a_host_is_probed_at_its_new_ip_address_after_the_directors_restart() ->
 
 @LONG
 @pytest.mark.parametrize(("world", "seed"), [("mesh", 2001), ("star", 2004), ("nats", 2007)])
-def test_a_random_clone_causes_no_violation(world: str, seed: int) -> None:
+def test_randomly_cloned_host_is_rejected_and_violates_no_property(world: str, seed: int) -> None:
     simulation = WORLDS[world](seed)
     outcome = run_world(simulation)
     assert not outcome.failures, outcome

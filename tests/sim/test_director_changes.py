@@ -141,7 +141,7 @@ def test_only_director_hands_over_to_a_member(topology: Topology) -> None:
     [(("promote", "delta"), ("promote", "omega")), (("demote", "beta"), ("demote", "gamma"))],
 )
 @pytest.mark.parametrize("delay_s", [0.0, 0.5])
-def test_second_of_two_changes_at_once_is_rejected(
+def test_second_of_two_concurrent_director_changes_is_rejected(
     first: tuple[RequestAction, str], second: tuple[RequestAction, str], delay_s: float
 ) -> None:
     cluster = ChangingCluster(Topology.STAR)
@@ -174,7 +174,7 @@ def _is_stored_anywhere(cluster: ChangingCluster) -> bool:
 @pytest.mark.parametrize(
     "moment", [_is_stored_anywhere, lambda cluster: cluster.director_changes.records != []]
 )
-def test_change_survives_the_loss_of_the_master(
+def test_promotion_or_demotion_completes_after_the_master_is_lost(
     topology: Topology, verb: RequestAction, moment: Callable[[ChangingCluster], bool]
 ) -> None:
     cluster = ChangingCluster(topology)
@@ -199,7 +199,7 @@ def test_director_that_missed_two_changes_learns_them(topology: Topology) -> Non
     cluster.check("beta", "gamma", "delta", "omega")
 
 
-def test_director_learns_from_hosts_that_only_the_lease_names() -> None:
+def test_outdated_director_learns_the_new_directors_from_hosts_named_in_the_lease() -> None:
     cluster = ChangingCluster(Topology.NATS, ("alpha", "beta"))
     cluster.hosts["beta"].kill_agent()
     cluster.pass_time(15.0)
@@ -221,7 +221,9 @@ def _name_itself_a_director(cluster: ChangingCluster, name: str, *others: str) -
 
 
 @both
-def test_host_that_only_its_own_option_names_never_leads(topology: Topology) -> None:
+def test_host_that_is_a_director_only_in_its_own_configuration_never_becomes_master(
+    topology: Topology,
+) -> None:
     cluster = ChangingCluster(topology)
     _name_itself_a_director(cluster, "omega", "alpha", "beta")
     cluster.pass_time(3.0)

@@ -154,7 +154,9 @@ def _belated(output: Output) -> Output:
         (TrustsIsolatedPeer, "an isolated address changes nothing"),
     ],
 )
-def test_a_broken_core_violates_its_invariant(make_core: type[Core], rule: str) -> None:
+def test_invariant_checks_detect_a_deliberately_broken_core(
+    make_core: type[Core], rule: str
+) -> None:
     assert rule in broken_rules(make_core)  # up to the first seed that finds it
 
 

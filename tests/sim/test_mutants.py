@@ -199,18 +199,20 @@ def first_rejection(mutant: Mutant) -> tuple[str, int] | None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", MUTANTS)
-def test_mutant_fails_a_seed_that_the_real_core_passes(name: str) -> None:
+def test_deliberately_broken_core_fails_a_random_simulation_that_the_real_core_passes(
+    name: str,
+) -> None:
     assert first_rejection(MUTANTS[name]) is not None
 
 
 @pytest.mark.parametrize("name", SCRIPTED_MUTANTS)
-def test_mutant_fails_a_scenario_that_the_real_core_passes(name: str) -> None:
+def test_deliberately_broken_core_fails_a_scenario_that_the_real_core_passes(name: str) -> None:
     core, failure, scenario = SCRIPTED_MUTANTS[name]
     assert run_world(scenario.world()).failures == {}
     assert failure in run_world(scenario.world(core)).failures
 
 
-def test_every_property_has_a_mutant() -> None:
+def test_every_checked_property_has_a_broken_core_that_violates_it() -> None:
     failures = [mutant.failure for mutant in MUTANTS.values()]
     failures += [failure for _, failure, _ in SCRIPTED_MUTANTS.values()]
     assert {failure.partition("/")[0] for failure in failures} >= set(Property)

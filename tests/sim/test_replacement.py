@@ -33,7 +33,9 @@ def undisturbed(topology: Topology) -> ReplacementWorld:
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES)
-def test_scenario_contains_every_kind_of_change(topology: Topology) -> None:
+def test_agent_replacement_scenario_covers_restarts_a_drain_a_crash_and_a_host_loss(
+    topology: Topology,
+) -> None:
     history = undisturbed(topology).history
     assert [command.result for command in history.commands] == [Result.SUCCEEDED] * 6
     assert [loss.host for loss in history.losses] == ["beta"]
@@ -72,7 +74,7 @@ def test_scenario_survives_agent_replacement_after_every_step(
     assert failed == {}
 
 
-def test_only_agents_with_their_disks_finish_an_acknowledged_restart() -> None:
+def test_replaced_agents_finish_an_acknowledged_restart_only_with_their_saved_state() -> None:
     world = undisturbed(Topology.MESH)
     step = bisect_right(world.step_times_s, world.history.commands[1].answered_s + 0.5)
     outcome = run_world(ReplacementWorld(Topology.MESH, "all", step, mutants.IgnoresItsDisk))

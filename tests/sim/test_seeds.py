@@ -19,7 +19,9 @@ from tests.sim.world import World
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", baseline.TEST_SEEDS)
 @pytest.mark.parametrize("world", WORLDS)
-def test_seed_fails_only_as_expected(world: str, seed: int) -> None:
+def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
+    world: str, seed: int
+) -> None:
     differences = list(baseline.differences(world, {seed: run_seed(world, seed)}))
     assert not differences, "\n".join(differences)
 
@@ -43,7 +45,7 @@ def test_seed_that_once_found_a_fault_passes(world: str, seed: int) -> None:
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_scenario_fails_only_as_expected(name: str) -> None:
+def test_scripted_scenario_has_only_the_failures_listed_in_the_baseline(name: str) -> None:
     outcome = run_world(SCENARIOS[name].world())
     assert outcome.failures.keys() == baseline.expected_failures("scenarios").get(name, set()), (
         outcome
@@ -59,7 +61,9 @@ def test_scenario_fails_only_as_expected(name: str) -> None:
         pytest.param("nats", 3, marks=pytest.mark.long("soak")),
     ],
 )
-def test_incremental_result_is_the_plain_one_after_every_step(name: str, seed: int) -> None:
+def test_incremental_result_equals_a_full_recomputation_after_every_step(
+    name: str, seed: int
+) -> None:
     world = WORLDS[name](seed)
     world.watch.equivalence_every = 1
     outcome = run_world(world)
@@ -78,7 +82,7 @@ def test_same_seed_gives_the_same_trace_and_another_seed_does_not() -> None:
     assert traces[0].lines == traces[1].lines != traces[2].lines
 
 
-def test_baseline_rejects_a_new_failure_and_a_fixed_one(tmp_path: Path) -> None:
+def test_baseline_comparison_reports_both_new_and_fixed_failures(tmp_path: Path) -> None:
     file = tmp_path / "expected.toml"
     file.write_text('[live]\ntest_one = "anchor"\n')
     failing = Outcome({"order/start": "web did not wait"})
@@ -92,7 +96,7 @@ def test_baseline_rejects_a_new_failure_and_a_fixed_one(tmp_path: Path) -> None:
     assert "web did not wait" in new
 
 
-def test_summary_counts_failed_seeds_by_property_and_exemptions_by_world() -> None:
+def test_summary_counts_failed_seeds_by_property_and_exemptions_by_cluster_type() -> None:
     failing = Outcome({"order/start": "", "order/stop": ""}, Counter({Exemption.PARTITION: 3}))
     lines = summary({"mesh": {1: failing, 2: Outcome()}, "star": {1: Outcome()}})
     rows = {line.split()[0]: line.split()[1:] for line in lines}

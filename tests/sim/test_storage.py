@@ -185,7 +185,7 @@ def test_idle_cluster_sends_and_writes_nothing(cluster: Cluster) -> None:
     assert not [output for output in cluster.outputs if isinstance(output, kinds)]
 
 
-def test_table_and_epoch_survive_a_power_cut_from_which_the_master_never_returns(
+def test_table_and_epoch_survive_a_cluster_power_cut_even_if_the_master_never_returns(
     cluster: Cluster,
 ) -> None:
     cluster.commit(FIRST)
@@ -332,7 +332,7 @@ def test_voter_that_lost_its_disk_counts_only_after_it_has_the_table(is_noticed:
     assert has(cluster.master, FIRST)
 
 
-def test_cluster_continues_with_the_last_copy_when_every_director_responds() -> None:
+def test_cluster_continues_with_the_last_surviving_table_once_all_directors_respond() -> None:
     cluster = Cluster()
     cluster.commit(FIRST)
     cluster.pass_time(1.0)
@@ -394,7 +394,7 @@ def test_recovery_restores_service_and_outranks_a_lost_host_that_returns() -> No
     assert cluster.master.view.voters == ("alpha", "delta", "omega")
 
 
-def test_two_hosts_commit_alone_and_the_remaining_masters_table_wins() -> None:
+def test_two_partitioned_hosts_each_commit_and_the_surviving_masters_table_wins() -> None:
     cluster = Cluster(2)
     cluster.inject(Fault(cluster.scheduler.now_s, "partition", ("alpha",), 15.0))
     cluster.wait(lambda: len(cluster.masters()) == 2)

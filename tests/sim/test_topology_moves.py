@@ -137,7 +137,7 @@ MOVES = [
 
 
 @pytest.mark.parametrize(("source", "target", "first"), MOVES)
-def test_move_touches_no_program_whichever_agents_start_first(
+def test_topology_change_affects_no_program_whichever_agents_start_first(
     source: Topology, target: Topology, first: str
 ) -> None:
     cluster = MovingCluster()
@@ -169,7 +169,7 @@ def test_first_master_in_nats_mode_waits_for_a_director_with_a_newer_copy() -> N
     assert has(cluster.master, FIRST)
 
 
-def test_tables_that_were_left_behind_never_win() -> None:
+def test_outdated_table_from_an_earlier_topology_never_replaces_the_current_one() -> None:
     cluster = MovingCluster()
     cluster.move(NATS)
     cluster.stop_agents(*MEMBERS, "alpha", "beta")
@@ -188,7 +188,7 @@ def test_tables_that_were_left_behind_never_win() -> None:
     assert cluster.master.view.warnings == ()
 
 
-def test_director_without_a_table_does_not_take_a_stale_stream() -> None:
+def test_director_without_a_table_does_not_load_an_outdated_nats_stream() -> None:
     cluster = MovingCluster()
     cluster.move(NATS)
     cluster.move(STAR)
@@ -200,7 +200,7 @@ def test_director_without_a_table_does_not_take_a_stale_stream() -> None:
     assert has(cluster.master, record)
 
 
-def test_new_member_keeps_a_stop_before_it_reaches_a_director() -> None:
+def test_host_turned_member_keeps_a_program_stopped_before_it_reaches_a_director() -> None:
     cluster = MovingCluster()
     cluster.command(Action.STOP, "shop:mail")
     cluster.configure(STAR)

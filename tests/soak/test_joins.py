@@ -92,7 +92,7 @@ def source(tmp_path: Path) -> Iterator[Source]:
         source.kill()
 
 
-def test_clients_that_join_a_stream_miss_nothing(source: Source) -> None:
+def test_clients_that_connect_while_events_are_published_miss_nothing(source: Source) -> None:
     context: zmq.Context[Any] = zmq.Context()
     crowd: list[Joiner] = []
     waits_s: list[float] = []

@@ -40,14 +40,14 @@ def ended(directory: Path, name: str, pid: int = 1) -> Instance:
     return replace(instance, pid=pid, boot="earlier")
 
 
-def test_next_run_of_the_owner_acquires_the_directory(tmp_path: Path, state: str) -> None:
+def test_restarted_supervisord_reacquires_its_state_directory(tmp_path: Path, state: str) -> None:
     StateDirLock(state, ended(tmp_path, "prod")).acquire()
     successor = replace(ended(tmp_path, "prod", 2), servers=["/moved.sock"])
     StateDirLock(state, successor).acquire()
     assert owner_of(state) == successor
 
 
-def test_another_supervisord_is_refused_until_the_owners_file_is_gone(
+def test_another_supervisord_is_refused_until_the_owners_configuration_file_is_deleted(
     tmp_path: Path, state: str
 ) -> None:
     StateDirLock(state, ended(tmp_path, "staging")).acquire()
@@ -109,7 +109,7 @@ def test_directory_is_acquired_again_after_it_was_missing(tmp_path: Path, state:
         ("[include]\nfiles = %(ENV_STAGE)s/*.conf", False),
     ],
 )
-def test_file_alone_identifies_a_supervisord_only_if_its_addresses_are_fixed(
+def test_config_path_alone_identifies_a_supervisord_only_if_its_addresses_are_fixed(
     text: str, is_same: bool
 ) -> None:
     parser = UnhosedConfigParser()

@@ -91,7 +91,7 @@ def test_records_are_saved_at_exit_if_space_was_just_freed(
     assert StateFile(str(disk.path), FENCES).load() == FENCED
 
 
-def test_a_position_is_written_on_retry(bad_disk: Disk) -> None:
+def test_position_file_is_written_on_retry_after_the_disk_recovers(bad_disk: Disk) -> None:
     path = str(bad_disk.path / "mark")
     with closing(PositionFile(path)) as mark:
         mark.write(IDENTITY, 7)
@@ -110,7 +110,7 @@ def test_a_mapped_position_on_a_full_disk_does_not_cause_sigbus(disk: Disk) -> N
                 assert position.read() == (IDENTITY, 7)
 
 
-def test_the_journal_takes_its_first_event_on_a_full_disk(disk: Disk) -> None:
+def test_journal_warns_and_recovers_if_the_disk_is_full_at_its_first_event(disk: Disk) -> None:
     with closing(JournalHarness(disk.path)) as it:
         disk.fill()
         it.add(1)
@@ -119,7 +119,9 @@ def test_the_journal_takes_its_first_event_on_a_full_disk(disk: Disk) -> None:
         it.settle()
 
 
-def test_the_journals_warning_ends_if_only_history_was_waiting(disk: Disk) -> None:
+def test_journal_warning_clears_on_disk_recovery_if_only_history_entries_were_pending(
+    disk: Disk,
+) -> None:
     with closing(JournalHarness(disk.path)) as it:
         disk.fill()
         it.journal.add_history(HistoryEntry(now_ms(), "master", "alpha", "leads", ""))
@@ -152,7 +154,7 @@ def _events_without_a_journal_yet(directory: Path) -> EventService:
     return EventService([], pending, None, RecordingLog())
 
 
-def test_a_late_journal_continues_the_old_one_and_has_a_gap_for_what_overflowed(
+def test_journal_opened_after_disk_recovery_continues_with_a_gap_for_dropped_events(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(write_buffer, "COUNT_MAX", 3)

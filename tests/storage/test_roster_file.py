@@ -77,7 +77,9 @@ def test_an_edited_address_list_applies_while_the_roster_has_never_changed() -> 
     assert with_roster(edited, initial_roster(edited, initial_roster(settings(), ()))) is edited
 
 
-def test_a_reader_leaves_a_damaged_file_to_the_agent(tmp_path: Path) -> None:
+def test_reading_a_damaged_roster_file_returns_nothing_and_leaves_the_file_in_place(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "roster.json").write_text("{")
     assert saved_roster(settings(state_dir=str(tmp_path))) == ()
     assert (tmp_path / "roster.json").exists()

@@ -13,7 +13,9 @@ from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log
 
 
-def test_records_with_a_number_too_far_ahead_are_not_loaded(tmp_path: Path) -> None:
+def test_saved_records_with_an_implausibly_high_timestamp_or_generation_are_skipped(
+    tmp_path: Path,
+) -> None:
     numbers = (("beta", 1), ("gamma", NUMBER_MAX))
     fences = tuple(Fence(name, number, True, "alpha") for name, number in numbers)
     drains = tuple(DesiredState("", name, stop=Cause(number)) for name, number in numbers)

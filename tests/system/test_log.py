@@ -217,7 +217,7 @@ def test_a_fifo_without_a_reader_fails_instead_of_blocking(tmp_path: Path) -> No
 
 
 @pytest.mark.needs("root")
-def test_a_link_of_another_user_is_not_followed(tmp_path: Path) -> None:
+def test_log_file_symlink_owned_by_another_user_is_not_followed(tmp_path: Path) -> None:
     (tmp_path / "shadow").write_text("")
     link = tmp_path / "agent.log"
     link.symlink_to("shadow")

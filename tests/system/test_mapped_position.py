@@ -73,7 +73,7 @@ def test_the_position_file_has_mode_0600(path: str) -> None:
     assert os.stat(path).st_mode & 0o777 == 0o600
 
 
-def test_a_file_that_cannot_be_made_is_an_error(tmp_path: Path) -> None:
+def test_opening_a_position_file_in_a_missing_directory_raises_an_error(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError):
         MappedPosition(str(tmp_path / "missing" / "cursor"))
 
@@ -102,7 +102,7 @@ def test_the_position_survives_a_kill_of_its_writer(path: str) -> None:
     assert seq >= 1000
 
 
-def test_the_position_is_consistent_at_every_instant(path: str) -> None:
+def test_position_file_is_valid_whenever_its_writer_is_suspended(path: str) -> None:
     """The file of a suspended writer is in the state that a kill would leave."""
     cursor = MappedPosition(path)
     seen = [0]

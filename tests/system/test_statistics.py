@@ -102,7 +102,7 @@ def test_a_process_is_listed_when_its_memory_files_are_unreadable(
 
 
 @pytest.mark.usefixtures("proc")
-def test_earlier_sizes_are_used_when_the_time_budget_is_spent(
+def test_cached_memory_sizes_are_used_when_measuring_exceeds_its_time_budget(
     preforked: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     meter = UsageMeter()

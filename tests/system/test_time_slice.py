@@ -31,7 +31,7 @@ def run(policy: str) -> tuple[list[str], int]:
     return first.split(), slice_ns
 
 
-def test_new_threads_inherit_the_short_slice_at_the_same_priority() -> None:
+def test_new_threads_inherit_the_short_scheduler_time_slice_at_the_same_priority() -> None:
     assert run("usual") == (["True", "0", str(os.SCHED_OTHER)], 400_000)
 
 

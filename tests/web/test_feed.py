@@ -145,7 +145,7 @@ def test_the_message_buffer_is_bounded(size: int, held: int) -> None:
     assert not ring.can_resume_from(first)
 
 
-def test_gaps_and_removals_pass_a_filter_that_they_may_affect() -> None:
+def test_stream_filter_passes_gaps_and_removals_that_may_concern_matching_events() -> None:
     query = {"application": ["shop"], "state": ["FATAL"], "address": ["beta"]}
     passes = parse_request(query, ()).filter.passes
     for news in (Gap("event", 1, 2), Missed("beta", "b", 1, 2), Vanished("shop", "web")):

@@ -63,7 +63,7 @@ def test_a_new_master_repeats_recent_notifications_with_the_same_id() -> None:
     assert b.sent[0].id == a.sent[2].id != a.sent[0].id
 
 
-def test_a_cluster_without_a_quorum_still_has_one_notifier() -> None:
+def test_cluster_without_a_quorum_still_has_one_host_that_sends_notifications() -> None:
     for name, expected in (("c", ["a is SILENT", "b is SILENT"]), ("d", [])):
         watcher = Watcher(name)
         watcher.board(49, "a")
@@ -75,7 +75,7 @@ def test_a_cluster_without_a_quorum_still_has_one_notifier() -> None:
         assert watcher.texts == expected
 
 
-def test_an_agent_restart_notifies_only_about_net_changes() -> None:
+def test_after_an_agent_restart_only_states_that_differ_from_before_are_notified() -> None:
     watcher = Watcher("a")
     watcher.board(10, "a", agent=False)
     watcher.board(11, "", "no master")
@@ -164,6 +164,8 @@ def test_values_cannot_inject_content_into_a_template() -> None:
 
 
 @pytest.mark.parametrize("text", ["", '{"after":["0",0,"a|b",-1]}', '{"backlogs":7}'])
-def test_a_damaged_file_leads_to_a_gap(tmp_path: Path, text: str) -> None:
+def test_damaged_hook_state_file_resets_the_cursor_to_report_an_event_gap(
+    tmp_path: Path, text: str
+) -> None:
     (tmp_path / "hooks.json").write_text(text)
     assert str(HookStore(str(tmp_path), Log()).state.after) == "lost-0~lost-0"

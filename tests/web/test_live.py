@@ -136,7 +136,9 @@ def test_a_flood_of_frames_closes_the_socket(host: Host) -> None:
         assert close_code(socket) == 1008
 
 
-def test_a_command_cannot_be_ended_before_its_response(host: Host) -> None:
+def test_websocket_end_request_does_not_cancel_a_command_that_awaits_its_response(
+    host: Host,
+) -> None:
     with signed_in(host.anonymous) as (socket, messages):
         socket.send('{"id":1,"do":"get_process_statistics","params":{"name":"alpha"}}')
         socket.send('{"id":1,"end":true}')

@@ -13,7 +13,7 @@ from tests.web.synthetic import synthetic
 
 
 @pytest.mark.needs("prometheus")
-def test_metrics_follow_the_processes(host: Host) -> None:
+def test_metrics_reflect_process_restarts_failures_and_exit_codes(host: Host) -> None:
     metric = host.anonymous.metric
     host.alice.post("processes/crash/start")
     os.kill(host.pid("camera"), 9)

@@ -172,7 +172,9 @@ def test_documented_reverse_proxy_configurations_work(
 
 
 @pytest.mark.needs("curl", "prometheus")
-def test_prometheus_scrapes_alerts_and_answers_the_dashboard(host: Host) -> None:
+def test_prometheus_scrapes_metrics_raises_alerts_and_runs_the_dashboard_queries(
+    host: Host,
+) -> None:
     directory = host.supervisord.directory
     server = Caller(free_port())
     run_shell(host, "prometheus.md")

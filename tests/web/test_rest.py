@@ -95,7 +95,9 @@ def test_a_name_with_special_characters_round_trips(host: Host) -> None:
 
 
 @pytest.mark.parametrize("name", ["a/why", "a b", "%41"])
-def test_an_impossible_name_reaches_the_agent_unchanged(host: Host, name: str) -> None:
+def test_malformed_process_name_gets_status_404_with_the_name_unchanged(
+    host: Host, name: str
+) -> None:
     host.alice.get(f"processes/{quote(name, '')}").refuses(404, f"no process is named '{name}'")
 
 
@@ -111,7 +113,7 @@ def test_the_status_supports_gzip_and_etags(host: Host) -> None:
     host.alice.post("processes/crash/enable")
 
 
-def test_output_is_text_or_json_or_a_stream(host: Host) -> None:
+def test_process_output_is_served_as_text_json_or_a_stream(host: Host) -> None:
     path = "processes/camera/output?offset=1"
     answer = host.alice.get(path)
     assert (answer.body, answer.headers["supvisors-offset"]) == (b"ello\n", "6")

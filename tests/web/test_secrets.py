@@ -44,7 +44,9 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Host, An
             yield host, proxy.supvisors
 
 
-def test_no_query_of_the_role_watch_returns_the_secret(servers: tuple[Host, Any]) -> None:
+def test_no_query_allowed_to_the_watch_role_reveals_a_secret_in_a_command_line(
+    servers: tuple[Host, Any],
+) -> None:
     host, inet = servers
     leaks = []
     for spec in (each for each in ROUTED.values() if each.role is Role.WATCH):

@@ -17,7 +17,7 @@ REQUEST = HTTPConnection({"type": "http", "headers": [], "client": ("192.0.2.1",
 SETTINGS = parse_http({"http_port": "8080"}, {}, lambda _: ("", None))
 
 
-def test_a_link_lasts_a_minute_and_a_session_twelve_idle_hours() -> None:
+def test_sign_in_link_expires_after_a_minute_and_a_session_after_twelve_idle_hours() -> None:
     now = 0
     access = AccessControl(SETTINGS, None, Log(), lambda: now)
     early, late = (access.make_link("ann", Role.VIEW).partition("#t=")[2] for _ in range(2))

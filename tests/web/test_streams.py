@@ -64,7 +64,7 @@ def test_a_stream_resumes_from_the_last_event_id(host: Host, killed: str) -> Non
     assert states(received) == POKED[1:] + POKED
 
 
-def test_an_id_of_another_journal_gets_a_gap(host: Host) -> None:
+def test_resuming_from_an_event_id_of_another_journal_reports_a_gap(host: Host) -> None:
     with host.anonymous.stream("events?after=a-1~other-7") as messages:
         assert next(messages) == {
             "event": "gap",

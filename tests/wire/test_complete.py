@@ -26,14 +26,14 @@ def states_of(row: SchemaRow) -> type[IntEnum]:
     return states
 
 
-def test_the_table_has_every_body_and_every_header_once() -> None:
+def test_message_table_lists_every_body_type_and_every_header_once() -> None:
     assert {row.body for row in TABLE} == set(get_args(model.Body))
     constants = [value for name, value in vars(utils).items() if name.endswith("_HEADER")]
     assert sorted(wire.HEADERS) == sorted(constants)
     assert len({row.form for row in TABLE}) == len(TABLE)
 
 
-def test_a_subscription_to_a_whole_header_gives_that_header_alone() -> None:
+def test_no_header_is_a_prefix_of_another_header() -> None:
     """ZeroMQ filters by prefix, so no header may begin with another; 0x01 is reserved."""
     for header in wire.HEADERS:
         assert [other for other in wire.HEADERS if other.startswith(header)] == [header]
@@ -50,14 +50,18 @@ def test_schema_and_vector_files_correspond_to_the_headers() -> None:
 
 
 @by_header
-def test_schema_and_form_have_the_same_keys_in_the_same_order(row: SchemaRow) -> None:
+def test_json_schema_and_message_struct_have_the_same_keys_in_the_same_order(
+    row: SchemaRow,
+) -> None:
     schema = load(SCHEMAS / f"{row.header}.json")
     assert tuple(schema["properties"]) == tuple(schema["required"]) == row.keys
     assert all(entry["description"] for entry in schema["properties"].values())
 
 
 @by_header
-def test_every_key_has_its_vectors(row: SchemaRow) -> None:
+def test_every_message_key_has_test_vectors_for_missing_null_and_valid_values(
+    row: SchemaRow,
+) -> None:
     refused = {case.id for case in cases_of(row, INVALID)}
     for key in row.keys:
         slug = key.replace("_", "-")
@@ -71,7 +75,7 @@ def test_every_key_has_its_vectors(row: SchemaRow) -> None:
 
 
 @by_header
-def test_every_code_has_a_vector(row: SchemaRow) -> None:
+def test_every_state_code_has_a_test_vector(row: SchemaRow) -> None:
     key = "state" if "state" in row.keys else "statecode"
     seen = {case.decoded[key] for case in cases_of(row, VALID) if case.decoded}
     assert seen == {state.value for state in states_of(row)}
@@ -86,7 +90,7 @@ def test_both_values_of_every_boolean_have_a_vector(row: SchemaRow) -> None:
 
 
 @by_header
-def test_every_range_has_vectors_on_both_sides_of_its_ends(row: SchemaRow) -> None:
+def test_every_numeric_range_has_test_vectors_at_and_just_beyond_its_limits(row: SchemaRow) -> None:
     for key, entry in load(SCHEMAS / f"{row.header}.json")["properties"].items():
         if "maximum" not in entry:
             continue
@@ -97,7 +101,7 @@ def test_every_range_has_vectors_on_both_sides_of_its_ends(row: SchemaRow) -> No
             assert any(f'"{key}":{beyond}'.encode() in raw for raw in raws), (key, beyond)
 
 
-def test_every_reason_has_a_vector() -> None:
+def test_every_decoding_error_reason_has_a_test_vector() -> None:
     assert {case.reason for case in INVALID} == set(Reason) - {Reason.BAD_META, Reason.BAD_CONTENT}
     schema = load(SCHEMAS / "vectors.json")
     assert schema["$defs"]["case"]["properties"]["reason"]["enum"] == list(Reason)

@@ -210,7 +210,7 @@ def test_each_vector_file_matches_the_vector_schema(path: Any) -> None:
     Draft202012Validator(schema).validate(load(path))
 
 
-def test_ids_are_unique_and_every_kind_and_reason_occurs() -> None:
+def test_vector_ids_are_unique_and_cover_every_message_kind_and_dialect_2_error() -> None:
     assert len({case.id for case in CASES}) == len(CASES)
     kinds = {case.decoded["kind"] for case in VALID if case.decoded}
     assert kinds == {"live", "removed", "beat", "snapshot", "page"}
@@ -287,7 +287,9 @@ def test_text_that_is_not_utf8_is_escaped() -> None:
         ProcessFacts(restarts=2**53),
     ],
 )
-def test_facts_out_of_range_are_refused_in_every_message(facts: ProcessFacts) -> None:
+def test_out_of_range_process_details_are_rejected_in_live_snapshot_and_replay_messages(
+    facts: ProcessFacts,
+) -> None:
     source = ("a", "b", 1)
     status = ProcessStatus("g", "p", ProcessState.STOPPED)
     event = wire.encode(ProcessEvent("g", "p", ProcessState.STOPPED, True, 1, 0, "a"))[1]

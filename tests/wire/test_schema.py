@@ -62,7 +62,9 @@ def test_every_encoded_body_matches_its_schema(body: Body) -> None:
 
 
 @given(bent())
-def test_codec_and_schema_agree(message: tuple[str, dict[str, Any]]) -> None:
+def test_codec_and_json_schema_accept_the_same_messages(
+    message: tuple[str, dict[str, Any]],
+) -> None:
     header, fields = message
     raw = json.dumps(fields).encode()
     assert codec_accepts(header, raw) is schema_accepts(f"{header}.json", fields)

@@ -48,7 +48,7 @@ def test_ids_are_unique_and_begin_with_the_name_of_their_file() -> None:
         assert all(case["id"].startswith(f"{path.stem}-") for case in load(path)["cases"])
 
 
-def test_text_is_preferred_to_base64() -> None:
+def test_vectors_use_base64_only_for_invalid_utf8_or_unknown_headers() -> None:
     """A case in base64 that is UTF-8 would be needlessly hard to read."""
     for path in FILES:
         for case in load(path)["cases"]:

@@ -266,7 +266,10 @@ class Agent:
             await self._control_socket.open(control_socket_path)
 
     def _on_table_saved(self, is_saved: bool) -> None:
-        """Pass the result of a save from the writer's thread to the core."""
+        """Report to the core whether the assignment table was saved to disk.
+
+        This is called in the thread that writes the file, so it hands over to the event loop.
+        """
         self._loop.call_soon_threadsafe(self.handle, TableSaved(is_saved))
 
     async def close(self) -> None:
@@ -357,7 +360,7 @@ class Agent:
         return self._config.settings.is_member != self._runs_as_member
 
     def _restart_in_new_role(self) -> None:
-        """Restart if this host was promoted or demoted, as soon as the new role is saved."""
+        """Restart the agent once a change of its role (director or member) has been saved."""
         if not self._has_new_role or self._orphan_keeper is not None:
             return
         if self._records.is_role_saved:
@@ -425,7 +428,7 @@ class Agent:
                 self._leave()
 
     def serve_member(self, member: str, request: bytes, respond: ResponseCallback) -> None:
-        """Pass the request of a member to the relay, unless the agent is exiting."""
+        """Pass the request of a member host to the router, or ignore it if the agent is exiting."""
         if not self._exit_status.done():
             self._router.serve(member, request, respond)
 

@@ -30,13 +30,13 @@ class _File(msgspec.Struct):
 
 @dataclasses.dataclass(frozen=True)
 class BackupFile:
-    """Converts between the core's backups and the texts that commands exchange."""
+    """Creates the text of a backup file from the cluster's state, and reads one for a restore."""
 
     backups: Backups
     cluster_name: str
 
     def make(self) -> str:
-        """Return a backup of the cluster."""
+        """Return the text of a backup file with the current state of the cluster."""
         return encode(self._current())
 
     def plan(self, text: str, *, is_forced: bool) -> tuple[Backup, RestorePlan]:
@@ -123,7 +123,7 @@ def _checksum(content: object) -> str:
 
 
 def _without_defaults(value: Any) -> Any:
-    """Return the JSON form of a value without default fields, which are most of a record."""
+    """Return the JSON form of a value, omitting fields with default values to save space."""
     if isinstance(value, tuple):
         return [_without_defaults(each) for each in value]
     if not dataclasses.is_dataclass(value):

@@ -46,7 +46,7 @@ class Invocation:
     role: Role = Role.WATCH
 
     def reply(self, *, result: object = None, fault: str = "", text: str = "") -> None:
-        """Send the outcome. The results of all interfaces pass through here."""
+        """Send the result or fault to the caller, hiding the parts that its role may not see."""
         self.send(result=redact(self.method, result, self.role), fault=fault, text=text)
 
 
@@ -128,7 +128,10 @@ class CommandRunner:
         fault: str = "",
         text: str = "",
     ) -> None:
-        """Send the outcome of a command. Its confirmation also means that it was saved."""
+        """Send the outcome of a command, delaying a result of True until the state is on disk.
+
+        If the state cannot be saved, the caller receives the fault `NOT_SAVED` instead.
+        """
         if result is True:
             deadline_s = asyncio.get_running_loop().time() + SAVE_TIMEOUT_S
             self._confirm(reply, save_counts, deadline_s)

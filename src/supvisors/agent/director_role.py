@@ -43,7 +43,10 @@ async def check_director(settings: Settings, host_count: int, log: Log) -> str:
 
 
 def with_public_keys(settings: Settings, snapshot: PeerSnapshot) -> PeerSnapshot:
-    """Return a snapshot whose roster has the current keys, which a new director of a star lacks."""
+    """Return a copy of the snapshot with the known public key of each host in its host list.
+
+    In the star topology, a member that is promoted to director does not have these keys yet.
+    """
     keys = _public_keys(settings)
     roster = (replace(entry, key=keys.get(entry.name, entry.key)) for entry in snapshot.roster)
     return replace(snapshot, roster=tuple(roster))

@@ -224,7 +224,10 @@ async def _build(
 
 
 def _start_receive_guard(config: CurrentConfig) -> ReceiveGuard:
-    """Start the thread that limits incoming data. If it fails, the agent exits."""
+    """Start the thread that limits the memory used by incoming messages.
+
+    If that thread fails, the agent exits.
+    """
     loop = asyncio.get_running_loop()
 
     def on_failure(error: Exception) -> None:

@@ -1,4 +1,4 @@
-"""The limits for each kind of connection that libzmq reads in the agent."""
+"""Limits the memory that incoming data may use on each kind of ZeroMQ connection of the agent."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ def _bus_limits(peer_count: int) -> tuple[InputLimit, InputLimit]:
 
 
 def input_limit(settings: Settings, host: str, port: int, remote_port: int) -> InputLimit | None:
-    """Return the limit for a connection at the local `host` and `port`; see `Classify`."""
+    """Return the limit on incoming data for a connection, or None if no limit applies.
+
+    `host` and `port` are the local end of the connection.
+    """
     own = Endpoint(settings.local.name, settings.local.host, settings.internal_port)
     if port == settings.event_port:
         return EVENT_CLIENT if host != HOST else None

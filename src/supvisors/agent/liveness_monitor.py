@@ -1,6 +1,6 @@
 """Sends liveness probes, which ask the supervisord of another host whether it is running.
 
-A supervisord is reported as alive only after a response with a valid proof. It is reported as gone
+A supervisord is reported as alive only after a correctly signed response. It is reported as gone
 only if its port has responded before and now refuses several connections in a row, because a
 firewall can also refuse connections.
 
@@ -80,7 +80,7 @@ class ProbeResponse(msgspec.Struct):
 
 
 class ProbeTap(Protocol):
-    """The connection to the local supervisord."""
+    """The interface through which the liveness monitor sends actions to the local supervisord."""
 
     async def do(self, action: str, **arguments: object) -> DoneFrame: ...
 
@@ -89,7 +89,7 @@ class ProbeConnection(asyncio.Protocol):
     """A connection to a probe port, with at most one probe in progress.
 
     Args:
-        on_response: receives each response that has a valid proof.
+        on_response: receives each response that is correctly signed.
         lost: called once, when the connection has closed.
 
     Attributes:
@@ -461,7 +461,10 @@ class LivenessMonitor:
             prober.set_target(target)
 
     def probe_holders(self, holders: Sequence[ProbeTarget]) -> None:
-        """Probe the machines that hold these host names, which may include ours, and no others."""
+        """Probe the machines whose host name another machine wants to use, to see if they run.
+
+        `holders` replaces the previous list, and may include a machine with this host's name.
+        """
         for name in self._holders.keys() - {holder.address for holder in holders}:
             self._holders.pop(name).close()
         for holder in holders:

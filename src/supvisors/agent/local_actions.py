@@ -23,7 +23,10 @@ NS_PER_S: Final = 1_000_000_000
 
 
 class Supervisord(Protocol):
-    """Performs actions: the tap link, or the `OrphanKeeper` after supervisord has died."""
+    """The interface for performing actions, such as a start or stop, on local programs.
+
+    `TapLink` implements it by asking supervisord, and `OrphanKeeper` after supervisord has died.
+    """
 
     async def do(self, action: str, **arguments: object) -> DoneFrame: ...
 

@@ -84,7 +84,7 @@ class OrphanProbeServer:
 
 
 class _SocketMap(dict[int, Any]):
-    """A socket map like the one in supervisord, served by the agent's event loop."""
+    """Maps file descriptors to Supervisor's socket handlers, and runs them on the event loop."""
 
     def __setitem__(self, fd: int, handler: Any) -> None:
         super().__setitem__(fd, handler)
@@ -95,7 +95,7 @@ class _SocketMap(dict[int, Any]):
         return super().pop(fd, default)
 
     def resume(self) -> None:
-        """Watch the handlers again that were paused because they were not readable."""
+        """Register all handlers with the event loop again, including those that were paused."""
         for fd, handler in list(self.items()):
             self[fd] = handler
 
@@ -115,7 +115,8 @@ class OrphanKeeper:
         handle_input: passes the changes, and the death of supervisord, to the core.
         on_finished: called once, with True if all programs have exited, or with False if another
             supervisord has taken over.
-        instructions: the last ones sent to the plugin, which specify the managed programs.
+        instructions: the settings for each program that were last sent to the plugin, including
+            whether the program is managed.
     """
 
     def __init__(
@@ -180,7 +181,10 @@ class OrphanKeeper:
         self._poll_periodically()
 
     def _fence(self) -> None:
-        """Stop the self-fenced programs now, because nothing could if this agent died too."""
+        """Stop the programs that must not run without contact to the master (self-fencing).
+
+        They are stopped at once, because nothing could stop them later if this agent died too.
+        """
         for name in self._runs.take_fenced():
             entry = self._orphans[name]
             try:
@@ -310,7 +314,10 @@ class OrphanKeeper:
             self._on_finished(True)
 
     def _has_group_members(self, entry: PidEntry) -> bool:
-        """Return whether a stop must still wait for the process group of a leader that is gone."""
+        """Return whether a stop must wait for other processes in the exited program's group.
+
+        This applies only to managed programs with `killasgroup`.
+        """
         name = entry.namespec
         is_stopping = self._infos[name].state is ProcessState.STOPPING
         if not (is_stopping and entry.killasgroup and self._runs.instruction(name).is_managed):

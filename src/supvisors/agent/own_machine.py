@@ -38,7 +38,10 @@ class OwnMachine:
         self.describe(settings)  # starts the name lookups, so that the first tick has the results
 
     def describe(self, settings: Settings) -> Machine:
-        """Return this machine as it is now. Without a network, it keeps its last IP address."""
+        """Return this machine's identity, with its current IP address, port and MAC address.
+
+        If no IP address is found, for example without a network, the previous address is used.
+        """
         ip = self._listed_ip(settings) or self._routed_ip(settings) or self._ip
         if ip != self._ip:
             self._ip = ip
@@ -46,7 +49,10 @@ class OwnMachine:
         return Machine(self._run, ip, settings.internal_port, self._hardware)
 
     def _listed_ip(self, settings: Settings) -> str:
-        """Return the IP address in `address_list` if this machine has it. A clone does not."""
+        """Return this host's IP address from `address_list` if this machine has it, or else ''.
+
+        A clone of the machine has the same configuration, but not that IP address.
+        """
         ip = literal(settings.local.host)
         return ip if ip is not None and (ip == self._ip or host_facts().has(ip)) else ""
 

@@ -143,7 +143,7 @@ class PeerBus:
                 self.engine.lease(output)
 
     def change_directors(self, changed: DirectorsChanged) -> None:
-        """Link to the new directors, and accept their table messages."""
+        """Connect to the new directors, and accept their changes to the assignment table."""
         self._bus.set_directors(changed.record.names)
         self.engine.update_roster(changed.added)
         self.liveness.update_hosts(changed.added)

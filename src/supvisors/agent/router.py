@@ -50,7 +50,7 @@ class Router:
         return self._local_summary()
 
     def complete_view(self, view: ClusterView) -> ClusterView:
-        """Return the view that commands use, given the view of the local core."""
+        """Return the local core's view unchanged, because in a mesh it covers the whole cluster."""
         return view
 
     def cluster_info(self) -> dict[str, object]:

@@ -1,4 +1,4 @@
-"""Converts between rules files and stored rules, and notices a local file that has no effect."""
+"""Converts between rules files and the cluster's stored rules; warns of an unused local file."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ def text_of(record: RulesRecord) -> bytes:
 
 @dataclass(frozen=True)
 class _LimitedRules:
-    """Stored rules that accept arguments from other hosts only where the local file does too."""
+    """Wraps the cluster's stored rules, and restricts `extra_args` by the local rules file.
+
+    Other hosts may add arguments to a program only if both sets of rules allow it.
+    """
 
     stored: ClusterRules
     local: ClusterRules
@@ -151,7 +154,10 @@ class RulesSource:
     # --- warnings --------------------------------------------------------------------------
 
     def file_warnings(self) -> Iterator[str]:
-        """Yield a warning if a user may wrongly expect the local rules file to be active."""
+        """Yield a warning if the local rules file differs from the stored rules, which are used.
+
+        A file that has not changed since `supvisors rules apply` causes no warning.
+        """
         file = self._settings().rules_file
         stored = self.stored
         if file is None or not stored.timestamp:
@@ -175,7 +181,10 @@ class RulesSource:
             )
 
     def host_warnings(self) -> Iterator[str]:
-        """Yield a warning about unknown host names, which cannot fail a start-up in NATS mode."""
+        """Yield a warning if the rules name hosts that have not joined the cluster.
+
+        This applies only to directors in NATS mode, where such names are not a start-up error.
+        """
         settings = self._settings()
         if settings.topology is not Topology.NATS or settings.is_member:
             return

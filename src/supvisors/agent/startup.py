@@ -168,7 +168,7 @@ def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
 
 
 def prepare_state_dir(settings: Settings, hello: HelloFrame) -> StateDir:
-    """Create and check `state_dir`, check the NATS credentials, and return what was found.
+    """Create and check `state_dir`, check the NATS credentials, and return the keys and warnings.
 
     Raises:
         StartupError: a required key or credential is missing or invalid, or other users can modify
@@ -288,7 +288,10 @@ def _open_port(
 
 
 def open_journal(settings: Settings, log: Log) -> Journal | PendingJournal | None:
-    """Return the journal, a buffer if it cannot be opened yet, or None if it is turned off."""
+    """Open and return the event journal, or return None if it is disabled.
+
+    If it cannot be opened yet, return a `PendingJournal`, which buffers the events meanwhile.
+    """
     if settings.journal_max_mb == 0 or settings.state_dir is None:
         option = "journal_max_mb is 0" if settings.journal_max_mb == 0 else "state_dir is none"
         log.write("info", "the event journal is disabled", [("why", option)])

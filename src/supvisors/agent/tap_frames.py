@@ -1,7 +1,7 @@
-"""Decodes the frames of the tap, and converts them to inputs of the core.
+"""Decodes the messages (frames) from the plugin in supervisord into inputs of the core.
 
-Applying `records` to `rewind(processes, records)` gives `processes` again. This lets the core start
-from an earlier state, and handle the records that it has missed one by one.
+`rewind` computes the state that the processes had before a series of changes (records). This lets
+the core start from that earlier state, and handle the records that it has missed one by one.
 """
 
 from __future__ import annotations
@@ -110,7 +110,7 @@ class SnapshotFrame(msgspec.Struct, tag="snapshot"):
 
     @property
     def base_seq(self) -> int:
-        """Number of the last record before those that follow."""
+        """The sequence number just before the first record that is sent after this snapshot."""
         return self.lost[1] if self.lost else self.after
 
 
@@ -135,7 +135,7 @@ class EventFrame(msgspec.Struct, tag="event"):
 
 
 class ReportsFrame(msgspec.Struct, tag="reports"):
-    """Reports changed although no process changed state."""
+    """The run information of some programs changed, although no process changed state."""
 
     seq: int
     reports: tuple[ProgramReport, ...]
@@ -301,7 +301,7 @@ def rewind(processes: Iterable[ProcessInfo], records: Sequence[Record]) -> list[
 
 
 def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
-    """Return the process as it was before an event; its configuration is the same after it."""
+    """Return the state of a process before an event, with the timing options of `after`."""
     state, expected, pid, event_ns, exit_frame, cause, restarts, again = event.was
     return ProcessInfo(
         group=event.group,

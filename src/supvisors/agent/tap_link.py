@@ -194,7 +194,7 @@ class TapLink:
         self._send_command({"type": "waits" if is_temporary else "refused", "text": text})
 
     def instruct(self, instructions: Instructions) -> None:
-        """Send instructions to the plugin, now and after each reconnection."""
+        """Send the desired state of the programs to the plugin, now and after each reconnection."""
         self.instructions = instructions
         self._send_instructions()
 

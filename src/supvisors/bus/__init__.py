@@ -55,7 +55,7 @@ class SnapshotSource(Protocol):
         """Return the current snapshot of an address, or None if there is none yet.
 
         Args:
-            had: the value that the requester passed to `Bus.fetch`.
+            had: the hosts that the requester already knows, which the snapshot may omit.
         """
 
 
@@ -67,18 +67,21 @@ class ReplaySource(Protocol):
 
 
 class NameGuard(Protocol):
-    """The agent's decisions about machines that use the same name."""
+    """Decides which messages the bus accepts when two machines use the same host name."""
 
     @property
     def machine(self) -> Machine | None:
-        """This machine, or None while it is not known."""
+        """The identity of this machine, such as its IP address, or None while it is not known."""
 
     @property
     def is_suspended(self) -> bool:
-        """Whether another machine holds this host's name. Only name decisions are then received."""
+        """Whether another machine is using this host's name.
+
+        The bus then drops all messages except the directors' decisions about that name.
+        """
 
     def admits(self, name: str, machine: Machine, /) -> bool:
-        """Return whether the heartbeats of a machine count as those of the peer with this name."""
+        """Return whether a machine is accepted as the peer whose name its heartbeats carry."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,14 +109,14 @@ RequestHandler = Callable[[str, bytes, ResponseCallback], None]
 
 
 def serve_nothing(_peer: str, _request: bytes, _answer: ResponseCallback) -> None:
-    """Ignore the request."""
+    """Ignore a peer's request. This is the default for an agent that serves no requests."""
 
 
 NatsFact = NatsLink | LeaseResult | TableStreamResult
 
 
 def _ignore(_fact: NatsFact) -> None:
-    """Ignore the fact; only NATS mode produces these."""
+    """Ignore a fact that only NATS mode produces. This is the default for `handle_nats`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,26 +195,32 @@ class Bus(Protocol):
         """Request past events from a peer. The response arrives as a fact, or is lost."""
 
     def call(self, address: str, call: Call) -> None:
-        """Send a call, which may be lost. Each copy that arrives causes a `CallReceived`."""
+        """Send a remote procedure call to a peer. It may be lost.
+
+        The peer's core gets a `CallReceived` each time that the call arrives, even for a repeat.
+        """
 
     def answer(self, address: str, answer: CallResult) -> None:
         """Send the result of a call to the caller, where it arrives as `CallResultReceived`."""
 
     def send_table(self, address: str | None, message: TableMessage) -> None:
-        """Send a table message of any length; it may be lost. None sends it to all non-members."""
+        """Send a message about the assignment table, of any length. It may be lost.
+
+        If `address` is None, it is sent to all peers except those with the role of member.
+        """
 
     def send_name_message(self, address: str, message: NameMessage) -> None:
-        """Send a claim to a host name, or the decision about one. It may be lost.
+        """Send a request to use a host name (a claim), or a director's decision. It may be lost.
 
         A decision is also sent on the connection from which the claim came, because the claimant
         may not be the machine that the transport connects to under that name.
         """
 
     def request(self, address: str, request: bytes, answered: ResponseCallback) -> None:
-        """Send JSON to a peer's `LocalAgent.serve`. `answered` is called at most once."""
+        """Send a JSON request to a peer, and call `answered` with the response if one arrives."""
 
     def set_directors(self, names: Sequence[str]) -> None:
-        """Replace `LocalAgent.directors`."""
+        """Set the hosts that may change the assignment table."""
 
     def cut(self, address: str) -> None:
         """Drop all messages and requests from a peer until `join` is called.

@@ -1,7 +1,7 @@
 """Checks that no agent sends a command in the name of another host.
 
-Stored values name their authors, which may be others: the desired state, the fences in a heartbeat,
-and a master's commands for a forwarded request.
+Data that hosts pass on for each other may name any author. This applies to the desired state, to
+the list of fenced hosts in a heartbeat, and to a master's commands for a forwarded request.
 """
 
 from __future__ import annotations

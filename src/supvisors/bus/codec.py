@@ -167,7 +167,7 @@ class NothingYet(msgspec.Struct, frozen=True, tag_field="kind", tag="not yet"):
 
 
 class CallEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="call"):
-    """A call for one agent."""
+    """A remote procedure call from one agent to another, such as a command to start a process."""
 
     call: Call
 
@@ -179,13 +179,13 @@ class CallResultEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="out
 
 
 class ClaimEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="claim"):
-    """A claim to the name of the sender."""
+    """An agent's request to a director for permission to use its host name on this machine."""
 
     claim: NameClaim
 
 
 class DecisionEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="verdict"):
-    """A director's decision about a claim to the receiver's name."""
+    """A director's decision on whether the receiving machine may use its host name."""
 
     verdict: NameResponse
 
@@ -221,7 +221,7 @@ class RelayReply(msgspec.Struct, frozen=True, tag_field="kind", tag="relayed"):
 
 
 class TablePart(msgspec.Struct, frozen=True, tag_field="kind", tag="table"):
-    """Part `index` of the `count` parts of a table message; see `bus/table_channel.py`."""
+    """Part `index` of a message about the assignment table that was split into `count` parts."""
 
     number: int
     index: int

@@ -25,7 +25,11 @@ _FIELDS_AFTER_NUMBER: Final = attrgetter(*(each.name for each in fields(Heartbea
 
 
 class _Decoded(NamedTuple):
-    """A valid heartbeat: its bytes before and after the numbers, and their decoded values."""
+    """A peer's last valid heartbeat, cached so that a repeat of it need not be decoded.
+
+    `before` and `after` are the bytes around the three numbers that change in every heartbeat.
+    `boot` and `content` are the decoded values of these bytes.
+    """
 
     before: bytes
     after: bytes

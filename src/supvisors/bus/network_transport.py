@@ -120,7 +120,7 @@ class NetworkTransport(ABC):
 
     @abstractmethod
     def _unmute(self, peer: str) -> None:
-        """Receive from that member again, unless it is fenced."""
+        """Resume receiving from a rate-limited member, unless it is excluded from the cluster."""
 
     # Sending
 
@@ -242,7 +242,7 @@ class NetworkTransport(ABC):
             reply(answer)
 
     def _deliver_facts(self, peer: str, facts: Sequence[BusInput]) -> None:
-        """Pass facts to the agent, and stop if one of them causes the peer to be disconnected."""
+        """Pass the inputs received from a peer to the agent, until the peer is disconnected."""
         for fact in facts:
             gone = self._session.is_cut(fact.address) or self._session.is_cut(peer)
             if self._is_closed or (gone and not isinstance(fact, LinkCut)):

@@ -95,7 +95,7 @@ def _ignore_drop(_peer: str, _reason: str, _total: int) -> None:
 
 
 class BusSession:
-    """Converts the core's outputs to messages, and received messages to facts. Does no I/O.
+    """Converts the core's outputs to messages, and messages to its inputs (facts). Does no I/O.
 
     Args:
         address: this host's address.
@@ -105,7 +105,8 @@ class BusSession:
         codec: the codec to use, by default that of the current bus version.
         noticed: called with the peer, the reason and the total for each dropped message.
         inbox_size: how many records of each peer are buffered for third hosts to fetch.
-        directors, names: as in `LocalAgent`.
+        directors: the hosts that may change the assignment table; empty for all hosts.
+        names: decides which messages are accepted when two machines use the same host name.
     """
 
     def __init__(
@@ -192,7 +193,10 @@ class BusSession:
         return None
 
     def screen(self, peer: str, envelope: Envelope, local_ms: int) -> Envelope | None:
-        """Return the envelope if it is plausible and allowed; else count it and return None.
+        """Return a decoded message if it is acceptable; else count it as dropped and return None.
+
+        A message is dropped if a counter or timestamp is too far in the future, if it names a false
+        author, or if another machine is using this host's name.
 
         Args:
             local_ms: the POSIX time of its arrival.
@@ -264,18 +268,18 @@ class BusSession:
     def ask(
         self, address: str, boot: str, whole: bool, peer: str, had: HostSets | None = None
     ) -> bytes:
-        """Encode a request to `peer` for the stream of `address`."""
+        """Encode a request to `peer` for the records or the process snapshot of host `address`."""
         assert peer in self._inboxes, f"{peer} is no peer"
         self._request_number += 1
         after = self._inboxes[address].ask(self._request_number, peer, boot, whole)
         return self.codec.encode(StreamRequest(self._request_number, address, boot, after, had))
 
     def table_parts(self, message: TableMessage, bytes_max: int) -> list[bytes]:
-        """Return a table message as envelopes of at most `bytes_max` bytes."""
+        """Split a message about the assignment table into parts of at most `bytes_max` bytes."""
         return [self.codec.encode(part) for part in self._table.split(message, bytes_max)]
 
     def name_message(self, message: NameMessage) -> bytes:
-        """Encode a claim to a host name, or the decision about one."""
+        """Encode an agent's request to use a host name, or a director's decision on it."""
         if isinstance(message, NameClaim):
             return self.codec.encode(ClaimEnvelope(message))
         return self.codec.encode(DecisionEnvelope(message))
@@ -289,7 +293,7 @@ class BusSession:
         return self.codec.encode(PastReply(past))
 
     def request(self, peer: str, request: bytes, answered: ResponseCallback) -> bytes:
-        """Encode a request for a peer's `LocalAgent.serve`, and register its callback."""
+        """Encode a JSON request to a peer, and register `answered` to receive the response."""
         self._request_number += 1
         self._requests[self._request_number] = peer, answered
         if len(self._requests) > REQUESTS_MAX:
@@ -332,7 +336,7 @@ class BusSession:
         return []
 
     def handle_table_part(self, peer: str, part: TablePart, local_ms: int) -> list[BusInput]:
-        """Handle a part of a table message, and return the message if it is complete."""
+        """Collect a part of an assignment table message, and return the message once complete."""
         return self._table.handle_part(peer, part, local_ms * 1_000_000)
 
     def handle_request(self, peer: str, envelope: Envelope) -> bytes | None:
@@ -346,7 +350,7 @@ class BusSession:
         return None
 
     def handle_directed(self, peer: str, envelope: Directed) -> BusInput:
-        """Return the fact for a call, call result or name message from an admitted peer.
+        """Convert a peer's call, call result or message about a host name to a core input.
 
         Repeated calls are passed on too, because the caller has not received the result. The core
         knows which calls it has already executed.
@@ -475,7 +479,10 @@ def _may_report(address: str, record: StreamRecord) -> bool:
 
 
 def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
-    """Return whether all counters and timestamps are low enough for later ones to exceed them."""
+    """Return whether no counter or timestamp in a message is too far in the future.
+
+    A huge value must be rejected, because later updates could never exceed it.
+    """
     match envelope:
         case HeartbeatEnvelope(heartbeat=heartbeat):
             if heartbeat.ending is not None and not is_plausible_timestamp(

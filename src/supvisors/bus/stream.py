@@ -127,7 +127,10 @@ class StreamInbox:
         self._missed_after: int | None = None  # the position of the gap that was reported last
 
     def forget(self) -> None:
-        """Deliver no records until the next snapshot. Replaced incarnations stay known."""
+        """Discard the buffered records, and deliver none until the next snapshot arrives.
+
+        The inbox still remembers which earlier runs of the peer's agent have been replaced.
+        """
         self._has_snapshot = False
         self._awaits_snapshot = False
         self._delivered.restart(0)
@@ -141,7 +144,7 @@ class StreamInbox:
     def tick(
         self, boot: str, last_seq: int, sent_ms: int, heartbeat: Heartbeat, local_ms: int
     ) -> list[BusInput]:
-        """Handle a heartbeat that was sent after record `last_seq`, and return the facts."""
+        """Handle a heartbeat sent after record `last_seq`, and return the inputs for the core."""
         if boot != self.boot:
             if not self._accept_successor(boot, sent_ms, heartbeat.number):
                 return []
@@ -202,7 +205,7 @@ class StreamInbox:
         self._is_first_hand = False
 
     def record(self, boot: str, seq: int, record: StreamRecord) -> list[BusInput]:
-        """Handle a broadcast record, and return the facts."""
+        """Handle a broadcast record, and return the resulting inputs for the core."""
         if boot != self.boot:
             self._dropped(
                 "sent before the agent restarted"
@@ -225,9 +228,10 @@ class StreamInbox:
     # Fetches
 
     def ask(self, number: int, peer: str, boot: str, whole: bool) -> int | None:
-        """Register a fetch from `peer`, and return the value for `StreamRequest.after`.
+        """Register a request to `peer`, and return the record number after which to fetch.
 
-        If a snapshot of the current stream is requested, new records wait until it arrives.
+        Return None if a snapshot must be fetched instead. If a snapshot of the current stream is
+        requested, new records wait until it arrives.
         """
         follows = self._has_snapshot and boot == self.boot
         self._awaits_snapshot = follows and whole
@@ -237,7 +241,10 @@ class StreamInbox:
         return self._delivered.seq if follows and not whole else None
 
     def no_answer(self, number: int, peer: str) -> list[BusInput]:
-        """Handle a `NothingYet` response, and return the facts."""
+        """Handle a response that `peer` has no snapshot yet, and return the inputs for the core.
+
+        Records that were waiting for that snapshot are now delivered.
+        """
         if self._close_request(number, peer):
             self._awaits_snapshot = False
         return self._deliver_ready()
@@ -245,7 +252,7 @@ class StreamInbox:
     def handle_snapshot(
         self, number: int, peer: str, boot: str, seq: int, peer_list: PeerSnapshot
     ) -> list[BusInput]:
-        """Handle a snapshot from `peer` that covers records up to `seq`; return the facts."""
+        """Handle a snapshot that covers records up to `seq`; return the inputs for the core."""
         if not self._close_request(number, peer):
             return []
         if boot != self.boot:
@@ -273,7 +280,7 @@ class StreamInbox:
     def handle_records(
         self, number: int, peer: str, boot: str, after: int, records: Sequence[StreamRecord]
     ) -> list[BusInput]:
-        """Handle a response from `peer` with the records after `after`; return the facts."""
+        """Handle fetched records that follow number `after`; return the inputs for the core."""
         if not self._close_request(number, peer):
             return []
         if boot != self.boot or not self._has_snapshot or after > self._delivered.seq:
@@ -286,7 +293,7 @@ class StreamInbox:
         return self._deliver_ready()
 
     def after(self, boot: str, seq: int) -> tuple[StreamRecord, ...] | None:
-        """Return the delivered records after `seq` for a third host, or None if unavailable."""
+        """Return the records after `seq` for another host that missed them; None if unavailable."""
         return self._delivered.after(seq) if self._has_snapshot and boot == self.boot else None
 
     @property

@@ -198,7 +198,7 @@ def check_heartbeat(heartbeat: Heartbeat) -> None:
 
 
 def check_name_message(message: NameMessage) -> None:
-    """Validate a claim to a host name, or the decision about one."""
+    """Validate an agent's request to use a host name, or a director's decision on that request."""
     if isinstance(message, NameClaim):
         _check_machine(message.machine)
         return
@@ -337,7 +337,7 @@ def _check_endpoint(host: str, port: int) -> None:
 
 
 def check_hosts(hosts: HostSets | None) -> None:
-    """Validate the sets of hosts that a snapshot may omit."""
+    """Validate the encoded sets of hosts that a requester already knows and a snapshot omits."""
     if hosts is not None:
         check_address_sets(hosts.lost, hosts.silent)
         check_range(hosts.rules_timestamp)
@@ -425,7 +425,7 @@ def check_replay(past: EventHistory) -> None:
 
 
 def check_table_message(message: TableMessage, wall_ns: int) -> None:
-    """Validate a table message. `wall_ns` is the current POSIX time."""
+    """Validate a message about the assignment table. `wall_ns` is the current POSIX time."""
     if isinstance(message, LargeCall):
         check_call(message.call)
         return
@@ -442,7 +442,7 @@ def check_table_message(message: TableMessage, wall_ns: int) -> None:
 
 
 def check_batch(batch: Batch, wall_ns: int) -> None:
-    """Validate a batch of table records. `wall_ns` is the current POSIX time."""
+    """Validate a batch of changes to the assignment table. `wall_ns` is the current POSIX time."""
     _check_version(batch.version, wall_ns)
     for record in batch.records:
         _check_table_record(record)

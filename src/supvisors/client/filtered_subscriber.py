@@ -1,7 +1,8 @@
-"""The subscriptions of a synchronised client, which filter callbacks instead of messages.
+"""Implements `subscribe` and `unsubscribe` for a client with `synchronised=True`.
 
-The synchroniser controls the socket's subscriptions. Prefixes are counted as in ZeroMQ. Until the
-first subscription change, every notification passes.
+Such a client needs all messages to keep its copy of the cluster state, so its subscriptions only
+select which callbacks are called. Prefixes are counted as in ZeroMQ. Until the first subscription
+change, every notification passes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Queues a synchroniser's notifications, with a cursor that covers only the delivered ones."""
+"""Queues ordered notifications for a client, and tracks the position to resume from (the cursor).
+
+The cursor advances only past notifications that the caller has taken from the queue.
+"""
 
 from __future__ import annotations
 

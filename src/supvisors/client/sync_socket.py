@@ -1,4 +1,7 @@
-"""Connects a synchroniser to an XSUB socket, for callers that decide when to read."""
+"""Connects a `Synchroniser`, which orders messages and recovers lost ones, to a ZeroMQ socket.
+
+The caller decides when to read from the socket.
+"""
 
 from __future__ import annotations
 

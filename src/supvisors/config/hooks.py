@@ -72,7 +72,7 @@ class HookSettings:
 
     @property
     def target(self) -> str:
-        """The receiver, without the path or the arguments, which may be secrets."""
+        """The hook's destination, without its path or arguments, which may be secrets."""
         return self.command[0] if self.command else str(urlsplit(self.url).hostname)
 
     @property

@@ -311,7 +311,7 @@ class Core:
         self._handle_bus_input(input_)
 
     def _is_bulk_input(self, input_: Input) -> TypeGuard[_BulkInput]:
-        """Return whether an input is of a kind that arrives in bursts and needs no iteration."""
+        """Return whether an input arrives in bursts, so that the decision steps can run later."""
         if isinstance(input_, StreamRecordReceived):
             return isinstance(input_.record, ProcessChanged)
         if isinstance(input_, CallResultReceived) and not input_.answer.fault:
@@ -396,7 +396,10 @@ class Core:
 
     @property
     def own_name(self) -> OwnName:
-        """The state of this host's name, from which the bus decides whose messages to deliver."""
+        """The tracker of whether this agent may use its host name, which a clone may also claim.
+
+        The bus reads it to decide whose messages to deliver.
+        """
         return self._coordinator.own_name
 
     @property
@@ -406,7 +409,10 @@ class Core:
 
     @property
     def backups(self) -> Backups:
-        """Makes backups and previews restores. A restore itself is a `MasterRequest`."""
+        """The component that makes backups and previews restores.
+
+        A real restore is requested with the input `MasterRequest`.
+        """
         return self._orchestrator.backups
 
     @property
@@ -429,15 +435,15 @@ class Core:
         return self._report.view()
 
     def statuses(self) -> Statuses:
-        """Return the part of `view()` that needs no diagnosis, at a fraction of the cost."""
+        """Return the master and the published statuses, which is much cheaper than `view()`."""
         return self._report.statuses()
 
     def lease(self) -> LeaseState | None:
-        """Return `view().lease`, without the cost of the whole view."""
+        """Return the master lease in NATS as this host last saw it, or None if it has seen none."""
         return self._report.lease()
 
     def addresses(self) -> tuple[AddressStatus, ...]:
-        """Return `view().addresses`, without the cost of a view."""
+        """Return the published status of each host, without building the whole cluster view."""
         return self._report.addresses()
 
     def directors(self) -> tuple[ReachableDirector, ...]:
@@ -450,11 +456,14 @@ class Core:
         return self._coordinator.directors.names
 
     def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
-        """Return the part of `view().infos` that is about one process, without that cost."""
+        """Return each host's report on one process, without building the whole cluster view."""
         return self._report.infos(named)
 
     def standing(self, name: str) -> Standing:
-        """Return whether this director may serve the requests of a host."""
+        """Return whether a host is admitted, unconfirmed, fenced or removed.
+
+        This director serves a member's requests only if the member is admitted.
+        """
         return self._coordinator.standing(name)
 
     def preview_removal(self, names: Sequence[str]) -> list[RemovalPreview]:
@@ -466,7 +475,9 @@ class Core:
         return self._orchestrator.views.why(named)
 
     def snapshot(self, request: Request | None = None) -> tuple[Cluster, list[Application]]:
-        """Return the master's input of `reconcile()`, as it would be after a request if given.
+        """Return the cluster and the applications that the master would pass to `reconcile()`.
+
+        If `request` is given, the result includes the changes that the request would make.
 
         Raises:
             RequestRejectedError: the master would reject the request.

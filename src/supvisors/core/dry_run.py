@@ -100,7 +100,7 @@ def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -
 
 
 def _why_skipped(request: Request, slot: Slot) -> str:
-    """Return why a request does not apply to a slot that it concerns, or ''."""
+    """Return why a request will skip a program that it covers, or '' if it will not."""
     if request.action == "drain":
         is_there = any(run.address in request.names for run in slot.live_runs)
         return explain.left_running(slot, is_drain=True) if is_there else ""
@@ -271,7 +271,10 @@ class _Simulation:
         ]
 
     def _execute(self, before: Slot, outcome: Outcome) -> Slot:
-        """Return a slot after its hosts have executed its commands, and update their loadings."""
+        """Simulate the commands for one program or replica, and return it with the new reports.
+
+        The loadings of its hosts are updated too.
+        """
         slot = outcome.slot
         reports = dict(slot.reports)
         for command in outcome.commands:
@@ -324,7 +327,7 @@ class _Simulation:
 
 
 def _may_change(outcomes: Sequence[Outcome]) -> bool:
-    """Return whether time or another application can change some outcomes."""
+    """Return whether any program is still starting or stopping, or waits for a host with room."""
     return any(
         each.status.state in UNSETTLED or each.status.reason is Reason.NO_HOST_FITS
         for each in outcomes

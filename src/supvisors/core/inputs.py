@@ -152,7 +152,10 @@ class ProcessChanged:
 
 @dataclass(frozen=True, slots=True)
 class ReportsChanged:
-    """Reports changed although no process changed state. Clients receive no event for this."""
+    """A host's reports on its programs have changed, although no process changed state.
+
+    Clients receive no event for this.
+    """
 
     address: str
     boot: str
@@ -387,14 +390,14 @@ class ProbeReport:
 
 @dataclass(frozen=True, slots=True)
 class HolderResponded:
-    """The supervisord that holds a name has responded to a probe of `ProbeHolders`."""
+    """The supervisord that owns a disputed host name has answered a probe, so it is still alive."""
 
     address: str
 
 
 @dataclass(frozen=True, slots=True)
 class NameMessageReceived:
-    """A peer's claim to a name, or its decision about one.
+    """A peer asks whether it may use a host name, or sends the decision on such a claim.
 
     A heartbeat from a machine that does not hold its name is also delivered as a claim.
     """
@@ -420,7 +423,7 @@ class NatsLink:
 
 @dataclass(frozen=True, slots=True)
 class LeaseResult:
-    """The outcome of `ReadLease` or `WriteLease`.
+    """The result of reading or writing the master lease in NATS.
 
     Attributes:
         number: the number of that operation.
@@ -441,7 +444,7 @@ class LeaseResult:
 
 @dataclass(frozen=True, slots=True)
 class TableMessageReceived:
-    """A peer has sent a message about the table."""
+    """A peer has sent a message that replicates the assignment table."""
 
     address: str
     message: TableMessage
@@ -456,7 +459,7 @@ class TableSaved:
 
 @dataclass(frozen=True, slots=True)
 class TableStreamRead:
-    """The outcome of `ReadTableStream`.
+    """The result of reading the changes of the assignment table from JetStream.
 
     Attributes:
         sequence: of the last message of the stream, 0 if it is empty, or None if the read failed.
@@ -474,9 +477,10 @@ class TableStreamRead:
 
 @dataclass(frozen=True, slots=True)
 class TableStreamWritten:
-    """The outcome of `WriteTableStream`; see `TableStreamRead`.
+    """The result of appending changes of the assignment table to JetStream.
 
-    A write that failed may have been applied. If another write came first, `error` is ''.
+    The fields are as in `TableStreamRead`. A write that failed may have been applied. If another
+    write came first, `error` is ''.
     """
 
     number: int
@@ -487,7 +491,7 @@ class TableStreamWritten:
 
 @dataclass(frozen=True, slots=True)
 class TableStreamLost:
-    """The stream of the table was deleted or purged."""
+    """The JetStream stream that stores the assignment table was deleted or purged."""
 
 
 TableStreamResult = TableStreamRead | TableStreamWritten | TableStreamLost
@@ -498,7 +502,10 @@ TableStreamResult = TableStreamRead | TableStreamWritten | TableStreamLost
 
 @dataclass(frozen=True, slots=True)
 class SetFence:
-    """An operator fences or unfences an address. The caller has checked that it is listed."""
+    """An operator fences an address, which isolates it from the cluster, or lifts the fence.
+
+    The caller has checked that the address is in the address list.
+    """
 
     address: str
     fenced: bool

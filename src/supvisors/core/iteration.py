@@ -79,7 +79,7 @@ class Iteration:
             self._system_state.move(trigger)
 
     def _is_too_soon(self, trigger: StateTrigger) -> bool:
-        """Return whether a trigger would end CONCILIATION before any heartbeat has announced it."""
+        """Return whether a state change would end CONCILIATION before a heartbeat has shown it."""
         is_over = trigger is StateTrigger.CONFLICTS_OVER
         return (
             is_over

@@ -45,7 +45,7 @@ class Vote:
 
 @dataclass(frozen=True, slots=True)
 class Fence:
-    """A replicated record of whether an address is fenced.
+    """A replicated record of whether an address is fenced, that is, isolated from the cluster.
 
     The highest generation wins. Within one generation, a record with `fenced` set wins.
 
@@ -518,7 +518,7 @@ class Request:
 
     @property
     def is_large(self) -> bool:
-        """Whether it may exceed the size limit of a call, so that it travels as a `LargeCall`."""
+        """Whether the request may be too large for a normal call, and needs a `LargeCall`."""
         return self.rules is not None or self.backup is not None
 
 
@@ -527,7 +527,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True, order=True)
 class Version:
-    """A version of the table. Later versions compare higher.
+    """A version of the assignment table. Later versions compare higher.
 
     Attributes:
         epoch, address, boot: the mastership that wrote it; see `Vote`.
@@ -540,7 +540,7 @@ class Version:
     boot: str = ""
 
     def is_of(self, master: Vote) -> bool:
-        """Return whether it was written in this mastership."""
+        """Return whether this version of the table was written during the given master's term."""
         return (self.epoch, self.address, self.boot) == (master.epoch, master.address, master.boot)
 
 
@@ -549,7 +549,10 @@ NO_VERSION: Final = Version()
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """The records that turn the version `base` into `version`; without a base, the whole table."""
+    """A set of changed table records, which turns the version `base` into `version`.
+
+    A batch without a base contains the whole table.
+    """
 
     base: Version | None = None
     version: Version = NO_VERSION
@@ -575,7 +578,9 @@ class SavedTable:
 
 @dataclass(frozen=True, slots=True)
 class TableProbe:
-    """A master asks the directors to promise its epoch and to send their `TableState`.
+    """A master's request that the directors report the state of their copies of the table.
+
+    Each director also promises to reject masters with a lower epoch (election number).
 
     Attributes:
         version: the one that they should have, or None while the master loads the table.
@@ -587,9 +592,9 @@ class TableProbe:
 
 @dataclass(frozen=True, slots=True)
 class TableState:
-    """The state that a director has synced to disk; see `SavedTable`.
+    """A director's report on the copy of the assignment table that it has synced to disk.
 
-    `disk` is '' if the director cannot save anything.
+    The fields are as in `SavedTable`. `disk` is '' if the director cannot save anything.
     """
 
     promise: Vote | None = None
@@ -600,7 +605,10 @@ class TableState:
 
 @dataclass(frozen=True, slots=True)
 class TableFetch:
-    """A request for the changes since `version`, between the master of `epoch` and a follower."""
+    """A request for the changes of the assignment table since `version`.
+
+    It is exchanged between the master of `epoch` and one of its followers.
+    """
 
     epoch: Vote
     version: Version
@@ -608,7 +616,7 @@ class TableFetch:
 
 @dataclass(frozen=True, slots=True)
 class TableUpdate:
-    """A new batch of the master of `epoch`, or the response to a `TableFetch`."""
+    """Changes of the assignment table, pushed by the master or sent in response to a fetch."""
 
     epoch: Vote
     batch: Batch
@@ -616,7 +624,10 @@ class TableUpdate:
 
 @dataclass(frozen=True, slots=True)
 class LargeCall:
-    """A call that travels like a table message: compressed, in parts, and only from directors."""
+    """A call that may exceed the normal size limit, so it is compressed and sent in parts.
+
+    It travels like a table message, and only directors may send it.
+    """
 
     call: Call
 

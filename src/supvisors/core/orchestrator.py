@@ -144,7 +144,7 @@ class Orchestrator:
 
     @property
     def due_s(self) -> float | None:
-        """When `advance` is due, or None for never."""
+        """The monotonic time at which `advance` must next be called, or None if never."""
         if self.has_work:
             return self._shared.clock.now
         dues_s = (self.reconciler.due_s, self._sender.due_s)
@@ -152,7 +152,7 @@ class Orchestrator:
 
     @property
     def lease_s(self) -> int:
-        """See `Heartbeat.lease_s`."""
+        """The shortest `self_fence` timeout of the local programs, or 0 if none has one."""
         return self._instructions.lease_s
 
     # --- operators and peers ---------------------------------------------------------------
@@ -169,12 +169,15 @@ class Orchestrator:
                 self._forwarder.query(request)
 
     def serve(self, call: Call) -> None:
-        """Serve an accepted call of a peer."""
+        """Pass a peer's validated call to the component that handles its action."""
         if not self._exchange.handle_call(call) and not self._leases.handle_call(call):
             self._forwarder.serve(call)
 
     def respond(self) -> None:
-        """Note what has changed, and send the responses that are due. Called after every input."""
+        """Collect state changes, update the plugin, and answer the requests that have finished.
+
+        Called after every input.
+        """
         self._collect_changes()
         self._instructions.advance()
         self._forwarder.respond()
@@ -184,7 +187,10 @@ class Orchestrator:
         return self._requests.translate(request, self.desired.new_timestamp())
 
     def snapshot(self, extra: Sequence[DesiredState] = ()) -> tuple[Cluster, list[Application]]:
-        """Return the master's whole input of `reconcile()`, as if `extra` had been written."""
+        """Return the cluster and all applications as the master passes them to `reconcile()`.
+
+        The desired state records in `extra` are treated as if they had been written.
+        """
         hosts = dict(self.slots.hosts)
         keys: dict[str, dict[Key, None]] = {
             name: {outcome.slot.key: None for outcome in self.reconciler.of_application(name)}
@@ -274,7 +280,7 @@ class Orchestrator:
             raise RequestRejectedError("FAILED", text)
 
     def _change_host(self, request: Request) -> None:
-        """Store the new role of a host, or release its name."""
+        """Store a host's promotion or demotion, or free its name for another machine."""
         coordinator = self._coordinator
         if not self._table.is_writable:
             why_not = "the master is taking over. Hint: try again"

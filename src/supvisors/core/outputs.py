@@ -98,14 +98,17 @@ class LogEntry:
 
 @dataclass(frozen=True, slots=True)
 class PersistFences:
-    """Save these fence records to disk before any later output is executed."""
+    """Save the records of which hosts are fenced to disk, before any later output is executed."""
 
     fences: tuple[Fence, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class PersistDesiredState:
-    """Save the desired state that the table lacks before any later output is executed."""
+    """Save the operators' commands that are not in the assignment table yet.
+
+    They must be on disk before any later output is executed.
+    """
 
     records: tuple[DesiredState, ...]
 
@@ -119,7 +122,7 @@ class PersistRules:
 
 @dataclass(frozen=True, slots=True)
 class PersistAbsences:
-    """Save these absence records to disk."""
+    """Save the records of which hosts are switched off on purpose to disk."""
 
     absences: tuple[Absence, ...]
 
@@ -285,7 +288,10 @@ class ReadTableStream:
 
 @dataclass(frozen=True, slots=True)
 class WriteTableStream:
-    """Append a batch if `sequence` is still the last message; answered by `TableStreamWritten`."""
+    """Append table changes to JetStream, if its last message still has the number `sequence`.
+
+    The result arrives as `TableStreamWritten`.
+    """
 
     number: int
     sequence: int
@@ -322,14 +328,20 @@ class MonitorProbes:
 
 @dataclass(frozen=True, slots=True)
 class ProbeHolders:
-    """Probe these supervisords, whose names other machines claim; answered by `HolderResponded`."""
+    """Check whether the supervisords that own disputed host names are still alive.
+
+    Each response arrives as `HolderResponded`.
+    """
 
     holders: tuple[ProbeTarget, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class SendNameMessage:
-    """Send a name claim to a director, or a decision to the machines that use a peer's name."""
+    """Ask a director for the right to use a host name, or send the decision on such a claim.
+
+    A decision goes to all machines that use the peer's name.
+    """
 
     address: str
     message: NameMessage
@@ -355,9 +367,10 @@ class RunLocal:
 
 @dataclass(frozen=True, slots=True)
 class InstructPlugin:
-    """Send these instructions to the plugin, and save them for the next start of supervisord.
+    """Send the plugin its instructions, such as which programs must not start.
 
-    They reach the plugin before any later `RunLocal`.
+    They are also saved for the next start of supervisord, and reach the plugin before any later
+    `RunLocal`.
     """
 
     instructions: Instructions

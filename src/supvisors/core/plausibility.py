@@ -51,7 +51,7 @@ def is_plausible_wait(seconds: int) -> bool:
 
 
 def is_plausible_run(run: Run | RunCommand, wall_ns: int) -> bool:
-    """Return whether the numbers of a run leave room for higher ones.
+    """Return whether a run's ID, counters and timestamps are low enough to be exceeded later.
 
     IDs and rounds have the same bound as timestamps, because that bound rises faster than they do.
     """
@@ -59,7 +59,7 @@ def is_plausible_run(run: Run | RunCommand, wall_ns: int) -> bool:
 
 
 def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> bool:
-    """Return whether the IDs and timestamps in reports leave room for higher ones."""
+    """Return whether the run IDs and timestamps in reports are low enough to be exceeded later."""
     for report in reports:
         run = report.run
         if not is_plausible_timestamp(
@@ -72,7 +72,7 @@ def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> boo
 
 
 def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
-    """Return whether the timestamps and the round of a record leave room for higher ones.
+    """Return whether a table record's timestamps and counter are low enough to be exceeded later.
 
     Run IDs have no limit here. They follow a member's reports, which the master checks by its own
     clock, so a member could otherwise make a director with a slower clock reject a whole batch.
@@ -87,7 +87,7 @@ def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
 
 
 def is_plausible_backup(backup: Backup, wall_ns: int) -> bool:
-    """Return whether the timestamps of a backup leave room for higher ones."""
+    """Return whether a backup's timestamps are low enough for later commands to exceed them."""
     records: list[TableRecord] = [*backup.desired, *backup.completed]
     if backup.rules is not None:
         records.append(backup.rules)

@@ -55,7 +55,10 @@ class StatusPublisher:
             self._application(group)
 
     def progress(self, changed: Mapping[str, Progress]) -> None:
-        """Publish what changes with the progress and the overrides of programs, by namespec."""
+        """Store the start or stop progress of programs, and publish the statuses that change.
+
+        `changed` maps namespecs to their new progress.
+        """
         for name, progress in changed.items():
             if progress == NO_PROGRESS:
                 self._progress.pop(name, None)

@@ -93,11 +93,13 @@ RULES: Final = Cause(1, CauseKind.RULES)
 
 @dataclass(frozen=True, slots=True)
 class DesiredState:
-    """The latest command of each kind for one scope. Copies merge field by field, by maximum.
+    """The latest operator command of each kind for an application, program, replica or host.
 
     The scope is an application (`name` is its name), a program (`name` is a namespec), a replica
     (a namespec and `address`) or a host (`address` alone). For a host, `stop` means drain and
     `start` means undrain.
+
+    Two copies are merged by keeping the later command in each field.
 
     Attributes:
         restart: supersedes the runs of lower generations.
@@ -121,7 +123,7 @@ class DesiredState:
 
     @property
     def causes(self) -> tuple[Cause, ...]:
-        """All fields except the scope, in their order."""
+        """The latest command of each kind (start, stop and so on), in field order."""
         return (
             self.start,
             self.stop,
@@ -139,7 +141,7 @@ class DesiredState:
 
     @property
     def generation(self) -> int:
-        """The timestamp of the latest command that asks for a run."""
+        """The timestamp of the latest command that asks for the program to run."""
         return max(self.start.timestamp, self.restart.timestamp, self.move.timestamp)
 
     @property
@@ -168,7 +170,9 @@ def _later(one: Cause, other: Cause) -> Cause:
 
 @dataclass(frozen=True, slots=True)
 class RunRecord:
-    """A run as the master knows it; see `supvisors.runs.Run` for the shared fields.
+    """The master's record of one run, which is one execution of a program on one host.
+
+    See `supvisors.runs.Run` for the shared fields.
 
     Attributes:
         generation: the latest generation that this run satisfies.
@@ -197,12 +201,12 @@ class RunRecord:
 
     @property
     def is_active(self) -> bool:
-        """Whether the run neither ends nor has been asked to."""
+        """Whether the run has not begun to end, and the master has not requested its stop."""
         return self.phase in ACTIVE_PHASES and self.stop_requested is None
 
 
 def slot_key(namespec: str, replica: str = "") -> Key:
-    """Return the key of a slot and of its assignment."""
+    """Return the table key of a single-instance program, or of its replica on one host."""
     return "slot", namespec, replica
 
 
@@ -232,7 +236,7 @@ class Assignment:
 
     @property
     def timestamp(self) -> int:
-        """The highest timestamp that decides anything about the slot."""
+        """The highest timestamp in this assignment that affects a start or stop decision."""
         runs = (self.run, *self.others)
         return max(self.halted_at, *(max(run.generation, run.ended_at) for run in runs))
 
@@ -242,7 +246,8 @@ class ApplicationRecord:
     """How often the master has restarted a whole application by itself.
 
     Attributes:
-        round, cause: the current round, which supersedes the runs of earlier ones, and its cause.
+        round, cause: the number of the latest such restart, called a round, and its cause. It
+            replaces the runs of earlier rounds.
         retry_round, retry_cause: the last round that also starts the programs that had failed.
             An ordered failover does not.
         cold_starts: the value of `ClusterRecord.cold_starts` that has been handled.
@@ -281,7 +286,7 @@ class Machine:
         return "" not in (self.hardware, other.hardware) and self.hardware != other.hardware
 
     def is_same_host(self, other: Machine) -> bool:
-        """Return whether both are one supervisord, or one was started in the place of the other."""
+        """Return whether both describe the same supervisord, or one and its replacement."""
         if self.run == other.run:
             return True
         is_same_port = self.ip != "" and (self.ip, self.port) == (other.ip, other.port)
@@ -380,13 +385,13 @@ class VoterRecord:
 
     @property
     def names(self) -> str:
-        """The voters, for operators."""
+        """The names of the voters, as they are shown to operators."""
         return ", ".join(name for name, _ in self.voters)
 
 
 @dataclass(frozen=True, slots=True)
 class Director:
-    """A director, with what a member needs to connect to it.
+    """A director's name, with the connection details that members need to reach it.
 
     Attributes:
         key: its public CURVE key when it was promoted; '' for a director of the option.

@@ -26,7 +26,7 @@ PAGE_HOSTS: Final = 16
 
 
 class _Masks(NamedTuple):
-    """The sets of `PeerSets`, in their order."""
+    """The sets of problem peers that a heartbeat reports, in the field order of `PeerSets`."""
 
     unreachable: AddressSet = NO_ADDRESSES
     late: AddressSet = NO_ADDRESSES
@@ -256,7 +256,10 @@ class SelfReport:
     def _page(
         self, owner: Address, had: HostSets | None
     ) -> tuple[tuple[HostLost, ...], tuple[HostLost, ...], HostSets | None]:
-        """Return the fields `lost`, `silent` and `left_out` for the snapshot of an address."""
+        """Return the lost hosts and the silent hosts for one snapshot, and the hosts left out.
+
+        If `had` is given, the result is one page of the hosts that the requester does not have.
+        """
         is_ours = owner is self._local
         losses = self._losses.known if is_ours else owner.claims.lost
         silent = self._losses.silent(self._agents_down()) if is_ours else NO_ADDRESSES

@@ -25,7 +25,7 @@ HELD: Final[frozenset[IntentState]] = frozenset({"stopped", "disabled"})
 
 
 def replica_name(namespec: str, address: str) -> str:
-    """Return the name of a replica's intent."""
+    """Return the name under which the command for one replica of a program is listed."""
     return f"{namespec} at {address}"
 
 
@@ -49,7 +49,7 @@ class Intent:
 
 @dataclass(frozen=True, slots=True)
 class PlanStatus:
-    """The unsettled slots that have the same cause.
+    """A plan: the programs that are still starting or stopping for the same command or event.
 
     Attributes:
         plan_id: for a command, its request ID. If the command starts or stops several whole
@@ -99,7 +99,7 @@ class LeaseState:
 
 
 class Statuses(NamedTuple):
-    """The first fields of `ClusterView`: the master, and the published statuses."""
+    """The master and the published statuses: the part of `ClusterView` that is cheap to build."""
 
     supvisors: SupvisorsStatus
     master: str | None
@@ -173,7 +173,7 @@ class SlotStatus:
     Attributes:
         replica: the host of a replica, otherwise ''.
         reason: the value of a `Reason`, or "no_master".
-        text: the deciding fact.
+        text: a message that explains the state.
         hint: what an operator can do about it, or ''.
     """
 

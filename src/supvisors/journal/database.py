@@ -1,6 +1,7 @@
 """Write access to the journal's SQLite database.
 
-Events and their watermarks are appended in one transaction.
+A *watermark* is the highest event number seen from one lifetime of a supervisord. Events and their
+watermarks are appended in one transaction.
 
 Every statement that touches many rows must be a single SQLite step. The `sqlite3` module releases
 the GIL for each step, and reacquiring it takes up to 5 ms while the event loop is busy. Inserting
@@ -151,7 +152,7 @@ class Database(JournalReader):
             self._update_watermarks(highest)
 
     def restore_watermarks(self, incarnations: Incarnations) -> None:
-        """Copy existing watermarks into a new database."""
+        """Copy the highest event number seen from each supervisord into a new database."""
         with as_corruption(), self._transaction():
             for address, known in incarnations.items():
                 self._update_watermarks(
@@ -159,7 +160,7 @@ class Database(JournalReader):
                 )
 
     def skip_to(self, sources: Sequence[tuple[str, str, int]]) -> None:
-        """Raise the watermarks to the given events, which will never be added."""
+        """Mark all events up to each source as seen, although the missing ones are never added."""
         with as_corruption(), self._transaction():
             self._update_watermarks((*source, self.last) for source in sources)
 

@@ -184,7 +184,10 @@ class Journal:
         )
 
     def incarnations(self) -> dict[str, list[tuple[str, int]]]:
-        """Return each address's incarnations as (boot ID, watermark), the latest first."""
+        """Return (boot ID, highest event number) for each supervisord lifetime of each address.
+
+        The latest comes first.
+        """
         return self._high.incarnations()
 
     def recall(
@@ -278,9 +281,12 @@ class Journal:
             return Database(self.directory), HighWatermarks()
 
     def _load(self) -> tuple[Spool, tuple[HistoryEntry, ...], tuple[str, int]]:
-        """Recover the saved state, and return the spool, the history and the value of `safe`.
+        """Recover the saved state after a start.
 
         A failure closes all files, so that the caller can retry.
+
+        Returns:
+            The spool, the history, and the database's identity with its last sequence number.
         """
         with ExitStack() as on_error:
             on_error.callback(self._database.close)

@@ -41,7 +41,7 @@ class EventOutbox:
     """Copies one host's events to the NATS event stream. Requires a running event loop.
 
     Args:
-        incarnations: returns the journal's watermarks; see `Journal.incarnations`.
+        incarnations: returns the journal's highest event number for each supervisord lifetime.
         recall: reads events from the journal.
         mark: saves the position of the last event in the stream; None without a `state_dir`.
     """

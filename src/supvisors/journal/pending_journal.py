@@ -22,7 +22,10 @@ Source = tuple[str, str, int]
 
 
 class _Buffered(NamedTuple):
-    """The arguments of `Journal.add`. Without `record`, the argument of `Journal.skip_to`."""
+    """An event that waits for the journal to open, or a marker for skipped events.
+
+    A marker has no `record`, and means that the events up to `source` will not be added.
+    """
 
     source: Source
     t_ms: int = 0
@@ -102,7 +105,7 @@ class PendingJournal:
         return found
 
     def close(self) -> None:
-        """Make a last attempt, and call `on_open` at once if it succeeds."""
+        """Try once more to open the journal, and call `on_open` at once if that succeeds."""
         self._closing.set()
         self._thread.join(CLOSE_TIMEOUT_S)
         if self._thread.is_alive() or self._journal is None:

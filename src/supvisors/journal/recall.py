@@ -34,7 +34,7 @@ class EventRing:
 
     @property
     def incarnations(self) -> dict[str, list[tuple[str, int]]]:
-        """The incarnations of each address as (boot ID, watermark), the latest first."""
+        """The (boot ID, highest event number) of each address's supervisords, the latest first."""
         return self._high.incarnations()
 
     def add(self, event: Publish) -> None:

@@ -123,7 +123,7 @@ class JournalReader:
             return convert(self._scalar("SELECT coalesce(max(seq), 0) FROM event"), Number)
 
     def incarnations(self) -> Incarnations:
-        """Return the watermarks of all incarnations of all addresses."""
+        """Return the highest event number seen from each supervisord lifetime of each address."""
         found: Incarnations = {}
         with as_corruption():
             rows = self._db.execute(
@@ -134,7 +134,10 @@ class JournalReader:
         return found
 
     def check_and_read_incarnations(self) -> Incarnations:
-        """Check that the data needed at startup is readable, and return `incarnations()`."""
+        """Check that the data needed at startup is readable; return the highest event numbers.
+
+        There is one number for each supervisord lifetime of each address, as in `incarnations`.
+        """
         self.time_of(self.last)
         self.history()
         return self.incarnations()
@@ -196,7 +199,7 @@ class JournalReader:
         )
 
     def incarnations_of(self, address: str) -> list[tuple[str, int]]:
-        """Return one address's recent incarnations as (boot ID, watermark), the latest first."""
+        """Return (boot ID, last event number) of a host's recent supervisords, the latest first."""
         with as_corruption():
             rows = self._db.execute(
                 "SELECT boot, number FROM high WHERE address = ? ORDER BY rank DESC LIMIT ?",

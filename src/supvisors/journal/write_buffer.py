@@ -61,7 +61,7 @@ class WriteBuffer:
 
 
 class PendingHistory:
-    """The history entries and the watermarks of skipped events that are not committed yet.
+    """Buffers history entries and the positions of skipped events until they are committed.
 
     This class is thread-safe. Its history entries are lost if the agent is killed.
     """

@@ -175,7 +175,8 @@ class KeyStore:
             replace: whether the key may differ from the key that is known for the name.
 
         Raises:
-            KeysError: as `check`; a known key may not be replaced; or the write failed.
+            KeysError: the name or the key is invalid, the key belongs to another name, a known key
+                may not be replaced, or the write failed.
         """
         key = self.check(name, text, kind)
         path = self._path_of(name, kind)
@@ -245,7 +246,7 @@ class KeyStore:
         return self.others(KeyKind.PEER)
 
     def others(self, kind: KeyKind) -> dict[str, str]:
-        """Return name -> public key of peers or of clients, as `peers` does."""
+        """Return name -> public key of peers or clients, omitting invalid and duplicate keys."""
         return self._read_all(kind, [])
 
     # --- key rotation of a peer ------------------------------------------------------------
@@ -254,7 +255,7 @@ class KeyStore:
         """Store the key that a peer is rotating to, in addition to its current key.
 
         Raises:
-            KeysError: as `check`, or the write failed.
+            KeysError: the name or the key is invalid, the key is in use, or the write failed.
         """
         key = self.check(name, text)
         path = self._pending_path(name)

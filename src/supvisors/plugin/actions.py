@@ -126,7 +126,11 @@ class SupervisorActions:
         self._tracker.cancel(namespec, command_from_json(run))
 
     def _target(self, namespec: str, command: RunCommand | None) -> ProcessHooks:
-        """Return the process to start or stop. A command that fails here still uses up its ID."""
+        """Return the hooks of the process to start or stop, or raise `RPCError`.
+
+        On an error, the command's run ID is still marked as used, so it cannot start anything
+        later.
+        """
         try:
             if self._supervisord.options.mood < SupervisorStates.RUNNING:
                 raise RPCError(Faults.SHUTDOWN_STATE)
@@ -137,11 +141,12 @@ class SupervisorActions:
             raise
 
     def _tail(self, namespec: str, argument: str) -> str:
-        """Return the end of a log. `argument` is `CHANNEL BYTES`.
+        """Return the end of a process's log, or the part after a given position.
 
-        If an offset and a file ID follow, return that `LogPiece` as JSON. `run` in their place
-        selects the output since the agent last started the process, or the end of the log if it
-        never did.
+        Args:
+            argument: `CHANNEL BYTES` returns the last bytes as text. `CHANNEL BYTES OFFSET FILE_ID`
+                returns the `LogPiece` at that position as JSON. `CHANNEL BYTES run` does the same
+                from the agent's last start of the process, or from the log's end without one.
         """
         logs = self._hooks(namespec).logs
         channel, length, *position = argument.split()

@@ -123,8 +123,8 @@ class ExpandedOptions:
         file: the configuration file in which the section begins.
         options: option -> expanded value.
         problems: option -> why its expansion failed. Such an option keeps its original value.
-        state_dir: the default for that option, or None if the option is set or has no default.
-        state_dir_option: that option before expansion, or '' if it is not set.
+        state_dir: the default state directory, or None if `state_dir` is set or has no default.
+        state_dir_option: the `state_dir` option before expansion, or '' if it is not set.
         has_fixed_addresses: the addresses of supervisord's HTTP servers depend only on the file.
     """
 
@@ -180,7 +180,10 @@ def collect(
 
 
 def _has_fixed_addresses(parser: Any) -> bool:
-    """Return whether no variable and no working directory can change supervisord's addresses."""
+    """Return whether the addresses of supervisord's HTTP servers depend only on the file.
+
+    They do not if they use a variable or a relative socket path.
+    """
 
     def written(prefix: str, option: str) -> list[str]:
         sections = (name for name in parser.sections() if name.startswith(prefix))

@@ -41,7 +41,7 @@ _callers: Final = itertools.count(-1, -1)
 
 @dataclass(frozen=True)
 class _Step:
-    """One group: `old` is removed, then `new` is added. Either configuration may be None."""
+    """The update of one group: remove the configuration `old`, then add `new`; each may be None."""
 
     name: str
     old: Any
@@ -203,7 +203,10 @@ class GroupUpdate:
         self._is_hooked = True
 
     def _advance(self) -> bool:
-        """Advance the current step. Always return True; the guard returns False after an error."""
+        """Continue to remove or add the next group of the update, and return True.
+
+        The caller's `Guard` wrapper returns False instead if this raises an exception.
+        """
         run = self._run
         step = self._run.steps[0]
         group = self._supervisord.process_groups.get(step.name)

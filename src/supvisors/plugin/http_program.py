@@ -34,7 +34,11 @@ class HttpProgram(OwnProgram):
         super().__init__(guard, "the HTTP server", is_http_server)
 
     def admit_spawn(self, process: Any) -> bool:
-        """Also keep the HTTP server away from the tokens and hooks of another supervisord."""
+        """Return whether Supervisor may spawn the process now.
+
+        The HTTP server is also rejected if `state_dir` belongs to another supervisord, whose tokens
+        and hooks it would otherwise use.
+        """
         if is_http_server(process) and (conflict := state_dir_conflict(process.config.options)):
             self.mark_refused(conflict)
             if process.state == ProcessStates.FATAL:  # an operator's start

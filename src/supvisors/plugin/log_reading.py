@@ -198,7 +198,10 @@ class ProgramLog:
             file.start = 0 if "a" in stream.mode else stream.tell()
 
     def _locate(self) -> _LogFile | None:
-        """Like `_observe`, and note the file's name, which logrotate may have changed freely."""
+        """Return the log file that supervisord has open, or None, and update its recorded name.
+
+        logrotate may have renamed the file.
+        """
         if (file := self._observe()) is not None:
             with suppress(OSError):
                 file.name = os.readlink(self._descriptor_path())
@@ -208,7 +211,10 @@ class ProgramLog:
         return f"/proc/self/fd/{self._open_stream().fileno()}"
 
     def _verify(self, file: _LogFile) -> None:
-        """Check that supervisord, which follows any link, has opened a legitimate log."""
+        """Mark the file as verified, unless a link has led supervisord to a private file.
+
+        supervisord follows any link when it opens a log, including one made by another user.
+        """
         if file.is_verified:
             return
         try:
@@ -222,7 +228,7 @@ class ProgramLog:
             file.start = file.info.st_size
 
     def _record(self, info: os.stat_result) -> _LogFile:
-        """Return the entry of the log's current file, which is new after a truncation."""
+        """Return the `_LogFile` for this status, adding an entry for a new or truncated file."""
         last = self._files[-1] if self._files else None
         if last and os.path.samestat(last.info, info) and info.st_size >= last.info.st_size:
             last.info = info
@@ -270,7 +276,14 @@ class ProgramLog:
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), self.path)
 
     def _open_name(self, name: str, known: _LogFile | None) -> tuple[IO[bytes], os.stat_result]:
-        """Open a file, unless another user may have substituted it for the known one."""
+        """Open a log file by name, and return the stream and its status.
+
+        Args:
+            known: the file that was recorded under this name, if any.
+
+        Raises:
+            UnreadableFileError: another user may have substituted a different file.
+        """
         stream, facts = open_walking(name, self._uid)
         info = os.fstat(stream.fileno())
         is_known = known is not None and known.is_verified and known.is_unchanged(info)
@@ -298,7 +311,7 @@ def _hook(
     before: Callable[[], object] = lambda: None,
     after: Callable[[], object] = lambda: None,
 ) -> None:
-    """Surround a method of one handler with two calls, without creating a reference cycle."""
+    """Call `before` and `after` around the handler's method `name`, without a reference cycle."""
     method = getattr(type(handler), name)
     reference = weakref.ref(handler)
 

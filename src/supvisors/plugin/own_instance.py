@@ -13,7 +13,7 @@ from supvisors.shared.state_dir import other_owner
 
 
 def own_instance(options: Any) -> Instance:
-    """Return the record of this process, given Supervisor's `ServerOptions`."""
+    """Return the `Instance` that identifies this supervisord, given its `ServerOptions`."""
     # A relative path no longer leads to the file once supervisord has changed its directory.
     name = os.path.basename(options.configfile) if isinstance(options.configfile, str) else ""
     conf = os.path.join(options.here or "", name)

@@ -1,4 +1,7 @@
-"""Keeps this supervisord's PID table written, and reads that of a killed predecessor."""
+"""Maintains the PID table, the file that lists this supervisord's running processes.
+
+It also reads the table that a killed supervisord has left, so that its processes can be adopted.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +66,7 @@ class PidTable:
         return tuple(still_running)
 
     def change(self, apply: Callable[[PidTableFile], None]) -> None:
-        """Apply a change. If the file cannot take it, `repair` writes it later."""
+        """Call `apply` to modify the table. If the write fails, `repair` retries it later."""
         if self._instance is None:
             return
         try:
@@ -100,7 +103,7 @@ class PidTable:
             return ()
 
     def _write(self) -> None:
-        """Write everything to the current directory, or else to the first new one that works."""
+        """Write the whole table to its directory, or to a new directory if that fails."""
         name = pid_table_files.PREFIX + secrets.token_hex(8)
         fresh = [os.path.join(parent, name) for parent in pid_table_files.PARENTS]
         errors: dict[str, str | None] = {}

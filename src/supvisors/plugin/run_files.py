@@ -1,6 +1,7 @@
-"""The files in `state_dir` that carry instructions and runs to the next supervisord.
+"""Files in `state_dir` that preserve operators' stops and ended runs for the next supervisord.
 
-- `instructions.json` is written by the agent. Until it exists, `intents.json` is imported.
+- `instructions.json` has the desired state of the programs, such as stopped or disabled. The agent
+  writes it. Until it exists, the `intents.json` of an earlier version is imported.
 - `local_stops.json` names the managed programs that were stopped with `supervisorctl stop`. It is
   updated in the background, and only prevents `autostart`, so a stale copy cannot start anything.
 - `ended_runs.json` is written at the end of an orderly shutdown, and durably removed before the
@@ -48,10 +49,10 @@ _STOPS_AT_RISK: Final = (
 
 
 class RunFiles:
-    """Reads and writes the files. A missing or invalid file counts as empty.
+    """Reads and writes the plugin's files in `state_dir`. An invalid file counts as empty.
 
     Attributes:
-        problem: why the local stops cannot be saved and how to fix that, or ''.
+        problem: why the stopped programs cannot be saved and how to fix that, or ''.
     """
 
     def __init__(self, guard: Guard) -> None:
@@ -82,7 +83,7 @@ class RunFiles:
     # --- reading ---------------------------------------------------------------------------
 
     def instructions(self) -> Instructions:
-        """Return the instructions that the agent saved last."""
+        """Return the programs' desired state, such as stopped or disabled, saved by the agent."""
         if os.path.lexists(self._path(INSTRUCTIONS)):
             found = self._read(INSTRUCTIONS, _parse_instructions, _STOPS_AT_RISK)
         else:
@@ -90,13 +91,16 @@ class RunFiles:
         return found or Instructions()
 
     def local_stops(self) -> frozenset[str]:
-        """Return the programs that were stopped locally under earlier supervisords."""
+        """Return the programs that `supervisorctl stop` stopped under earlier supervisords."""
         found = self._read(LOCAL_STOPS, _parse_stops, _STOPS_AT_RISK)
         self._saved_stops = found or frozenset()
         return self._saved_stops
 
     def take_ended_runs(self) -> list[ProgramReport]:
-        """Return the runs that the last shutdown saved, provided that the file can be removed."""
+        """Return the programs' last runs as saved at the last shutdown, and delete their file.
+
+        The result is empty if the file cannot be deleted, because it could later be out of date.
+        """
         consequence = "the cluster may not learn how the last runs on this host ended"
         found = self._read(ENDED_RUNS, _parse_runs, consequence)
         if not found or not self._wait():
@@ -127,7 +131,10 @@ class RunFiles:
     # --- writing ---------------------------------------------------------------------------
 
     def save_stops(self, stops: frozenset[str]) -> None:
-        """Begin to write the local stops if they have changed. Call this in every iteration."""
+        """Save the programs stopped by `supervisorctl stop` in the background, if they changed.
+
+        Call this in every iteration of supervisord's loop.
+        """
         if stops is self._saved_stops or self._writer_pid or time.monotonic() < self._next_write_s:
             return
         is_changed = stops != self._saved_stops
@@ -252,9 +259,10 @@ def _parse_runs(content: dict[str, Any]) -> list[ProgramReport]:
 
 
 def _import_intents(content: dict[str, Any]) -> Instructions:
-    """Convert the stops, disables and extra arguments of `intents.json`.
+    """Convert the stops, disables and extra arguments in an earlier version's `intents.json`.
 
-    `NAMESPEC at HOST` names one replica. A director also has the replicas of other hosts.
+    An entry named `NAMESPEC at HOST` applies to one host. Entries for other hosts, which a
+    director's file also has, are skipped.
     """
     here = content.get("address")
     programs: dict[str, dict[str, Any]] = {}

@@ -50,7 +50,10 @@ class RuntimeDirectory:
             self._guard.log("info", f"recreated the missing socket in {listener.directory}")
 
     def resume_cursor(self) -> tuple[str, int] | None:
-        """Return the previous agent's position, and keep the current cursor file open."""
+        """Return how far the previous agent has read the event stream, from its cursor file.
+
+        The current cursor file is kept open, so that it remains readable if it is deleted.
+        """
         self._read_cursor()
         if self._listener is not None:
             # The file is absent if an agent reconnects after a cleanup. It still uses the old one.

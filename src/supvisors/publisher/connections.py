@@ -1,7 +1,8 @@
 """Tracks and closes the TCP connections of the encrypted event port.
 
-At the connection limit, the owner with the most connections loses its latest one, so that one
-client cannot lock out the others.
+Each connection has an owner: the client's key, or else its user or host. At the connection limit,
+the owner with the most connections loses its latest one, so that one client cannot lock out the
+others.
 """
 
 from __future__ import annotations
@@ -125,7 +126,7 @@ class Connections:
             return self._far.describe_peer(sock) if sock is not None else ""
 
     def _evict_surplus(self) -> None:
-        """Close the latest connections of the owners with the most, down to the limit."""
+        """Enforce the connection limit by closing the newest connections of the heaviest users."""
         active_owners = self._active_owners()
         for connection in surplus(active_owners, self._connections_max):
             self.disconnect(connection, Violation.CONNECTIONS)
@@ -139,7 +140,7 @@ class Connections:
         }
 
     def owners(self) -> list[str]:
-        """Return the owner of each connection."""
+        """Return the client's key, user or host for each connection that is not closing."""
         return list(self._active_owners().values())
 
 

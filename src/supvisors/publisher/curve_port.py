@@ -135,7 +135,10 @@ class CurvePort:
             self._count_response(self._requesters.pop(frames[0]), len(frames[-1]))
 
     def _count_response(self, connection: int, size: int) -> None:
-        """Disconnect a client that lets responses pile up, because libzmq only counts messages."""
+        """Record a response of `size` bytes, and disconnect the client if too many are unread.
+
+        libzmq's own queue limit counts messages, not bytes, so it is too high for large responses.
+        """
         sent = self._connections.sent_bytes(connection)
         if sent is None:
             return
@@ -183,7 +186,7 @@ class CurvePort:
         self._connections.disconnect_keys(keys)
 
     def tick(self) -> None:
-        """Renew the rate limits and expire implied subscriptions. Call it at most once a second."""
+        """Reset the rate limits and expire temporary subscriptions. Call at most once a second."""
         self._message_counts.clear()
         self._registrations.tick()
         self._wanted.clear()

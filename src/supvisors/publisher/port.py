@@ -80,7 +80,7 @@ class ClientRequest:
 
 
 class EventPort(Protocol):
-    """The interface of `Port` and `CurvePort`."""
+    """A port that publishes events to clients: `Port` (unencrypted) or `CurvePort` (encrypted)."""
 
     @property
     def disconnect_counts(self) -> Counter[str]:
@@ -109,7 +109,7 @@ class EventPort(Protocol):
         """Allow messages to be held back until the next `poll`, to save system calls."""
 
     def poll(self) -> None:
-        """Do the pending work that yields no requests."""
+        """Do the port's housekeeping, such as sending the messages that `batch` held back."""
 
     def has_messages(self) -> bool:
         """Return whether `drain` has work to do."""
@@ -291,9 +291,10 @@ class Port:
             self._disconnect(self._slowest(), Violation.UNREAD)
 
     def _slowest(self) -> _Client:
-        """Return the longest blocked client of the owner with the most queued data.
+        """Return the client to evict when the send queues are full.
 
-        The owner is chosen first, so that one user cannot have another user's clients evicted.
+        This is the longest blocked client of the user or host with the most queued data. The user
+        is chosen first, so that one user cannot have another user's clients evicted.
         """
         blocked = [client for client in self._connections.values() if client.queue]
         shares: Counter[str] = Counter()

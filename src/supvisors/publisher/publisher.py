@@ -71,7 +71,7 @@ class ReplaySource(Protocol):
 
     @property
     def safe(self) -> tuple[str, int] | None:
-        """The journal's identity, and its last sequence number that is on disk and published."""
+        """The journal's ID, and the number of its last record that is on disk and published."""
 
     def read(
         self,
@@ -82,7 +82,10 @@ class ReplaySource(Protocol):
         after: tuple[str, int] | None = None,
         since_ms: int = 0,
     ) -> None:
-        """Read a page like `Journal.read`. The callback receives None if there is no journal."""
+        """Read up to `count` past events, and pass them to `respond` (None without a journal).
+
+        The page starts after `after`, a journal ID and a record number, or else at `since_ms`.
+        """
 
 
 class SourcePositions:
@@ -110,7 +113,7 @@ class SourcePositions:
         return {address: known[0] for address, known in self._high.incarnations().items()}
 
     def recent(self) -> dialect2.Sources:
-        """Return the recently advanced positions. Call this once for each heartbeat."""
+        """Return the latest event of each recently active host. Call this once per heartbeat."""
         positions = {address: self._high.latest(address) for address in self._recent}
         self._recent = {name: left - 1 for name, left in self._recent.items() if left > 1}
         return positions
@@ -205,7 +208,10 @@ class Publisher:
             self._publish_removal(body, t_ms)
 
     def remove(self, last: Body) -> None:
-        """Publish the removal of an item whose latest status is `last`, without resending it."""
+        """Publish the removal of the host, application or process whose latest status is `last`.
+
+        The status itself is not sent again. A host is only dropped from later snapshots.
+        """
         header, data = wire.encode(last)
         self._snapshots.update(_TOPICS[header][0], last, data, None, gone=True)
         if not isinstance(last, AddressStatus):

@@ -139,9 +139,10 @@ class Registrations:
         return topics
 
     def tick(self) -> None:
-        """Expire the subscriptions that were only implied by a request, on the second call.
+        """Expire the temporary subscriptions that were added before the previous call.
 
-        A client subscribes to these topics itself, shortly before or after its request.
+        A snapshot or replay request temporarily subscribes to the related live topics. This bridges
+        the short time until the client's own subscriptions to those topics arrive.
         """
         self._implied_before = self._implied
         self._implied = set()

@@ -114,7 +114,7 @@ class EventService:
         return self._publisher.stream
 
     def publish(self, output: EventOutput) -> None:
-        """Send an output of the core to the clients, and store it if it is a process event."""
+        """Send a status, an event or a removal to the clients; store events in the journal."""
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
                 self._skip_to((address, boot, number))
@@ -175,7 +175,7 @@ class EventService:
                 self._store(output, wall_clock_ms(), wire.encode(body)[1])
 
     def publish_only(self, output: EventOutput) -> None:
-        """Send an output to the clients, without storing it."""
+        """Send a status, an event or a removal to the clients, without storing it."""
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
                 self._publisher.skip_to((address, boot, number))
@@ -195,14 +195,14 @@ class EventService:
         return self._publisher.has_clients()
 
     def serve_waiting(self) -> None:
-        """Serve the requests that were held back until the relay was ready."""
+        """Serve the client requests that were waiting for the state to arrive from a director."""
         self._serve_later(self._publisher.due_s)
 
     # --- for peers and operators -----------------------------------------------------------
 
     @property
     def own_position(self) -> tuple[str, int] | None:
-        """`Journal.safe` of the local journal, or None if there is no journal."""
+        """The local journal's ID and its last committed record number, or None without one."""
         return self._journal.safe if self._journal is not None else None
 
     def read_own(
@@ -212,7 +212,7 @@ class EventService:
         after: tuple[str, int] | None,
         since_ms: int,
     ) -> None:
-        """Call `Journal.read` on the local journal, or pass None to `respond` without one."""
+        """Pass up to `count` events from the local journal to `respond`; None without a journal."""
         if self._journal is None:
             respond(None)
         else:
@@ -220,7 +220,7 @@ class EventService:
 
     @property
     def journal_incarnations(self) -> Mapping[str, Sequence[tuple[str, int]]]:
-        """The watermarks of the local journal (see `Journal.incarnations`); empty without one."""
+        """Return the local journal's (boot ID, highest event number) pairs by host, or `{}`."""
         return self._journal.incarnations() if self._journal is not None else {}
 
     def recall(self, wanted: HistoryQuery, respond: Callable[[EventHistory], None]) -> None:
@@ -231,7 +231,7 @@ class EventService:
             respond(self._ring.read(wanted))
 
     def journal_counts(self) -> tuple[int, int, int] | None:
-        """Return the journal's size in bytes, its last record and its lost events, or None."""
+        """Return the journal's size in bytes, last record number and lost event count, or None."""
         journal = self._journal
         if journal is None:
             return None

@@ -26,13 +26,14 @@ _BYTES_MAX: Final = 64 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Instance:
-    """One supervisord.
+    """The paths, addresses and process details that identify one supervisord.
 
     Attributes:
-        conf, pidfile, servers: all known spellings of each, the one that was given first.
+        conf, pidfile, servers: the configuration file, the pid file and the HTTP server addresses.
+            Each lists all known spellings, starting with the configured one.
         pid: 0 if the record comes from a configuration file and not from a process.
         started: the start time of the process, in clock ticks since boot.
-        boot, pid_namespace: where `pid` is valid.
+        boot, pid_namespace: the machine boot and the PID namespace in which `pid` is valid.
         runtime_directory: the directory of its sockets.
         state_dir: the directory that its agent uses, or '' for none.
         state_dir_option: the option as written, before expansion; '' for the default.
@@ -64,7 +65,10 @@ class Instance:
         return sum(not set(ours).isdisjoint(theirs) for ours, theirs in pairs) >= 2
 
     def is_earlier_run_of(self, other: Instance) -> bool:
-        """Return whether this is the same instance as `other`, and does not serve beside it."""
+        """Return whether this record describes `other` before a restart.
+
+        A matching supervisord that is still running on other addresses is a separate instance.
+        """
         can_coexist = not self.has_fixed_addresses and set(self.servers).isdisjoint(other.servers)
         return self.is_same(other) and not (can_coexist and self.is_running())
 
@@ -93,7 +97,7 @@ def configured(
     *,
     has_fixed_addresses: bool = False,
 ) -> Instance:
-    """Return the record for a configuration.
+    """Return the `Instance` that a configuration describes, without details of a process.
 
     Args:
         servers: Supervisor's `server_configs`.
@@ -132,7 +136,7 @@ def from_json(text: str | bytes) -> Instance | None:
 
 
 def owner_of(directory: str) -> Instance | None:
-    """Return the recorded owner of a directory, or None if no valid record can be read."""
+    """Return the supervisord named in a directory's owner file, or None without a valid file."""
     try:
         return from_json(read_whole(os.path.join(directory, OWNER_NAME), _BYTES_MAX))
     except (OSError, ValueError):

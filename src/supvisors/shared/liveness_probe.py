@@ -242,7 +242,7 @@ class ProbePort:
         return self.problem
 
     def inherit(self, secret: str, host: str, port: int) -> None:
-        """Use the endpoint of a dead supervisord, as soon as its current user releases the port."""
+        """Take over a dead supervisord's secret and address, to listen once the port is free."""
         self.secret = secret
         self._host = host
         self._port = port
@@ -264,7 +264,7 @@ class ProbePort:
         return json.dumps({**status, "reloads": True} if reloads else status)
 
     def enforce_limits(self) -> None:
-        """Close the longest idle connection of each kind that exceeds its limit."""
+        """Close the longest idle connection in each authentication stage that has too many."""
         peers = [client for client in self._clients if client.nonce]
         challenged = [client for client in self._clients if client.challenge and not client.nonce]
         unknown = [client for client in self._clients if not client.challenge]

@@ -54,7 +54,7 @@ def remove(directory: str) -> None:
 
 
 def remove_stale() -> list[Instance]:
-    """Remove this user's tables of which no process runs any more; return their owners."""
+    """Remove this user's PID tables whose processes have all exited; return their supervisords."""
     removed = []
     for directory, owner in find({os.geteuid()}):
         if owner.is_running() or not owner.is_visible():

@@ -45,7 +45,7 @@ def stable_path(path: str) -> StablePath:
 
 
 def _link_to(release: Path, given: Path) -> Path | None:
-    """Return the link that selects this directory or another release beside it."""
+    """Return the link, such as `current`, that points to this release or a sibling, or None."""
     releases = release.parent
     top = release.parent.parent
     if _target(releases / CURRENT) == release:

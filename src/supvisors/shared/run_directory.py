@@ -122,7 +122,10 @@ def open_cursor(directory: str) -> int:
 
 
 def read_cursor(fd: int) -> tuple[str, int] | None:
-    """Return the boot identity and record number in a cursor file, or None if it has none."""
+    """Return the agent's saved position in the event stream, or None if the file has none.
+
+    The position is supervisord's boot ID and a record number.
+    """
     data = os.pread(fd, CURSOR_FORMAT.size, 0)
     boot, number = CURSOR_FORMAT.unpack(data.ljust(CURSOR_FORMAT.size, b"\0"))
     return (boot.decode("ascii"), number) if boot.isalnum() else None

@@ -25,7 +25,7 @@ _RUN_FIELDS: Final = tuple(field.name for field in fields(Run))
 
 
 def report_to_json(report: ProgramReport) -> dict[str, Any]:
-    """Return a report as a JSON object. This is several times faster than `asdict`."""
+    """Return a program's run report as a JSON object, several times faster than `asdict`."""
     run = report.run
     return {
         "namespec": report.namespec,
@@ -35,7 +35,11 @@ def report_to_json(report: ProgramReport) -> dict[str, Any]:
 
 
 def run_from_json(content: Any) -> Run:
-    """Return the run in a JSON object; raise ValueError if it is not one that a host reports."""
+    """Parse a JSON object into a `Run`.
+
+    Raises:
+        ValueError: the object is invalid, or has a phase that only the master may set.
+    """
     content = _object(content)
     origin = Origin(content.get("origin", ""))
     phase = Phase(content.get("phase", ""))
@@ -50,7 +54,7 @@ def command_from_json(content: Any) -> RunCommand:
 
 
 def instructions_from_json(content: Any) -> Instructions:
-    """Return the instructions in a JSON object; raise ValueError if they are invalid."""
+    """Parse the desired state that an agent sends its plugin; raise ValueError if invalid."""
     programs = _object(content).get("programs", [])
     if not isinstance(programs, list):
         raise ValueError("'programs' is not a list")
@@ -68,7 +72,10 @@ def _object(content: Any) -> dict[str, Any]:
 
 
 def _build(kind: type[T], content: dict[str, Any], **values: Any) -> T:
-    """Create a value from the given fields and the plain ones; unknown keys are ignored."""
+    """Create the dataclass `kind` from `values`, taking its other fields from the JSON `content`.
+
+    Unknown keys are ignored. A missing or invalid field raises ValueError.
+    """
     for field in fields(kind):
         if field.name in values or field.name not in content:
             continue

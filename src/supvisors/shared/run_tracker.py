@@ -1,6 +1,11 @@
-"""The rules for the runs on one host: their IDs, their phases, and which starts are admitted.
+"""Tracks the runs on one host, and decides which starts are allowed.
 
-The plugin, the orphan keeper and the simulator all use this class. It performs no I/O. Its owner
+A *run* is one execution of a program, including Supervisor's automatic restarts. A *report* gives
+the cluster a program's last run. *Instructions* are the desired state that the agent passes to the
+plugin, such as which programs are stopped or disabled. A program with the rule `self_fence` may run
+only while this host has a *lease*, a permission from the master that expires unless it is renewed.
+
+The plugin, the orphan keeper and the simulator all use `RunTracker`. It performs no I/O. Its owner
 asks before each start, reports what happens to the processes, and publishes `take_changes`.
 """
 
@@ -30,7 +35,7 @@ _LEAVING_PHASES: Final = {"shutdown": Phase.SUPERVISORD_EXITED, "reload": Phase.
 
 
 class Rejection(Enum):
-    """Why a run may not begin."""
+    """The reason why a program may not be started."""
 
     #: The command is for another incarnation or its ID is used up, or `autostart` has already run.
     STALE = auto()
@@ -48,12 +53,13 @@ class Rejection(Enum):
 
 
 class RunTracker:
-    """The last run of each program, during one incarnation of a supervisord.
+    """Tracks the last run (execution) of each program, during one lifetime of a supervisord.
 
     Args:
         wall_ns: returns the host's clock in POSIX ns. The clock may be wrong or step back.
         is_connected: returns whether the agent is connected to the plugin.
-        monotonic_s: returns the clock of the lease, which includes suspensions of the machine.
+        monotonic_s: returns the clock for `self_fence` timeouts. It keeps counting while the
+            machine is suspended.
 
     Attributes:
         leaving: why supervisord is stopping all programs, or None if it is not.
@@ -98,7 +104,7 @@ class RunTracker:
         return self._reports.get(namespec) or ProgramReport(namespec)
 
     def reports(self) -> tuple[ProgramReport, ...]:
-        """Return the report of each program that has had a run or a command."""
+        """Return the last run and highest run ID of each program that had a run or a command."""
         return tuple(self._reports.values())
 
     def run(self, namespec: str) -> Run | None:
@@ -107,19 +113,19 @@ class RunTracker:
         return report.run if report is not None else None
 
     def is_active(self, namespec: str) -> bool:
-        """Return whether the program has a run that has not begun to end."""
+        """Return whether the program's last run is starting or running, and not being stopped."""
         run = self.run(namespec)
         return run is not None and run.phase in ACTIVE_PHASES
 
     def take_change(self, namespec: str) -> ProgramReport | None:
-        """Return a program's report if it has changed since it was last taken."""
+        """Return a program's run report and mark it as published, or None if it is unchanged."""
         if namespec not in self._changed:
             return None
         del self._changed[namespec]
         return self._reports[namespec]
 
     def take_changes(self) -> tuple[ProgramReport, ...]:
-        """Return the reports that have changed since they were last taken."""
+        """Return the run reports that have unpublished changes, and mark them as published."""
         changed = self._changed
         self._changed = {}
         return tuple(self._reports[namespec] for namespec in changed)
@@ -127,7 +133,10 @@ class RunTracker:
     # --- instructions ----------------------------------------------------------------------
 
     def instruct(self, instructions: Instructions) -> None:
-        """Replace the instructions. This neither starts nor stops anything."""
+        """Store the desired state from the agent, such as which programs are stopped or disabled.
+
+        It replaces the previous instructions. This neither starts nor stops anything.
+        """
         # A new program gets its first instruction before the member has fetched its stops.
         names = (each.namespec for each in instructions.programs)
         self._past_autostart.update(filter(self._is_unchecked, names))
@@ -138,18 +147,21 @@ class RunTracker:
         self._observe(instructions.timestamp, *(each.stopped_at for each in instructions.programs))
 
     def instruction(self, namespec: str) -> Instruction:
-        """Return the program's own instruction, or else that of its group, or else the default."""
+        """Return the desired state that the agent has set for the program.
+
+        A program without its own instruction gets that of its group, or else the default.
+        """
         own = self._instructions.get(namespec)
         return own or self._instructions.get(f"{namespec.partition(':')[0]}:*", _NO_INSTRUCTION)
 
     def is_stopped(self, namespec: str) -> bool:
-        """Return whether an operator's stop applies that no later start on this host has ended."""
+        """Return whether an operator stopped the program, and no later start here undid that."""
         return self.instruction(namespec).stopped_at > self._generations.get(namespec, 0)
 
     # --- starts ----------------------------------------------------------------------------
 
     def start_by_command(self, namespec: str, command: RunCommand) -> Rejection | None:
-        """Begin the master's run if it passes the admission check, or return why it does not."""
+        """Record a start that the master commands; return why it is rejected, or None."""
         is_new = command.run_id > self.report(namespec).highest_run_id
         self.cancel(namespec, command)
         if command.incarnation != self.incarnation or not is_new:
@@ -175,7 +187,7 @@ class RunTracker:
         return None
 
     def start_manually(self, namespec: str, *, is_trusted: bool = True) -> Rejection | None:
-        """Begin a run for `supervisorctl start` or `start --here`, or return why not.
+        """Record a `supervisorctl start` or `start --here`; return why it is rejected, or None.
 
         Args:
             is_trusted: the caller may change the desired state of the cluster.
@@ -192,10 +204,10 @@ class RunTracker:
         return None
 
     def autostart(self, namespec: str) -> Rejection | None:
-        """Begin a run for `autostart`, or return why not.
+        """Record a start by Supervisor's `autostart`; return why it is rejected, or None.
 
-        A rejection holds until the group is added again. Otherwise, ending a stop would start the
-        program here as well as on the host that the master chooses.
+        A rejection holds until the group is added again. Otherwise, lifting an operator's stop
+        would start the program here as well as on the host that the master chooses.
         """
         if namespec in self._past_autostart:
             return Rejection.STALE
@@ -214,7 +226,10 @@ class RunTracker:
         return None
 
     def respawn(self, namespec: str) -> bool:
-        """Return whether `autorestart` or a retry may continue the run; if not, it has ended."""
+        """Return whether Supervisor may spawn the program again, for `autorestart` or a retry.
+
+        If the result is False, the run has ended.
+        """
         self._fence_expired()
         phase = self._restarting.pop(namespec, None)
         if phase is not None and self.instruction(namespec).is_disabled:
@@ -224,7 +239,7 @@ class RunTracker:
     # --- stops -----------------------------------------------------------------------------
 
     def cancel(self, namespec: str, command: RunCommand) -> None:
-        """Use up the command's run ID, so that no later command can begin that run."""
+        """Mark the command's run ID as used, so that a late start with that ID is rejected."""
         self._observe(command.generation)
         report = self.report(namespec)
         if command.incarnation == self.incarnation and command.run_id > report.highest_run_id:
@@ -237,10 +252,10 @@ class RunTracker:
         return run is not None and (run.incarnation, run.run_id) == named
 
     def stop_by_command(self, namespec: str, command: RunCommand | None = None) -> bool:
-        """Begin to end a run for an agent; return whether the caller must now stop its process.
+        """Record a stop that an agent commands; return whether the caller must stop the process.
 
         Args:
-            command: names the run, or is None for whichever run is active.
+            command: identifies the run to stop, or is None for whichever run is active.
         """
         if command is not None:
             self.cancel(namespec, command)
@@ -251,10 +266,13 @@ class RunTracker:
     def stop_locally(
         self, namespec: str, caller: Hashable = None, *, is_trusted: bool = True
     ) -> None:
-        """Record that Supervisor is stopping the process, unless the run has a reason to end.
+        """Record that Supervisor is stopping the process, as for `supervisorctl stop`.
+
+        Nothing changes if the run is already ending for another reason.
 
         Args:
-            caller: identifies who asked for the stop, for `remove`. None matches no caller.
+            caller: identifies who asked for the stop, so that `remove` can recognise the stops of
+                an update. None matches no caller.
             is_trusted: the caller may change the desired state of the cluster.
         """
         if self.leaving is not None:
@@ -270,10 +288,14 @@ class RunTracker:
     # --- self-fencing ----------------------------------------------------------------------
 
     def renew(self, since_s: float) -> None:
-        """Extend the lease, which then counts from the sending of the named heartbeat.
+        """Renew the lease, the master's permission for this host to run `self_fence` programs.
 
-        A run whose time has expired stays fenced. A start that was issued before such a gap must
-        fail too, because the master may have replaced that run, so its ID is used up.
+        A run whose lease has already expired must still stop. A start that was issued before the
+        expiry must fail too, because the master may have replaced that run, so its ID is marked as
+        used.
+
+        Args:
+            since_s: when the heartbeat that renews the lease was sent. The lease counts from then.
         """
         self._fence_expired()
         expired = [
@@ -289,11 +311,17 @@ class RunTracker:
 
     @property
     def fence_due_s(self) -> float | None:
-        """When the next run is fenced unless the lease is renewed, or None if none would be."""
+        """When the first `self_fence` program must stop unless the master's lease is renewed.
+
+        It is None if no such program is running.
+        """
         return self._renewed_s + min(self._leased.values()) if self._leased else None
 
     def take_fenced(self) -> list[str]:
-        """Return the programs whose lease has expired. The caller must stop their processes."""
+        """Return and clear the `self_fence` programs whose permission to run (lease) has expired.
+
+        The caller must stop their processes.
+        """
         self._fence_expired()
         fenced = self._fenced
         self._fenced = []
@@ -355,7 +383,8 @@ class RunTracker:
         """Record the removal of a group.
 
         Args:
-            caller: identifies who removes the group. Its own stops were part of an update.
+            caller: identifies who removes the group. Earlier stops by the same caller then count as
+                part of an update, and not as an operator's stops.
         """
         for namespec in namespecs:
             self._past_autostart.discard(namespec)
@@ -390,7 +419,7 @@ class RunTracker:
     # --- from one incarnation to the next --------------------------------------------------
 
     def ended_runs(self) -> tuple[ProgramReport, ...]:
-        """Return the reports that the next incarnation repeats after an orderly shutdown."""
+        """Return the ended runs of managed programs, to be saved for the next supervisord."""
         return tuple(
             ProgramReport(report.namespec, 0, replace(report.run, is_alive=False))
             for report in self._reports.values()
@@ -400,14 +429,20 @@ class RunTracker:
         )
 
     def local_stops(self) -> frozenset[str]:
-        """Return the managed programs that the next incarnation must not `autostart`."""
+        """Return the managed programs that were stopped on this host with `supervisorctl stop`.
+
+        The next supervisord must not `autostart` them.
+        """
         if self._managed_stops is None:
             managed = (name for name in self._local_stops if self._holds_autostart(name))
             self._managed_stops = frozenset(managed)
         return self._managed_stops
 
     def restore(self, reports: Iterable[ProgramReport], local_stops: Iterable[str] = ()) -> None:
-        """Continue from saved reports and local stops. The reports do not count as changes."""
+        """Load the runs and the `supervisorctl stop` records that an earlier supervisord saved.
+
+        `take_changes` does not return the loaded reports.
+        """
         self._local_stops.update(dict.fromkeys(local_stops))
         self._managed_stops = None
         for report in reports:
@@ -419,7 +454,7 @@ class RunTracker:
         """Take over a process that has outlived its supervisord.
 
         Args:
-            run: from the PID table. If that names none, the process counts as autostarted.
+            run: its run, as saved in the PID table. With None, the process counts as autostarted.
         """
         run = run or self._local_run(namespec, Origin.AUTOSTART)
         self._forget_local_stop(namespec)
@@ -451,7 +486,7 @@ class RunTracker:
         self._put(ProgramReport(namespec, run.run_id, run))
 
     def _holds_autostart(self, namespec: str) -> bool:
-        """Return whether a local stop of a program outlasts an update or a reboot."""
+        """Return whether an earlier `supervisorctl stop` still blocks the program's `autostart`."""
         run = self.run(namespec)
         is_trusted = run is None or run.phase is not Phase.STOPPED_UNTRUSTED
         return (
@@ -466,7 +501,7 @@ class RunTracker:
             self._managed_stops = None
 
     def _end(self, namespec: str, phase: Phase, **fields: Any) -> bool:
-        """Give an active run its reason to end; return whether there was such a run."""
+        """Set an active run to the final `phase`; return False if the program has no active run."""
         if not self.is_active(namespec):
             return False
         self._restarting.pop(namespec, None)

@@ -26,11 +26,13 @@ SEPARATE_DIRECTORIES: Final = "Set a different state_dir for each supervisord"
 def default_state_dir(
     conf_file: str, identifier: str, uid: int, system_directory: str = SYSTEM_DIRECTORY
 ) -> str | None:
-    """Return the first candidate that exists, else the first that the agent can create, or None.
+    """Return the default `state_dir`, or None if no possible location is usable.
+
+    An existing directory is preferred. Otherwise it is the first that the agent can create.
 
     Args:
-        conf_file: supervisord's main file. Each file has its own candidates.
-        identifier: supervisord's.
+        conf_file: supervisord's main file. Each file has its own possible locations.
+        identifier: supervisord's `identifier` option.
         uid: the user that the agent runs as.
     """
     conf = os.path.abspath(conf_file)
@@ -52,7 +54,10 @@ def _candidates(conf: str, identifier: str, system_directory: str) -> tuple[str,
 
 
 def _exists_for(candidate: str, conf: str) -> bool:
-    """Return whether the directory exists, unless just any user could have put it there."""
+    """Return whether the directory exists and can be trusted.
+
+    In a world-writable parent, it must belong to root or to the owner of the file `conf`.
+    """
     try:
         is_public = os.stat(os.path.dirname(candidate)).st_mode & stat.S_IWOTH
         is_planted = is_public and os.lstat(candidate).st_uid not in (0, os.stat(conf).st_uid)

@@ -40,7 +40,7 @@ def with_directors(settings: Settings, record: DirectorRecord | None) -> Setting
 
 
 def initial_roster(settings: Settings, saved: Sequence[RosterEntry]) -> tuple[RosterEntry, ...]:
-    """Return the roster at agent startup, ordered by slot. It always includes this host."""
+    """Return the cluster's hosts at agent startup, in list order. This host is always included."""
     local = settings.local
     if settings.is_member or not any(entry.stamp for entry in saved):
         configured = tuple(
@@ -60,10 +60,11 @@ def initial_roster(settings: Settings, saved: Sequence[RosterEntry]) -> tuple[Ro
 def _with_earlier_hosts(
     configured: tuple[RosterEntry, ...], saved: Sequence[RosterEntry], local: str
 ) -> tuple[RosterEntry, ...]:
-    """Return the roster of a director in NATS mode, where `address_list` need not list any host.
+    """Return the configured hosts merged with the saved hosts, for a director in NATS mode.
 
-    The hosts of an earlier `address_list` still belong to the cluster. They get a stamp, so that
-    directors without this file fetch them.
+    In that mode `address_list` need not list any host, so the hosts of an earlier `address_list`
+    still belong to the cluster. Their entries get a timestamp, so that directors without the saved
+    file fetch them.
     """
     places = {(entry.name, entry.host, entry.port) for entry in configured}
     if all((entry.name, entry.host, entry.port) in places for entry in saved):

@@ -1,4 +1,4 @@
-"""Loads and saves all of an agent's records, such as fences, desired state and the roster."""
+"""Loads and saves an agent's state, such as isolated hosts, desired state and the host list."""
 
 from __future__ import annotations
 
@@ -75,7 +75,10 @@ class SavedRecords:
         return self._plausible(self._roster.load())
 
     def load_directors(self, *, is_mesh: bool) -> DirectorRecord | None:
-        """Return the saved record of the directors. A mesh discards it and follows the option."""
+        """Return the saved list of directors, or None if there is none.
+
+        In a mesh, the configuration decides, so a saved list is discarded.
+        """
         saved = [record for record in self._directors.load() if record.directors]
         if saved and is_mesh:
             self._directors.save(())
@@ -88,14 +91,14 @@ class SavedRecords:
         return self._has_disk and self._directors.is_saved and self._roster.is_saved
 
     def load_rules(self) -> RulesRecord:
-        """Return the stored rules that were saved, or `NO_STORED_RULES`."""
+        """Return the saved copy of the cluster's rules, or `NO_STORED_RULES` if there is none."""
         return next(iter(self._rules.load()), NO_STORED_RULES)
 
     def load(self, journal_incarnations: Mapping[str, Sequence[tuple[str, int]]]) -> Started:
-        """Return the core's first input, which carries the saved records.
+        """Load the saved records, and return them as the `Started` input that initialises the core.
 
         Args:
-            journal_incarnations: passed on to `Started`.
+            journal_incarnations: address -> (boot ID, last event number) pairs from the journal.
         """
         desired = self._import_intents(self._plausible(self._desired.load()))
         fences = self._plausible(self._fences.load())
@@ -105,7 +108,7 @@ class SavedRecords:
         )
 
     def _import_intents(self, saved: tuple[DesiredState, ...]) -> tuple[DesiredState, ...]:
-        """Return the saved records, and those from the file of an earlier version."""
+        """Return `saved` plus the desired state in an earlier version's `intents.json`."""
         intents = self._intents.load()
         if not intents:
             return saved
@@ -126,7 +129,7 @@ class SavedRecords:
         return plausible
 
     def save(self, output: Persist | RosterChanged | DirectorsChanged) -> None:
-        """Save the records in an output of the core."""
+        """Write the records that the core asks to persist to the file for their kind."""
         match output:
             case PersistFences(fences):
                 self._fences.save(fences)
@@ -144,7 +147,7 @@ class SavedRecords:
                 self._roster.save(entries)
 
     def save_instructions(self, instructions: Instructions) -> None:
-        """Save the plugin's instructions in the background, for the next start of supervisord."""
+        """Save the programs' desired state in the background, for the plugin's next start."""
         self._instructions.save((instructions,), waits=False)
 
     def warnings(self) -> tuple[str, ...]:
@@ -156,11 +159,11 @@ class SavedRecords:
         )
 
     def save_counts(self) -> tuple[int, ...]:
-        """Return a snapshot for `unsaved_since`."""
+        """Return how often each file was saved, for a later comparison by `unsaved_since`."""
         return tuple(each.save_count for each in self._savers)
 
     def unsaved_since(self, counts: Sequence[int]) -> list[BackgroundSaver[Any]]:
-        """Return the savers whose records changed after `save_counts`, and are not on disk."""
+        """Return the savers that changed since `counts` was taken and are not yet on disk."""
         pairs = zip(self._savers, counts, strict=True)
         return [saver for saver, count in pairs if saver.save_count > count and not saver.is_saved]
 

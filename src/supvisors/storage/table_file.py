@@ -1,8 +1,10 @@
 """The file that holds this host's copy of the assignment table, and the thread that writes it.
 
-The file has a header, one snapshot, and the batches that were appended since. The header gives a
-length that is known to be synced. Invalid data after that length is an interrupted write, which was
-never acknowledged. Invalid or missing data before it means that the file is damaged.
+The assignment table records where the master started each process, and how that run ended.
+
+The file has a header, one snapshot, and the batches of changes that were appended since. The header
+gives a length that is known to be synced. Invalid data after that length is an interrupted write,
+which was never acknowledged. Invalid or missing data before it means that the file is damaged.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ _LENGTH: Final = struct.Struct(">I")
 
 
 class TableFile:
-    """Reads and writes the file, and blocks until the disk has finished."""
+    """Reads and writes the assignment table's file, and blocks until the disk has finished."""
 
     def __init__(self, state_dir: str) -> None:
         self._directory = state_dir
@@ -152,12 +154,12 @@ class TableWriter:
         return SavedTable(is_lost=True)
 
     def save(self, saved: SavedTable) -> None:
-        """Begin a write."""
+        """Queue a snapshot of the table, or a batch of changes, for the writer thread."""
         self._writing_s = time.monotonic()
         self._queue.put(saved)
 
     def warnings(self) -> list[str]:
-        """Return what is wrong with the file."""
+        """Return warnings about a failed write, a slow write or a recently damaged file."""
         now_s = time.monotonic()
         writing_s = self._writing_s
         found = [self._failure, self._damage if now_s < self._damaged_s + NOTICE_S else ""]

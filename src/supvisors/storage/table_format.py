@@ -64,28 +64,28 @@ class _Message(msgspec.Struct, omit_defaults=True):
 
 
 def encode_batch(batch: Batch) -> bytes:
-    """Return the bytes of a batch."""
+    """Encode a batch of changes to the assignment table as compressed JSON."""
     return _pack(_form_of(batch))
 
 
 def decode_batch(data: bytes) -> Batch:
-    """Return a batch, or raise `TableFormatError`."""
+    """Decode a batch of changes to the assignment table, or raise `TableFormatError`."""
     return _batch_of(_unpack(data, _Batch))
 
 
 def encode_saved(saved: SavedTable) -> bytes:
-    """Return the bytes of one write to the disk."""
+    """Encode a snapshot or a batch of changes for the assignment table's file."""
     return _pack(_Saved(saved.disk, saved.promise, _form_of(saved.table), saved.is_lost))
 
 
 def decode_saved(data: bytes) -> SavedTable:
-    """Return one write to the disk, or raise `TableFormatError`."""
+    """Decode a snapshot or a batch of changes from the file, or raise `TableFormatError`."""
     form = _unpack(data, _Saved)
     return SavedTable(form.disk, form.promise, _batch_of(form.table), form.is_lost)
 
 
 def encode_message(message: TableMessage) -> bytes:
-    """Return the bytes of a message."""
+    """Encode a message between hosts about the assignment table as compressed JSON."""
     match message:
         case TableProbe():
             return _pack(_Message(probe=message))
@@ -100,7 +100,7 @@ def encode_message(message: TableMessage) -> bytes:
 
 
 def decode_message(data: bytes, json_bytes_max: int = JSON_BYTES_MAX) -> TableMessage:
-    """Return a message, or raise `TableFormatError`."""
+    """Decode a message between hosts about the assignment table, or raise `TableFormatError`."""
     form = _unpack(data, _Message, json_bytes_max)
     if form.update is not None:
         return TableUpdate(form.update[0], _batch_of(form.update[1]))

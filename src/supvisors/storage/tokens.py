@@ -50,7 +50,7 @@ class TokenRecord:
 
 
 def new_token(name: str, role: Role, expires_s: int = 0) -> tuple[str, TokenRecord]:
-    """Return a token for its owner, and its record for the store."""
+    """Generate a secret token, and return it with the record of its hash for the store."""
     token = f"sv1_{name}_{secrets.token_urlsafe(32)}"
     return token, TokenRecord(name, digest_of(token), role, expires_s)
 

@@ -43,7 +43,7 @@ def raise_limit() -> int:
 def too_many_addresses(
     count: int, limit: int, where: Where, *, has_keys: bool, uses_nats: bool = False
 ) -> list[ConfigProblem]:
-    """Return one problem if `count` hosts need more than `limit` open files, otherwise none."""
+    """Return a configuration error in a list if `count` hosts need over `limit` open files."""
     each = PEER_FILES if has_keys else PEER_FILES_WITHOUT_KEYS
     each = PEER_FILES_WITH_NATS if uses_nats else each
     needed = BASE_FILES + each * (count - 1)
@@ -73,7 +73,7 @@ def open_files() -> Sequence[int]:
 
 
 def near_limits() -> list[str]:
-    """Return a warning if the agent is near its limit, at which it cannot connect to peers."""
+    """Return a warning if the agent has nearly run out of descriptors for connecting to peers."""
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     count = open_count()
     if limit == resource.RLIM_INFINITY or count < FULL * limit:

@@ -118,7 +118,7 @@ class Log:
 
 
 def line(reason: str, facts: Facts) -> str:
-    """Return `reason name=value …`."""
+    """Format a log message and its facts as one line: `reason name=value …`."""
     return " ".join([printable(reason), *(f"{name}={_value(value)}" for name, value in facts)])
 
 

@@ -76,7 +76,7 @@ def count_delivered(connection: int, size: int) -> None:
 
 @dataclass(frozen=True, slots=True)
 class InputLimit:
-    """The limit for one kind of connection.
+    """The limits on received but undelivered (pending) input for one kind of connection.
 
     Attributes:
         name: the port, for messages.
@@ -106,9 +106,9 @@ class _Connection:
 
     Attributes:
         number: rises with the time at which the connection was found.
-        rise: the increase of `pending` in the latest scan.
+        rise: the increase of `pending` (received but undelivered input) in the latest scan.
         excess: `pending` without the allowance for heartbeats.
-        memory: the growth of the process that is charged to `pending`.
+        memory: the memory growth of the process that is attributed to `pending`.
     """
 
     fd: int
@@ -340,7 +340,11 @@ class ReceiveGuard:
 
 
 def _charge(connections: list[_Connection], growth: int, explained: int) -> None:
-    """Divide the growth of the process, apart from `explained` bytes, among rising connections."""
+    """Attribute the process's memory growth to the connections whose undelivered input grew.
+
+    Args:
+        explained: the bytes of `growth` that have another cause, and are not attributed.
+    """
     rise = sum(each.rise for each in connections)
     if rise and growth > explained:
         per_byte = min(_AMPLIFICATION_MAX, (growth - explained) / rise)
@@ -349,11 +353,11 @@ def _charge(connections: list[_Connection], growth: int, explained: int) -> None
 
 
 def _offenders(connections: list[_Connection], growth: int) -> list[_Connection]:
-    """Return the connections to close.
+    """Return the connections to close because their undelivered input exceeds a limit.
 
     Args:
-        growth: of the process since pending input began to use memory. Charges above it stem from
-            memory that other threads allocated and freed again.
+        growth: the process's memory growth since such input began to accumulate. It caps the
+            memory attributed to connections, since any excess was used and freed by other threads.
     """
     found = []
     accepted = []

@@ -45,7 +45,10 @@ class _Pss(NamedTuple):
 
 
 class _HostCounters(NamedTuple):
-    """Busy and idle time, bytes read and written, bytes received and sent; None if unreadable."""
+    """One reading of the host's CPU, disk and network counters; each is None if unreadable.
+
+    The pairs are busy and idle time, bytes read and written, and bytes received and sent.
+    """
 
     cpu_s: _Pair | None
     cpu_limit: cgroup.CpuLimit | None
@@ -72,7 +75,7 @@ class _Window(Generic[_Counters]):
 
 
 class UsageMeter:
-    """Measures on request, in one thread at a time."""
+    """Measures the resource usage of the host and its processes. It is not thread-safe."""
 
     def __init__(self) -> None:
         self._host = _Window(_host_counters)
@@ -80,7 +83,7 @@ class UsageMeter:
         self._pss: dict[int, _Pss] = {}
 
     def host(self) -> HostStatistics:
-        """Return the use of this host, or of the cgroup that limits this process.
+        """Return the resource usage of this host, or of the cgroup that limits this process.
 
         Loopback does not count as network. A figure that cannot be read is 0, and its key is
         listed in `unavailable`.

@@ -206,6 +206,10 @@ class HttpServer:
 
 
 async def _let_pending_work_finish() -> None:
-    """Sleep in steps. On a busy host, one sleep could end after a single loop iteration."""
+    """Give other tasks `SHUTDOWN_GRACE_S` to finish before the server exits.
+
+    The wait is split into steps, because on a busy host one sleep could end after a single
+    iteration of the event loop.
+    """
     for _ in range(SHUTDOWN_STEPS):
         await asyncio.sleep(SHUTDOWN_GRACE_S / SHUTDOWN_STEPS)

@@ -48,7 +48,7 @@ class Form(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         raise NotImplementedError
 
     def body(self) -> Body:
-        """Convert to a body of the model. `contradiction` must be checked first."""
+        """Convert to the model's status or event object. Check `contradiction` first."""
         raise NotImplementedError
 
     def contradiction(self) -> str:
@@ -65,7 +65,10 @@ def _check_state_name(code: IntEnum, name: str) -> str:
 
 
 def _check_expected(key: str, state: ProcessState, expected: bool) -> str:
-    """Report `expected=False` in any state but EXITED (semantics, section 2, "Types")."""
+    """Return an error text if `expected` is false in a state other than EXITED, or else ''.
+
+    This rule is in the semantics document, section 2, "Types".
+    """
     fine = expected or state is ProcessState.EXITED
     return "" if fine else f"{key} is false in state {state.name}"
 

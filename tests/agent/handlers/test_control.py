@@ -601,6 +601,6 @@ def test_rejection_without_a_quorum_has_only_one_hint() -> None:
     assert "start --here" in text
 
 
-def test_recovery_on_a_working_master_does_not_refer_to_the_same_host() -> None:
+def test_quorum_recovery_on_a_working_master_is_rejected_as_unnecessary() -> None:
     _, text = rejection(of(CONTEXT, master=CONTEXT.view.local), "recover_quorum")
     assert "no recovery is needed" in text

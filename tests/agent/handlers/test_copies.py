@@ -34,7 +34,7 @@ def copies(rule: str | None, infos: dict[str, ProcessInfo], **changes: Any) -> A
 
 
 @pytest.mark.parametrize(("cause", "before_event_ms"), [("", 30_000), (BY_SURVIVAL, 0)])
-def test_the_start_time_allows_for_startsecs_and_clock_skew(
+def test_start_time_of_a_copy_is_corrected_for_startsecs_and_clock_skew(
     cause: str, before_event_ms: int
 ) -> None:
     ahead = replace(BETA, remote_time_ms=EVENT_MS + 600_000, local_time_ms=EVENT_MS)
@@ -57,7 +57,7 @@ def test_the_start_time_allows_for_startsecs_and_clock_skew(
         (EACH, ("address", "beta", "drained"), 1),
     ],
 )
-def test_the_expected_number_follows_rules_and_intents(
+def test_expected_number_of_copies_follows_the_rules_and_operator_commands(
     rule: str | None, intent: Any, expected: int | None
 ) -> None:
     intents = (Intent(intent[0], intent[1], intent[2], 1, "alpha"),) if intent else ()

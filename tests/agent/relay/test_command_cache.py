@@ -74,7 +74,7 @@ def test_lost_response_is_fetched_again_without_repeating_the_command(
 
 
 @pytest.mark.parametrize(("role", "shown"), [(Role.WATCH, ""), (Role.VIEW, "--password x")])
-def test_a_console_shows_extra_arguments_only_to_the_role_view(
+def test_console_shows_extra_arguments_only_to_callers_with_the_view_role(
     tmp_path: Path, role: Role, shown: str
 ) -> None:
     async def scenario(cluster: RelayCluster) -> None:

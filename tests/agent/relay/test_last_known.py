@@ -99,7 +99,7 @@ def test_an_application_that_may_run_elsewhere_is_not_published_as_stopped() -> 
     assert send(mirror, running("web", "m")) == [running("web", "m"), SHOP]
 
 
-def test_a_local_failure_changes_the_last_known_application() -> None:
+def test_local_process_failure_updates_the_last_known_application_status() -> None:
     known: list[Body] = [running("db", "far"), running("web", "m"), SHOP]
     failed = ApplicationStatus("shop", ApplicationState.RUNNING, major_failure=True)
     mirror, bodies = alone(known, ended("db"), running("web", "m"), failed)
@@ -108,7 +108,9 @@ def test_a_local_failure_changes_the_last_known_application() -> None:
     assert send(mirror, crash, SHOP_STOPPED) == [crash, failed]
 
 
-def test_a_starting_director_does_not_make_a_running_program_stopped(tmp_path: Path) -> None:
+def test_partial_state_from_a_starting_director_does_not_show_a_program_as_stopped(
+    tmp_path: Path,
+) -> None:
     async def scenario(cluster: RelayCluster) -> None:
         def publish_all(director: str, *bodies: Body) -> None:
             cluster.sources[director].publish_all(*map(Publish, bodies))

@@ -87,7 +87,7 @@ def test_a_remote_host_can_be_watched_with_keys_but_not_controlled(
 
 
 @pytest.mark.needs("tmux")
-def test_watch_is_read_only(host: LiveHost) -> None:
+def test_top_with_the_watch_option_rejects_start_stop_and_restart(host: LiveHost) -> None:
     with terminal() as top:
         top.run_top("-c", host.conf, "--watch")
         top.wait("★ alpha.* live")

@@ -108,7 +108,9 @@ def test_updates_preserve_selection_filter_and_scroll_position(
     top.wait(place + "◐ STOPPING")
 
 
-def test_the_overview_keeps_a_selected_problem(agent: SyntheticAgent, top: Terminal) -> None:
+def test_selected_process_stays_in_the_problem_list_after_it_recovers(
+    agent: SyntheticAgent, top: Terminal
+) -> None:
     agent.publish(process("app7:p70", ProcessState.FATAL))
     top.press("go")
     top.wait("Problems", "app7:p70")

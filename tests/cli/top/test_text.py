@@ -19,7 +19,7 @@ def test_any_text_fits_and_is_printable(text: str, width: int) -> None:
     assert all(part.isprintable() for line in (*exact, *wrapped) for part, _ in line)
 
 
-def test_a_long_name_keeps_its_number() -> None:
+def test_shortened_process_name_keeps_its_trailing_number() -> None:
     assert cell("ingest:decoder_of_frames_17", 14)[0] == "ingest…mes_17 "
 
 

@@ -55,12 +55,12 @@ def test_host_that_restarts_alone_uses_the_saved_absences() -> None:
     assert it.core.view().master is None
 
 
-def test_marks_of_absence_alone_do_not_lower_the_quorum() -> None:
+def test_saved_absences_alone_do_not_let_a_single_host_become_master() -> None:
     it = started(*SIX[1:])
     assert it.core.view().master is None
 
 
-def test_hosts_that_were_shut_down_with_this_one_are_waited_for_as_at_any_start() -> None:
+def test_restarted_host_waits_for_peers_that_were_shut_down_together_with_it() -> None:
     core = Core(SIX, LOCAL, incarnation="1")
     it = Stage(core, {})
     evening = 10 * CLUSTER_SHUTDOWN_NS

@@ -40,7 +40,7 @@ VOTER_LISTS = st.lists(voters("a"), min_size=1, max_size=3).flatmap(
 
 @settings(max_examples=300)
 @given(voters("d"), VOTER_LISTS, st.integers(0, 255))
-def test_sample_of_voters_gives_the_same_result_as_all_voters(
+def test_election_over_a_sample_of_voters_gives_the_same_result_as_over_all_voters(
     me: Voter, cast: list[Voter], bits: int
 ) -> None:
     table = AddressTable(NAMES, me.address)

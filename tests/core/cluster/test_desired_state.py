@@ -21,7 +21,7 @@ def test_desired_state_converges_in_any_merge_order() -> None:
         assert list(desired) == [command(WEB, start=7, stop=5, disable=4)]
 
 
-def test_only_a_record_with_something_new_is_a_change() -> None:
+def test_merging_an_outdated_record_is_not_reported_as_a_change() -> None:
     desired = Parts().desired
     desired.merge([command(WEB, stop=5)])
     assert desired.take_changes() == [command(WEB, stop=5)]
@@ -29,7 +29,7 @@ def test_only_a_record_with_something_new_is_a_change() -> None:
     assert not desired.has_changes
 
 
-def test_a_write_is_saved_whole_before_its_fields_are_sent() -> None:
+def test_write_saves_the_full_record_before_it_sends_the_changed_fields() -> None:
     parts = Parts()
     parts.desired.load([command(WEB, disable=4)])
     parts.desired.write([command(WEB, stop=5)])
@@ -39,7 +39,7 @@ def test_a_write_is_saved_whole_before_its_fields_are_sent() -> None:
     ]
 
 
-def test_a_new_timestamp_exceeds_records_and_assignments_from_a_clock_that_is_ahead() -> None:
+def test_new_timestamp_exceeds_all_known_ones_even_from_a_clock_that_is_ahead() -> None:
     parts = Parts()
     parts.shared.clock.set_wall_time(1)
     assert parts.desired.new_timestamp() == 1_000_000
@@ -50,7 +50,7 @@ def test_a_new_timestamp_exceeds_records_and_assignments_from_a_clock_that_is_ah
     assert parts.desired.new_timestamp() == 9_000_001
 
 
-def test_a_slot_combines_its_application_its_program_and_its_own_replica() -> None:
+def test_desired_state_of_a_copy_combines_application_program_and_replica_commands() -> None:
     desired = Parts().desired
     desired.merge([command("shop", stop=5), command(EACH, start=6), command(EACH, "beta", stop=7)])
     assert desired.of_slot(WEB).is_stopped
@@ -66,7 +66,7 @@ def test_the_rules_start_only_programs_with_a_start_sequence() -> None:
     assert starts == [RULES, NO_CAUSE, NO_CAUSE]
 
 
-def test_an_application_restarts_a_program_with_sequence_0_only_if_that_was_started() -> None:
+def test_application_restart_includes_a_sequence_0_program_only_if_it_was_started() -> None:
     desired = Parts().desired
     desired.merge([command("shop", start=5, restart=5)])
     assert desired.of_slot(ON_REQUEST).start == NO_CAUSE
@@ -102,7 +102,7 @@ def test_restricted_arguments_never_leave_the_agent(allowed: ExtraArgs, local: s
     assert [parts.desired.arguments(WEB, host) for host in ("alpha", "beta")] == [local, ""]
 
 
-def test_restricted_arguments_of_others_are_dropped_but_end_older_ones() -> None:
+def test_restricted_arguments_from_a_peer_are_dropped_but_clear_older_arguments() -> None:
     desired = Parts(extra_args=ExtraArgs.LOCAL).desired
     desired.write([command(WEB, text="-v", arguments=5)])
     desired.merge([command(WEB, text="--evil", arguments=6)])

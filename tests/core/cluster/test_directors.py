@@ -150,7 +150,9 @@ def test_only_directors_relay_the_state_of_an_unreachable_host(
 
 
 @pytest.mark.parametrize(("directors", "state"), [((), "SILENT"), (("gamma",), "RUNNING")])
-def test_members_alone_keep_no_dead_host_alive(directors: tuple[str, ...], state: str) -> None:
+def test_reports_from_members_alone_do_not_keep_an_unreachable_host_alive(
+    directors: tuple[str, ...], state: str
+) -> None:
     it = ManagedCluster(ranks(web=1), peers=(*OTHERS, "delta"), directors=(LOCAL, *directors))
     it.execute_all()
     for name in ("gamma", "delta"):

@@ -172,7 +172,7 @@ def test_follower_reports_a_lost_host_once_if_the_master_never_reached_it() -> N
     assert [p.name for p in record.record.processes] == ["web"]
 
 
-def test_a_joiner_learns_what_runs_where_only_the_agent_is_down() -> None:
+def test_joining_host_learns_the_processes_of_a_host_whose_agent_is_down() -> None:
     it = stage("beta", "gamma", met=False)
     beta = it.peers["beta"]
     gamma = it.peers["gamma"]
@@ -225,7 +225,7 @@ def test_history_names_the_supervisord_shutdown_as_the_reason_for_a_stop() -> No
     assert why.transitions[-1].why == "the supervisord of beta was shut down"
 
 
-def test_later_followers_delay_reporting_a_lost_host_to_the_master() -> None:
+def test_follower_late_in_the_host_list_delays_reporting_a_lost_host_to_the_master() -> None:
     others = [f"h{number}" for number in range(8)]
     it = stage("beta", "gamma", *others, is_last=True, met=False)
     it.elect("beta", 2)
@@ -240,7 +240,7 @@ def test_later_followers_delay_reporting_a_lost_host_to_the_master() -> None:
     assert [sent.record.address for sent in of(AppendRecord, it.seconds(2))] == ["gamma"]
 
 
-def test_followers_snapshot_includes_a_lost_host_only_while_the_master_lacks_it() -> None:
+def test_followers_snapshot_lists_a_lost_host_only_while_the_master_is_unaware_of_it() -> None:
     def listed() -> list[str]:
         peer_list = it.core.peer_list(LOCAL, HostSets())
         assert peer_list is not None

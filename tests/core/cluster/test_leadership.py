@@ -63,7 +63,7 @@ def test_no_vote_is_cast_while_waiting_for_a_host_at_startup() -> None:
     assert of(SendHeartbeat, it.outputs)[-1].heartbeat.vote == Vote(1, LOCAL, "1")
 
 
-def test_follower_passes_through_each_state_to_reach_the_masters_state() -> None:
+def test_follower_passes_through_deployment_to_reach_the_masters_operation_state() -> None:
     it = follower()
     assert it.core.view().master == "beta"
     assert states(it.outputs) == ["INITIALIZATION", "DEPLOYMENT", "OPERATION"]
@@ -134,7 +134,7 @@ def test_host_without_a_quorum_steps_down_and_starts_no_new_epoch() -> None:
     assert (sent.vote, sent.leads) == (Vote(2, "gamma", "1"), False), "it follows whom they have"
 
 
-def test_master_survives_the_restart_of_an_agent_that_the_quorum_needs() -> None:
+def test_master_stays_when_an_agent_that_is_needed_for_the_quorum_restarts() -> None:
     it = stage("beta", "gamma")
     it.peers["gamma"].heartbeats = False
     it.seconds(8)

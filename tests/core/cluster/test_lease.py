@@ -217,7 +217,9 @@ def test_holder_reacquires_its_own_lease_immediately_after_an_outage() -> None:
     [Key(), Key(1, LeaseValue("beta", "b", 1))],
     ids=["recreated bucket", "revision lower than known"],
 )
-def test_recreated_bucket_ends_the_lease_and_the_token_still_increases(recreated: Key) -> None:
+def test_recreated_nats_bucket_ends_the_lease_and_the_fencing_token_still_increases(
+    recreated: Key,
+) -> None:
     bench = Bench(Key(90, LeaseValue("", "", 7))).run(1.0)
     bench.key = recreated
     assert bench.run(30.0).tokens == [8, None, 9]
@@ -238,7 +240,7 @@ def test_suspended_director_waits_a_full_ttl_on_a_recreated_bucket(before: Key, 
     assert bench.run(30.0).writes[0][0] >= 100.0 + TTL_S
 
 
-def test_holder_raises_its_token_above_a_higher_known_epoch() -> None:
+def test_lease_holder_raises_its_fencing_token_above_the_highest_known_epoch() -> None:
     bench = holder()
     bench.epoch = 40
     assert bench.run(1.0).tokens == [1, None, 41]

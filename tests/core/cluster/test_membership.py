@@ -31,7 +31,7 @@ def silent(stage: Stage, *names: str) -> None:
         stage.peers[name].heartbeats = False
 
 
-def test_a_peer_is_checked_and_runs_once_its_list_is_loaded() -> None:
+def test_peer_goes_from_checking_to_running_once_its_snapshot_is_loaded() -> None:
     it = stage("beta", met=False)
     beta = it.peers["beta"]
     outputs = it.handle_input(beta.ticked(1_000))
@@ -78,7 +78,7 @@ def test_core_schedules_a_wake_up_for_the_inactivity_limit() -> None:
     assert due_s <= received_s + 5
 
 
-def test_unreachable_peer_is_followed_through_a_host_that_can_reach_it() -> None:
+def test_state_of_an_unreachable_peer_is_received_through_a_host_that_can_reach_it() -> None:
     it = stage("beta", "gamma")
     silent(it, "beta")
     it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, reachable=(LOCAL, "beta"))
@@ -198,7 +198,7 @@ def test_late_or_duplicate_heartbeats_are_ignored() -> None:
     assert it.handle_input(newer) == []
 
 
-def test_an_agent_that_was_started_again_is_loaded_again_and_stays_running() -> None:
+def test_peer_stays_running_and_its_snapshot_is_refetched_when_its_agent_restarts() -> None:
     it = stage("beta")
     it.peers["beta"].boot = "2"
     it.peers["beta"].number = 0

@@ -199,7 +199,7 @@ def test_core_executes_calls_only_from_running_peers(runs: bool) -> None:
     assert bool(of(SendCallResult, it.outputs)) != runs
 
 
-def test_calls_are_repeated_less_often_while_many_wait() -> None:
+def test_calls_are_retried_less_often_while_many_are_pending() -> None:
     made = Made()
     beta = Address("beta", 1, state=AddressState.RUNNING, incarnation="b")
     for _ in range(2 * MANY_CALLS):

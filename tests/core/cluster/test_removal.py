@@ -73,7 +73,7 @@ def test_two_removed_hosts_that_return_together_both_report_their_removal() -> N
     assert all(reports_removal(cluster, name) for name in removed)
 
 
-def test_the_report_of_a_host_with_an_old_roster_does_not_unseat_the_master() -> None:
+def test_master_stays_when_a_host_with_an_old_roster_reports_it_as_removed() -> None:
     cluster = LinkedCluster(*DIRECTORS)
     cluster.handle_input("d1", RemovalReported("d3"))
     assert cluster.agree(*DIRECTORS) == "d1"
@@ -101,7 +101,7 @@ def test_a_fence_survives_remove_and_add(is_star: bool) -> None:
 
 
 @pytest.mark.parametrize("standing", [Standing.REMOVED, Standing.FENCED])
-def test_a_director_that_missed_the_exclusion_of_a_console_never_admits_it(
+def test_director_never_admits_a_console_that_was_removed_or_fenced_while_it_was_down(
     standing: Standing,
 ) -> None:
     cluster = star("desk")
@@ -143,7 +143,7 @@ def test_dead_members_are_removed_in_one_change_or_not_at_all() -> None:
     assert list(cluster.states("d3")) == [*DIRECTORS, "alive", "fenced"]
 
 
-def test_a_removal_that_would_lose_the_quorum_is_rejected() -> None:
+def test_host_removal_is_rejected_if_too_few_hosts_would_remain_for_a_quorum() -> None:
     cluster = LinkedCluster(*DIRECTORS)
     assert "too few running hosts" in remove(cluster, "d2", "d3")
     cluster.nodes["d3"].is_up = False
@@ -157,7 +157,7 @@ def test_a_removal_that_would_lose_the_quorum_is_rejected() -> None:
     ("name", "similar"),
     [("D1", "d1"), ("dl", "d1"), ("Desk", "desk"), ("desk.", "desk"), ("web_1O", "web-10")],
 )
-def test_a_name_that_can_be_confused_is_rejected(name: str, similar: str) -> None:
+def test_new_host_name_is_rejected_if_it_resembles_an_existing_one(name: str, similar: str) -> None:
     cluster = star("web-10")
     assert f"could be confused with {similar}" in cluster.add("d1", name)
     assert cluster.add("d1", "desk") == ""

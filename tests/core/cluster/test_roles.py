@@ -168,7 +168,7 @@ def test_master_sends_a_member_only_the_desired_state_of_its_own_processes(
         )
 
 
-def test_a_member_asks_until_it_has_the_desired_state_and_saves_it() -> None:
+def test_member_requests_the_desired_state_until_it_arrives_and_saves_it() -> None:
     stage = member(NATS)
     stage.elect("beta", 3)
     stage.set_heartbeat("beta", desired_version=2)
@@ -183,7 +183,7 @@ def test_a_member_asks_until_it_has_the_desired_state_and_saves_it() -> None:
     assert of(FetchStream, stage.seconds(10)) == []
 
 
-def test_a_member_saves_what_a_director_sends_although_the_master_lacks_it() -> None:
+def test_member_saves_desired_state_from_a_director_even_if_the_master_lacks_it() -> None:
     stage = member(NATS)
     stage.elect("beta", 3)
     stage.seconds(2)
@@ -195,7 +195,7 @@ def test_a_member_saves_what_a_director_sends_although_the_master_lacks_it() -> 
     assert saved(stage) == (disable,)
 
 
-def test_a_member_asks_until_the_master_knows_its_new_group() -> None:
+def test_member_refetches_the_desired_state_until_the_master_knows_its_new_group() -> None:
     stage = member(NATS)
     stage.elect("beta", 3)
     stage.seconds(2)
@@ -252,7 +252,7 @@ def test_epoch_reported_by_a_member_is_accepted_again_after_a_director_was_unrea
     assert (stage.core.view().master, stage.core.view().epoch) == (LOCAL, 10)
 
 
-def test_new_token_exceeds_every_epoch_that_another_director_has_followed() -> None:
+def test_new_fencing_token_exceeds_every_epoch_that_another_director_has_followed() -> None:
     stage = director(NATS)
     stage.set_heartbeat(
         "beta", followed_epoch=7, vote=None
@@ -319,7 +319,7 @@ def test_inactivity_limit_doubles_in_nats_mode_when_many_hosts_go_silent_togethe
 
 
 @both
-def test_member_that_sends_heartbeats_has_the_synchro_timeout_to_send_its_snapshot(
+def test_member_with_heartbeats_may_send_its_snapshot_until_the_synchro_timeout(
     topology: Topology,
 ) -> None:
     stage = director(topology)
@@ -372,7 +372,7 @@ def test_member_that_responds_to_probes_is_not_lost(topology: Topology) -> None:
 
 
 @both
-def test_a_member_is_absent_until_it_is_back(topology: Topology) -> None:
+def test_absent_mark_of_a_member_is_cleared_when_the_member_returns(topology: Topology) -> None:
     stage = director(topology, 3, quorum=None)
     quorum = stage.core.view().quorum
     stage.silence("m0")

@@ -131,7 +131,7 @@ def test_the_master_removes_itself(names: tuple[str, ...], at: str) -> None:
 
 
 @pytest.mark.parametrize("after_s", [0, 30])
-def test_readded_host_gets_its_old_roster_slot(after_s: int) -> None:
+def test_readded_host_gets_its_old_position_in_the_roster(after_s: int) -> None:
     cluster = LinkedCluster(*THREE)
     cluster.remove("alpha", "beta")
     cluster.join("alpha", "delta")
@@ -167,7 +167,7 @@ def test_master_rejects_invalid_roster_changes() -> None:
     assert "the last host" in LinkedCluster("alpha").remove("alpha", "alpha")
 
 
-def test_only_directors_change_the_roster_and_none_of_them_is_removed() -> None:
+def test_only_directors_can_change_the_roster_and_no_director_can_be_removed() -> None:
     cluster = LinkedCluster(*THREE, directors=("alpha", "beta"))
     assert "cannot send commands" in cluster.add("gamma", "delta")
     assert "beta is a director" in cluster.remove("alpha", "beta")
@@ -232,7 +232,7 @@ def test_a_host_that_has_lost_its_roster_gets_it_again() -> None:
     assert cluster.nodes["delta"].roster == cluster.nodes["alpha"].roster
 
 
-def test_members_can_be_added_to_and_removed_from_a_star() -> None:
+def test_members_can_be_added_and_removed_in_a_star_topology() -> None:
     cluster = LinkedCluster(*THREE, "m1", directors=THREE, is_star=True)
     cluster.join("beta", "m2")
     assert cluster.remove("gamma", "m1") == ""

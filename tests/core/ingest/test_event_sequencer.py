@@ -63,7 +63,7 @@ def test_missed_events_are_fetched_from_their_host_and_published_before_newer_on
     assert numbers(it.handle_input(changed(beta, "web", S.RUNNING))) == [6]
 
 
-def test_the_state_of_a_process_does_not_wait_for_its_events() -> None:
+def test_process_state_is_updated_without_waiting_for_missed_events() -> None:
     it = stage("beta")
     miss(it, 1)
     it.handle_input(changed(it.peers["beta"], "web", S.FATAL))
@@ -235,7 +235,7 @@ def test_restarted_agent_resumes_after_the_last_event_in_its_journal() -> None:
     ("cause", "ago_s", "is_ours"),
     [("automatic start of shop", 1, True), ("an operator", 60, False), (BY_AUTOSTART, 1, False)],
 )
-def test_first_snapshot_backfills_only_starts_commanded_since_this_agent_started(
+def test_first_snapshot_fetches_past_events_only_for_starts_commanded_in_this_agent_run(
     cause: str, ago_s: int, is_ours: bool
 ) -> None:
     """The master may reach a host and start its programs before this agent reaches it."""

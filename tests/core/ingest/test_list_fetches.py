@@ -216,7 +216,7 @@ def test_duplicate_or_redundant_page_triggers_no_new_request() -> None:
     assert (counts, joiner.state(source_peer.name)) == ([1, 0, 1, 0, 0, 0], A.RUNNING)
 
 
-def test_snapshot_needed_for_another_host_is_requested_until_it_arrives() -> None:
+def test_peers_snapshot_with_data_on_an_unreachable_host_is_requested_until_it_arrives() -> None:
     """The bus buffers a peer's records while its snapshot is being fetched."""
     it = stage("beta", "gamma", met=False)
     beta = it.peers["beta"]

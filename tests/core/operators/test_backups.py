@@ -43,18 +43,18 @@ def start(name: str) -> DesiredState:
     return DesiredState(name, start=Cause(OLD_NS, CauseKind.START))
 
 
-def test_a_start_is_restored_unless_the_program_is_running() -> None:
+def test_restore_starts_only_the_programs_that_are_not_running() -> None:
     assert restore(rebuilt(), desired=(start(WEB), start(TOOL))) == [f"start {TOOL} at alpha"]
 
 
-def test_a_stop_stays_even_if_the_restored_start_has_a_higher_timestamp() -> None:
+def test_restore_keeps_a_current_stop_even_if_the_backups_start_has_a_higher_timestamp() -> None:
     cluster = rebuilt()
     cluster.set_intent("stopped", WEB)
     cluster.execute_all()
     assert restore(cluster, desired=(start("shop"), start(WEB))) == []
 
 
-def test_a_restored_drain_moves_nothing_but_keeps_new_runs_away() -> None:
+def test_restored_drain_moves_nothing_but_prevents_new_starts_on_the_host() -> None:
     cluster = rebuilt()
     drain = DesiredState("", "beta", stop=Cause(OLD_NS, CauseKind.DRAIN, address="beta"))
     assert restore(cluster, desired=(drain,)) == []
@@ -62,13 +62,13 @@ def test_a_restored_drain_moves_nothing_but_keeps_new_runs_away() -> None:
     assert cluster.run_for(3) == [f"stop {WEB} at beta", f"start {WEB} at gamma"]
 
 
-def test_a_host_is_not_fenced_if_its_program_would_start_elsewhere() -> None:
+def test_restore_skips_a_fence_that_would_start_the_hosts_program_elsewhere() -> None:
     cluster = rebuilt()
     assert restore(cluster, fences=(Fence("beta", 0, True), Fence("gamma", 0, True))) == []
     assert [fence.address for fence in cluster.core.view().fences] == ["gamma"]
 
 
-def test_nothing_starts_before_a_restored_host_has_reported() -> None:
+def test_restore_starts_nothing_until_a_restored_host_has_reported_its_processes() -> None:
     cluster = rebuilt()
     roster = (RosterEntry("delta", 3, "delta", 65001),)
     assert restore(cluster, roster=roster, desired=(start(TOOL),)) == []
@@ -77,7 +77,7 @@ def test_nothing_starts_before_a_restored_host_has_reported() -> None:
     assert "delta" in response.text
 
 
-def test_restored_fences_never_cost_the_quorum() -> None:
+def test_restoring_fences_never_causes_a_loss_of_quorum() -> None:
     cluster = ManagedCluster({TOOL: ProcessRule()})
     restore(cluster, fences=(Fence("beta", 0, True), Fence("gamma", 0, True)))
     cluster.run_for(10)
@@ -85,7 +85,7 @@ def test_restored_fences_never_cost_the_quorum() -> None:
     assert cluster.core.view().master == "alpha"
 
 
-def test_a_stop_that_a_start_of_the_application_has_ended_is_not_restored() -> None:
+def test_stop_is_not_restored_if_a_later_application_start_overrode_it() -> None:
     """The start is left out of the backup, because the job TOOL has not completed yet."""
     rules = {
         WEB: ProcessRule(start_sequence=1),

@@ -71,7 +71,7 @@ def test_stop_is_sent_to_every_host_that_runs_the_process() -> None:
     assert ask.call.leader is None
 
 
-def test_a_stop_reaches_what_supervisor_is_about_to_start_again() -> None:
+def test_stop_is_sent_for_a_process_awaiting_autorestart() -> None:
     cluster = TwoHosts()
     cluster.beta(S.STOPPING)
     cluster.beta(S.STOPPED)
@@ -128,7 +128,7 @@ def test_stop_of_a_stopped_process_succeeds_without_commands() -> None:
     assert response == CompleteRequest(9)
 
 
-def test_a_start_is_local_and_carries_its_arguments() -> None:
+def test_direct_start_runs_on_the_local_host_with_the_given_arguments() -> None:
     (do,), asks = TwoHosts().order("start", wait=True, argument="-v")
     assert (do.action, do.argument, asks) == ("start", "-v", [])
 
@@ -168,7 +168,7 @@ def test_direct_command_with_wait_times_out() -> None:
     assert "timed out after" in response.text
 
 
-def test_a_process_that_is_removed_meanwhile_has_stopped() -> None:
+def test_pending_stop_counts_a_removed_process_as_stopped() -> None:
     cluster = TwoHosts()
     cluster.stopped_by_both(wait=True)
     cluster.it.handle_input(cluster.tap.remove("shop"))
@@ -192,7 +192,7 @@ def test_stop_fails_if_the_master_does_not_confirm_the_intent() -> None:
     assert "but the master has not confirmed it" in response.text
 
 
-def test_stop_completes_when_a_snapshot_shows_the_next_run() -> None:
+def test_stop_completes_when_a_snapshot_shows_that_the_process_was_started_again() -> None:
     cluster = TwoHosts()
     cluster.stopped_by_both(wait=True)
     cluster.change(S.STOPPING)

@@ -31,7 +31,7 @@ def slot(rule: ProcessRule, *candidates: str) -> Slot:
     return Slot("shop:web", "", rule, DesiredState("shop:web"), candidates)
 
 
-def test_every_state_and_reason_has_a_text() -> None:
+def test_every_state_and_reason_has_an_explanation_text() -> None:
     assert {state for state, _ in explain.TEXTS} == set(State)
     assert {reason for _, reason in explain.TEXTS} == set(Reason)
 
@@ -62,7 +62,7 @@ def test_only_commands_are_attributed_to_an_operator(kind: CauseKind) -> None:
     assert text.startswith("operator") == is_command
 
 
-def test_command_names_its_request_and_operator() -> None:
+def test_description_of_a_command_names_its_request_id_and_operator() -> None:
     cause = Cause(5, CauseKind.START_APPLICATION, "alpha#3", "ann", "shop")
     assert explain.describe(cause) == "operator alpha#3 (ann): start_application shop"
 
@@ -74,7 +74,9 @@ def test_command_names_its_request_and_operator() -> None:
         (RunningFailureStrategy.STOP_APPLICATION, "STOP_APPLICATION"),
     ],
 )
-def test_lost_program_names_its_strategy(strategy: RunningFailureStrategy, words: str) -> None:
+def test_explanation_of_a_lost_program_names_its_failure_strategy(
+    strategy: RunningFailureStrategy, words: str
+) -> None:
     status = Status(State.FAILED, Reason.HOST_LOST, "beta")
     outcome = Outcome(slot(ProcessRule(running_failure_strategy=strategy)), status, status)
     assert explain.explain(Cluster({}), outcome) == (
@@ -82,7 +84,7 @@ def test_lost_program_names_its_strategy(strategy: RunningFailureStrategy, words
     )
 
 
-def test_no_host_gives_the_reason_for_each_host() -> None:
+def test_unschedulable_message_gives_the_reason_for_each_host() -> None:
     hosts = {
         "a": UP,
         "b": Host(),
@@ -100,7 +102,7 @@ def test_no_host_gives_the_reason_for_each_host() -> None:
     )
 
 
-def test_no_host_names_only_some_hosts_of_a_large_cluster() -> None:
+def test_unschedulable_message_lists_only_some_hosts_of_a_large_cluster() -> None:
     hosts = {f"h{number}": Host() for number in range(1000)}
     text = explain.no_host(Cluster(hosts), slot(ProcessRule(), *hosts))
     assert text.endswith("h9 is not running; and 990 more")

@@ -110,7 +110,7 @@ def test_restarts_have_a_back_off_and_a_limit() -> None:
 
 
 @pytest.mark.parametrize("strategy", [F.RESTART_PROCESS, F.RESTART_APPLICATION])
-def test_moves_from_lost_hosts_have_no_limit(strategy: F) -> None:
+def test_restart_limit_does_not_apply_to_failovers_from_lost_hosts(strategy: F) -> None:
     rule = ProcessRule(
         start_sequence=1, addresses=("beta", "gamma"), running_failure_strategy=strategy
     )
@@ -135,7 +135,7 @@ def test_manual_start_resets_the_restart_limit() -> None:
     assert it.execute_all() == ["start shop:web at alpha"]
 
 
-def test_a_restart_that_finds_no_address_waits_for_one() -> None:
+def test_restart_after_a_crash_waits_until_an_allowed_host_is_available() -> None:
     rules = {
         "shop:web": ProcessRule(
             start_sequence=1, addresses=("beta",), running_failure_strategy=F.RESTART_PROCESS
@@ -232,7 +232,7 @@ def test_conciliate_command_resolves_conflicts(strategy: C, commands: list[str])
     assert response.fault == ""
 
 
-def test_the_running_failure_strategy_is_applied_after_the_stop() -> None:
+def test_running_failure_conciliation_stops_all_copies_and_then_restarts_one() -> None:
     it = twins(C.RUNNING_FAILURE, F.RESTART_PROCESS)
     assert it.execute_all() == [
         "stop shop:web at alpha",
@@ -296,7 +296,7 @@ def test_failover_waits_for_a_running_init_job() -> None:
 
 
 @pytest.mark.parametrize("was_known", [True, False])
-def test_a_run_that_began_and_crashed_unreported_is_repaired(was_known: bool) -> None:
+def test_crashed_program_is_restarted_even_if_its_start_was_never_reported(was_known: bool) -> None:
     web = ProcessRule(running_failure_strategy=F.RESTART_PROCESS, addresses=("beta",))
     it = ManagedCluster({"shop:web": web}, waits=not was_known)
     beta = it.peers["beta"]

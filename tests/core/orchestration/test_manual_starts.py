@@ -62,7 +62,7 @@ def desired(cluster: ExecutingCluster) -> list[DesiredState]:
 
 
 @pytest.mark.parametrize(("number", "is_console"), [(7, False), (NUMBER_MAX, False), (7, True)])
-def test_a_report_changes_nothing_about_a_program_that_may_not_run_on_the_member(
+def test_member_report_is_ignored_for_a_program_that_may_not_run_on_that_member(
     number: int, is_console: bool
 ) -> None:
     cluster = star(is_console=is_console)
@@ -90,7 +90,7 @@ def test_stopwaitsecs_of_an_excluded_member_does_not_delay_a_self_fenced_failove
     assert assignment.run.stop_wait_s == 10
 
 
-def test_keep_fails_if_the_master_cannot_stop_the_copy_of_an_excluded_member() -> None:
+def test_keep_command_fails_if_the_master_cannot_stop_the_copy_on_an_excluded_member() -> None:
     cluster = star()
     cluster.report_states(DB, "member", S.STARTING, S.RUNNING)
     cluster.handle_input("alpha", MasterRequest(1, Request("keep", (DB,), address="alpha")))
@@ -127,7 +127,7 @@ def test_hint_does_not_advise_to_bring_back_a_removed_host() -> None:
 
 
 @pytest.mark.parametrize("phase", PHASES)
-def test_extreme_numbers_in_a_report_stay_within_its_slot(phase: Phase) -> None:
+def test_extreme_numbers_in_a_members_report_do_not_affect_other_programs(phase: Phase) -> None:
     cluster = star()
     table = cluster.nodes["alpha"].core.table
     before = {key: record for key, record in table.stored.items() if key[1] != WEB}
@@ -145,7 +145,9 @@ def test_extreme_numbers_in_a_report_stay_within_its_slot(phase: Phase) -> None:
 
 
 @pytest.mark.parametrize("is_console", [False, True])
-def test_a_manual_start_on_a_member_ends_a_stop_only_on_a_console(is_console: bool) -> None:
+def test_manual_start_overrides_a_stop_on_a_console_but_not_on_other_members(
+    is_console: bool,
+) -> None:
     cluster = star(is_console=is_console)
     cluster.request("alpha", "stop_process", WEB)
     cluster.seconds(2)
@@ -162,7 +164,7 @@ def test_a_manual_start_on_a_member_ends_a_stop_only_on_a_console(is_console: bo
 
 
 @pytest.mark.parametrize("is_stopped", [False, True])
-def test_a_manual_start_counts_once_new_rules_manage_its_program(is_stopped: bool) -> None:
+def test_manually_started_program_gets_failover_once_new_rules_manage_it(is_stopped: bool) -> None:
     it = ManagedCluster({}, plain=[TOOL])
     it.report_states(TOOL, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
     if is_stopped:

@@ -66,7 +66,7 @@ def test_an_init_job_that_was_lost_with_the_master_runs_again_first() -> None:
     assert cluster.commands() == [f"start {LOAD} at beta"]
 
 
-def test_a_completed_init_job_counts_although_its_host_has_forgotten_it() -> None:
+def test_completed_init_job_is_not_rerun_after_a_host_reboot_and_a_master_change() -> None:
     cluster = loading({**RULES, WEB: replace(RULES[WEB], addresses=("beta",))})
     cluster.report_states(LOAD, "gamma", S.EXITED)
     assert cluster.commands() == [f"start {WEB} at beta"]

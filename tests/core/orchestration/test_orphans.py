@@ -179,7 +179,7 @@ def test_starting_orphan_is_not_started_a_second_time() -> None:
     assert it.where("shop:web") == ("beta",)
 
 
-def test_a_start_that_never_began_is_placed_elsewhere() -> None:
+def test_start_that_never_began_before_supervisord_died_moves_to_another_host() -> None:
     it = make_cluster(started=False)
     assert it.pending() == ["start shop:web at beta"]
     orphan(it)
@@ -249,7 +249,7 @@ def test_agent_finishes_the_shutdown_if_supervisord_dies_during_it() -> None:
 
 
 @pytest.mark.parametrize(("with_supervisord", "leaving"), [(False, "agent"), (True, "supervisord")])
-def test_leave_notice_of_an_orphaned_agent_names_what_is_leaving(
+def test_leave_notice_of_an_orphaned_agent_states_whether_supervisord_is_leaving_too(
     with_supervisord: bool, leaving: str
 ) -> None:
     it = stage("beta")

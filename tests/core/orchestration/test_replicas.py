@@ -53,7 +53,7 @@ def warnings(it: ManagedCluster) -> list[str]:
 # --- missing replicas ----------------------------------------------------------------------
 
 
-def test_a_late_host_gets_its_copy() -> None:
+def test_replica_starts_on_a_host_that_joins_late() -> None:
     it = ManagedCluster({E: EACH}, waits=True)
     gamma = it.peers["gamma"]
     gamma.heartbeats = False
@@ -71,7 +71,7 @@ def test_a_late_host_gets_its_copy() -> None:
 
 @pytest.mark.parametrize("rank", [0, 1])
 @pytest.mark.parametrize("is_shut_down", [False, True])
-def test_a_host_that_is_back_gets_its_copy(rank: int, is_shut_down: bool) -> None:
+def test_replica_starts_again_when_its_host_returns(rank: int, is_shut_down: bool) -> None:
     it = three(rank=rank)
     if is_shut_down:
         it.deliver("gamma", it.taps["gamma"].leaving("shutdown"))
@@ -82,14 +82,14 @@ def test_a_host_that_is_back_gets_its_copy(rank: int, is_shut_down: bool) -> Non
 
 
 @pytest.mark.parametrize("host", [LOCAL, "beta"])
-def test_an_update_of_one_host_starts_its_copy_again(host: str) -> None:
+def test_replica_starts_again_after_its_group_is_updated_on_its_host(host: str) -> None:
     it = three()
     it.update(host, ["e"], "e")
     it.seconds(1)
     assert it.execute_all() == [f"start e:e at {host}"]
 
 
-def test_a_second_update_before_the_next_tick_starts_the_copy_again() -> None:
+def test_replica_starts_again_after_each_of_two_updates_in_quick_succession() -> None:
     it = three()
     for _ in range(2):
         it.update("beta", ["e"], "e")
@@ -97,7 +97,7 @@ def test_a_second_update_before_the_next_tick_starts_the_copy_again() -> None:
         assert it.execute_all() == ["start e:e at beta"]
 
 
-def test_a_copy_that_fails_on_a_host_that_is_back_stops_no_other() -> None:
+def test_failed_replica_start_on_a_returning_host_does_not_stop_other_replicas() -> None:
     it = three(replace(EACH, required=True, starting_failure_strategy=StartingFailureStrategy.STOP))
     it.lose("gamma")
     it.answers[E] = (S.STARTING, S.FATAL)
@@ -107,7 +107,7 @@ def test_a_copy_that_fails_on_a_host_that_is_back_stops_no_other() -> None:
     assert (it.execute_all(), it.where(E)) == ([], (LOCAL, "beta"))
 
 
-def test_a_copy_stays_on_a_drained_host_and_a_host_that_was_drained_gets_one() -> None:
+def test_drain_keeps_a_running_replica_and_undrain_starts_a_missing_one() -> None:
     it = three()
     request = it.ask_master("drain", "gamma")
     assert it.execute_all() == []
@@ -189,7 +189,7 @@ def test_missing_replica_is_an_application_failure_with_a_warning(is_required: b
     assert (failures(it), warnings(it)) == ((False, False), [])
 
 
-def test_a_copy_that_crashes_twice_is_started_again_whatever_others_do() -> None:
+def test_replica_that_crashes_twice_is_restarted_even_while_another_replica_restarts() -> None:
     it = three(replace(EACH, running_failure_strategy=F.RESTART_PROCESS))
     for _ in range(2):
         it.report_states(E, "beta", S.EXITED, expected=False)
@@ -304,7 +304,7 @@ def test_restart_affects_only_the_replicas_that_were_running() -> None:
     assert it.response(request) == CompleteRequest(request)
 
 
-def test_an_autostart_does_not_end_a_stop() -> None:
+def test_stopped_replica_is_stopped_again_after_supervisor_autostarts_it() -> None:
     it = three()
     stop_at(it, "beta")
     it.come_back("beta")

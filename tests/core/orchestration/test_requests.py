@@ -109,7 +109,7 @@ def test_impossible_request_is_rejected_with_a_fault(
     assert it.pending() == []
 
 
-def test_a_second_start_joins_the_first() -> None:
+def test_overlapping_start_requests_both_succeed_and_start_each_program_once() -> None:
     it = ManagedCluster(ranks(db=1, web=2))
     requests = [
         it.ask_master("start_application", "shop"),
@@ -119,7 +119,7 @@ def test_a_second_start_joins_the_first() -> None:
     assert [answered(it, request).fault for request in requests] == ["", ""]
 
 
-def test_a_stop_ends_the_start_under_way() -> None:
+def test_stop_request_cancels_a_start_in_progress() -> None:
     it = ManagedCluster(ranks(db=1, web=2))
     it.execute_first()  # db runs, and the start of web is pending
     stop = it.ask_master("stop_application", "shop")
@@ -259,7 +259,9 @@ def test_restart_resends_a_lost_stop_command() -> None:
         ("drain", "alpha"),
     ],
 )
-def test_a_stop_of_one_application_leaves_no_other_one_down(words: tuple[Any, ...]) -> None:
+def test_stopping_one_application_during_a_restart_or_drain_leaves_the_others_running(
+    words: tuple[Any, ...],
+) -> None:
     it = ManagedCluster(
         {name: ProcessRule(start_sequence=1) for name in ("office:mail", "shop:db")}
     )
@@ -391,7 +393,7 @@ def test_a_restart_starts_each_copy_again(managed: bool) -> None:
 
 
 @pytest.mark.parametrize("managed", [True, False])
-def test_a_rolling_restart_counts_copies(managed: bool) -> None:
+def test_batch_size_of_a_rolling_restart_counts_each_copy_of_a_program(managed: bool) -> None:
     it = copies(managed)
     request = it.ask_master("rolling_restart", "tool:tool", k=2)
     assert it.execute_all() == [
@@ -405,7 +407,7 @@ def test_a_rolling_restart_counts_copies(managed: bool) -> None:
     assert answered(it, request).fault == ""
 
 
-def test_a_copy_that_does_not_stop_leaves_no_other_one_down() -> None:
+def test_rolling_restart_leaves_no_copy_down_when_one_copy_fails_to_stop() -> None:
     it = copies(True)
     it.refuses["tool:tool at alpha"] = "FAILED"
     it.ask_master("rolling_restart", "tool:tool", k=2)
@@ -427,7 +429,7 @@ def test_application_restart_includes_running_on_demand_programs() -> None:
     ]
 
 
-def test_a_drain_does_not_overlook_a_start_that_is_on_its_way() -> None:
+def test_drain_also_moves_a_program_whose_start_is_still_pending() -> None:
     it = ManagedCluster(ranks(web=1))
     assert it.pending() == ["start shop:web at alpha"]
     request = it.ask_master("drain", "alpha")

@@ -236,7 +236,7 @@ def test_rejected_start_is_tried_on_the_next_host(fault: str) -> None:
     )
 
 
-def test_a_start_that_ends_fatal_is_tried_on_each_address_once() -> None:
+def test_start_that_ends_in_fatal_is_tried_once_on_each_host() -> None:
     it = shop(web=1, late=2)
     it.answers = {f"shop:web at {name}": GIVEN_UP for name in (LOCAL, "beta")}
     starts = [f"start shop:web at {name}" for name in (LOCAL, "beta", "gamma")]
@@ -267,7 +267,7 @@ def test_init_job_that_ran_and_failed_is_not_tried_on_another_host() -> None:
     assert it.status("shop:loader").state is S.FATAL
 
 
-def test_a_stop_that_is_over_is_not_repeated_against_the_next_run() -> None:
+def test_lost_stop_command_is_not_resent_after_the_process_exits_and_restarts() -> None:
     it = ManagedCluster({"shop:web": ProcessRule(start_sequence=1, addresses=("beta",))})
     it.execute_all()
     it.ask_master("restart_process", "shop:web")

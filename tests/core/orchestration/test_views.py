@@ -113,7 +113,7 @@ def calls_to_publish_one_outcome(programs: int) -> int:
     return sum(entry.callcount for entry in profile.getstats())
 
 
-def test_cost_of_an_outcome_does_not_grow_with_its_application() -> None:
+def test_cost_of_publishing_one_process_result_does_not_grow_with_its_application() -> None:
     assert calls_to_publish_one_outcome(200) <= calls_to_publish_one_outcome(5) + 10
 
 
@@ -141,7 +141,7 @@ def test_unschedulable_program_is_fatal_until_it_starts() -> None:
     assert states_of_db(it) == [S.STARTING, S.RUNNING]
 
 
-def test_fatal_does_not_hide_a_newer_state() -> None:
+def test_fatal_state_of_an_unschedulable_program_does_not_hide_newer_states() -> None:
     it = unschedulable()
     it.forget()
     it.report_states(DB, "beta", S.STARTING, S.RUNNING, S.EXITED, cause=BY_COMMAND)
@@ -231,7 +231,7 @@ def test_dump_of_a_running_cluster_is_readable_and_has_no_secrets() -> None:
     assert [slot.assignment for slot in shop.slots] == [s.assignment for s in applications[0].slots]
 
 
-def test_why_names_a_conflict_and_the_default_that_leaves_it_unresolved() -> None:
+def test_why_command_reports_a_conflict_and_the_default_conciliation_strategy() -> None:
     it = ManagedCluster(ranks(db=1))
     it.execute_all()
     it.report_states(DB, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
@@ -241,7 +241,7 @@ def test_why_names_a_conflict_and_the_default_that_leaves_it_unresolved() -> Non
     assert "conciliate --keep" in slot.hint
 
 
-def test_why_warns_that_the_state_of_an_unreachable_host_may_be_outdated() -> None:
+def test_why_command_warns_that_the_state_of_an_unreachable_host_may_be_outdated() -> None:
     it = ManagedCluster({DB: ProcessRule(start_sequence=1, addresses=("beta",))})
     it.execute_all()
     for peer in it.peers.values():
@@ -250,7 +250,7 @@ def test_why_warns_that_the_state_of_an_unreachable_host_may_be_outdated() -> No
     assert "last known state" in it.why(DB).slots[0].text
 
 
-def test_why_does_not_deny_the_start_of_an_unmanaged_program_that_has_exited() -> None:
+def test_why_command_reports_that_an_unmanaged_program_has_exited() -> None:
     it = ManagedCluster({}, plain=("tool:tool",))
     it.ask_master("start_process", "tool:tool", address="beta")
     it.execute_all()
@@ -259,7 +259,7 @@ def test_why_does_not_deny_the_start_of_an_unmanaged_program_that_has_exited() -
     assert "exited or was stopped on beta" in slot.text
 
 
-def test_why_hints_at_enable_for_a_program_that_is_stopped_and_disabled() -> None:
+def test_why_command_suggests_enable_for_a_stopped_and_disabled_program() -> None:
     it = ManagedCluster(ranks(db=1))
     it.execute_all()
     it.set_intent("stopped", DB)

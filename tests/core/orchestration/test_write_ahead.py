@@ -56,7 +56,7 @@ EVENTS: dict[str, tuple[Callable[[ManagedCluster], object], str]] = {
 
 
 @pytest.mark.parametrize("name", EVENTS)
-def test_a_command_waits_for_its_commit(name: str) -> None:
+def test_master_sends_a_command_only_after_its_decision_is_committed(name: str) -> None:
     happen, command = EVENTS[name]
     it = stalled()
     happen(it)
@@ -66,7 +66,7 @@ def test_a_command_waits_for_its_commit(name: str) -> None:
     assert it.pending() == [command]
 
 
-def test_a_start_that_was_not_committed_is_dropped_with_the_mastership() -> None:
+def test_uncommitted_start_is_dropped_when_another_host_becomes_master() -> None:
     it = stalled(replace(RULE, start_sequence=0))
     it.ask_master("start_process", WEB)
     it.elect("beta", 5)

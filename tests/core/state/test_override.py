@@ -7,7 +7,7 @@ from supvisors.core.state.process import Override, Process
 from supvisors.model import ProcessInfo, ProcessState
 
 
-def test_newer_event_takes_precedence_before_the_next_outcome_arrives() -> None:
+def test_newer_process_event_immediately_replaces_a_fatal_state_set_by_the_master() -> None:
     alpha = Address("alpha", 0)
     process = Process("shop", "web")
     process.put(alpha, ProcessInfo("shop", "web", ProcessState.STOPPED, event_ns=5))

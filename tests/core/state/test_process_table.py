@@ -157,7 +157,9 @@ def change(state: str, pid: int = 0, exit_facts: ExitFacts | None = None) -> Pro
 
 
 @pytest.mark.parametrize("state", list(ProcessState))
-def test_a_pid_is_kept_only_where_there_is_a_process(state: ProcessState) -> None:
+def test_pid_is_kept_only_while_the_process_is_starting_running_or_stopping(
+    state: ProcessState,
+) -> None:
     spawned = state in (S.STARTING, S.RUNNING, S.STOPPING)
     assert info_after(change(state.name, pid=12), None).pid == (12 if spawned else 0)
 
@@ -190,7 +192,7 @@ def names(touched: list[Process]) -> list[str]:
     return [f"{process.group}:{process.name}" for process in touched]
 
 
-def test_replacing_a_list_touches_only_what_differs() -> None:
+def test_replacing_a_hosts_process_list_returns_only_the_changed_processes() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     web, db, log = (info("STOPPED", name=name) for name in ("web", "db", "log"))
     assert names(processes.replace(ALPHA, [web, db])) == ["shop:web", "shop:db"]
@@ -199,14 +201,14 @@ def test_replacing_a_list_touches_only_what_differs() -> None:
     assert names(processes.replace(ALPHA, [running, log])) == ["shop:db", "shop:log", "shop:web"]
 
 
-def test_replacing_a_group_leaves_the_others() -> None:
+def test_replacing_one_group_leaves_the_other_groups_unchanged() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     processes.replace(ALPHA, [info("STOPPED"), info("STOPPED", group="office")])
     assert names(processes.replace(ALPHA, [], "shop")) == ["shop:web"]
     assert names(processes.replace(ALPHA, [], "nobody")) == []
 
 
-def test_replacing_a_list_leaves_the_other_addresses() -> None:
+def test_replacing_one_hosts_process_list_keeps_the_state_from_other_hosts() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     processes.replace(ALPHA, [info("STOPPED", 1_000_000_000)])
     processes.replace(BETA, [info("RUNNING", 2_000_000_000)])

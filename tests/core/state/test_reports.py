@@ -12,7 +12,7 @@ from supvisors.runs import RunCommand
 from tests.core.taps import Tap, as_received, started, tap
 
 
-def test_replayed_records_do_not_overwrite_the_reports_of_a_list() -> None:
+def test_replayed_records_do_not_overwrite_newer_process_reports_from_a_snapshot() -> None:
     source = tap(web="STOPPED")
     missed: list[TapRecord] = [
         source.change("shop", "web", ProcessState.STARTING),
@@ -34,7 +34,7 @@ def test_replayed_records_do_not_overwrite_the_reports_of_a_list() -> None:
     assert host.stream.leaving == "shutdown"
 
 
-def test_the_list_of_a_new_incarnation_replaces_all_reports() -> None:
+def test_snapshot_of_a_restarted_host_replaces_all_its_process_reports() -> None:
     host = Address("alpha", 0)
     reports = Reports()
     reports.load(host, replace(tap(web="RUNNING").loaded(), seq=9), is_same_incarnation=False)
@@ -44,7 +44,7 @@ def test_the_list_of_a_new_incarnation_replaces_all_reports() -> None:
     assert list(reports.take_changes()) == [("shop:web", "alpha")]
 
 
-def test_a_peers_changed_reports_reach_its_snapshot() -> None:
+def test_snapshot_of_a_peer_includes_its_latest_process_reports() -> None:
     beta = tap("beta", web="STOPPED")
     core = started(tap("alpha"), beta)
     beta.command("cancel", "shop:web", RunCommand(beta.boot, 7))

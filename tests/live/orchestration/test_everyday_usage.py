@@ -95,7 +95,9 @@ def start_shop(scenario: Scenario, strategy: str) -> None:
     scenario.wait_running("shop:web")
 
 
-def test_stop_application_acts_with_default_autorestart(scenario: Scenario) -> None:
+def test_stop_application_strategy_applies_to_a_crash_despite_default_autorestart(
+    scenario: Scenario,
+) -> None:
     start_shop(scenario, "STOP_APPLICATION")
 
     scenario.crash("shop:db")
@@ -104,7 +106,9 @@ def test_stop_application_acts_with_default_autorestart(scenario: Scenario) -> N
     scenario.check(scenario.starts("shop:db") == 1, "Supervisor does not restart shop:db")
 
 
-def test_restart_application_acts_with_default_autorestart(scenario: Scenario) -> None:
+def test_restart_application_strategy_applies_to_a_crash_despite_default_autorestart(
+    scenario: Scenario,
+) -> None:
     start_shop(scenario, "RESTART_APPLICATION")
     scenario.hold("shop:web")
 

@@ -76,7 +76,9 @@ def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scen
 
 
 @pytest.mark.long("live-long")
-def test_reloaded_rule_applies_from_the_next_start(scenario: Scenario) -> None:
+def test_reloaded_self_fence_value_applies_only_from_the_next_start_of_the_program(
+    scenario: Scenario,
+) -> None:
     start(scenario, "gamma,beta", 0, namespaces=False)
     master = scenario.supvisors(scenario.wait_master())
 

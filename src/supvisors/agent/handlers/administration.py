@@ -70,7 +70,7 @@ def undrain(context: CommandContext, name: str) -> Deferred:
 
 
 def fence(context: CommandContext, name: str) -> Immediate:
-    """Isolate a host from all others."""
+    """Exclude a host from the cluster, so that the other hosts ignore its messages."""
     view = context.view
     _check_other("fence", view, name)
     if _is_fenced(view, name):
@@ -109,7 +109,10 @@ def absent(context: CommandContext, name: str) -> Immediate:
 
 
 def recover_quorum(context: CommandContext) -> Immediate:
-    """Make the reachable directors the only voters."""
+    """Restore the quorum after directors were lost for good, by no longer counting them.
+
+    Only the directors that are reachable now keep their vote.
+    """
     view = context.view
     if view.needs_recovery:
         return Immediate(RecoverQuorum(), _done)

@@ -17,7 +17,11 @@ def get_backup(context: CommandContext) -> str:
 
 
 def restore_backup(context: CommandContext, text: str, dry_run: bool, force: bool) -> object:
-    """Restore a backup. While some hosts have not reported, restore only its list of hosts."""
+    """Restore the cluster's state from the text of a backup file, and return the changes.
+
+    If the restore must wait for hosts that have not reported yet, only the list of hosts is
+    restored.
+    """
     lookup.check_master(context.view)
     backup, plan = _files(context).plan(text, is_forced=force)
     is_hosts_only = bool(plan.waiting_for) and not dry_run

@@ -95,7 +95,7 @@ class BackupFiles(Protocol):
     """Creates and validates backup files. Both methods may raise `CommandRejectedError`."""
 
     def make(self) -> str:
-        """Return a backup of the cluster."""
+        """Return the text of a backup file with the current state of the cluster."""
 
     def plan(self, text: str, *, is_forced: bool) -> tuple[Backup, RestorePlan]:
         """Validate a backup, and return it with the effect that restoring it would have."""
@@ -110,12 +110,13 @@ class CommandContext:
             commands that the web UI polls avoid it. `view` caches the result.
         infos: returns the report of each host on the process with a given namespec.
         why: returns the explanation of a process by namespec, or None for an unknown process.
-        snapshot: see `Core.snapshot`. Call it only in a `Computation`, because it is slow.
+        snapshot: returns the cluster state from which the master decides starts and stops. Call it
+            only in a `Computation`, because it is slow.
         rules: the active rules.
         history: returns the history entries since a POSIX time in ms.
         stream: the identity of this agent's event stream.
         cluster: this agent's topology, role and NATS server; empty in a mesh.
-        preview_removal: see `Core`.
+        preview_removal: returns, for each given host, whether it can be removed safely.
     """
 
     make_view: Callable[[], ClusterView]

@@ -117,7 +117,7 @@ def start_on_host(
 def restart_on_host(
     context: CommandContext, named: str, address: str, extra_args: str, wait: bool
 ) -> Deferred:
-    """Restart the copy of a process on one host, or the processes of a group that run there."""
+    """Restart a process on the host `address`; for a group, its processes that run there."""
     targets = _startable(context, named)
     _check_on_host(context, targets, address, extra_args)
     if lookup.is_group(named):
@@ -129,7 +129,10 @@ def restart_on_host(
 
 
 def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
-    """Stop the copies of processes on one host. A replica also stays stopped if it is down."""
+    """Stop processes on the host `address` only.
+
+    A process with replicas need not be running there; the command then keeps it stopped.
+    """
     statuses = lookup.processes(context.view, named)
     lookup.check_address(context.addresses, address)
     _check_no_agent(_names(statuses))
@@ -153,7 +156,10 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
 
 
 def move_process(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
-    """Move a single-instance process, or those of a group that run, to a host."""
+    """Move a single-instance process to the host `address`.
+
+    For a group, move all of its single-instance processes that are running.
+    """
     statuses = lookup.processes(context.view, named)
     movable = [s for s in statuses if s.addresses and not _has_replicas(context, s)]
     targets = _names(movable or statuses)  # the master explains why these cannot be moved
@@ -162,7 +168,7 @@ def move_process(context: CommandContext, named: str, address: str, wait: bool) 
 
 
 def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
-    """Resolve the conflicts of some processes by stopping their copies on all other hosts."""
+    """Keep processes that run on too many hosts on `address`, and stop them everywhere else."""
     names = _names(lookup.processes(context.view, named))
     lookup.check_address(context.addresses, address)
     targets = tuple(name for name in names if name in context.view.conflicts)
@@ -182,7 +188,10 @@ def _check_on_host(
 
 
 def _only_one(named: str, targets: tuple[str, ...], address: str) -> tuple[str, ...]:
-    """Return `targets` if the group has a single process; otherwise reject the command."""
+    """Return `targets` if it has exactly one process; otherwise reject with `NOT_RUNNING`.
+
+    This handles the restart of a group that has no enabled process running on `address`.
+    """
     if len(targets) == 1:
         return targets
     raise CommandRejectedError(
@@ -364,7 +373,10 @@ def _check_no_agent(targets: Sequence[str]) -> None:
 
 
 def _may_start(context: CommandContext, name: str) -> bool:
-    """Return whether a process that is down could start, so that a stop changes something."""
+    """Return whether the cluster might still start a process that is not running.
+
+    If so, a stop command is useful, because it prevents that start.
+    """
     if any(name in plan.active or name in plan.waiting for plan in context.view.plans):
         return True
     is_managed = context.rules.is_managed(name.partition(":")[0])

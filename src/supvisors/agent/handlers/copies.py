@@ -21,7 +21,7 @@ LISTED_MAX: Final = 5
 
 
 def copies(context: CommandContext) -> dict[str, CopiesBody]:
-    """Return the copies of each process, by namespec."""
+    """Return, by namespec, how many instances of each process run and should run, and where."""
     offsets_ms = clock_offsets_ms(context)
     expectation = _Expectation(context)
     found: dict[str, CopiesBody] = {}
@@ -60,7 +60,7 @@ def _copy(report: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> CopyBody:
 
 
 class _Expectation:
-    """Derives the number of copies that should run from the rules and the intents."""
+    """Computes how many instances of a process should run, from rules and operator commands."""
 
     def __init__(self, context: CommandContext) -> None:
         view = context.view

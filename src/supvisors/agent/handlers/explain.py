@@ -1,7 +1,7 @@
 """Commands that explain the state of a process.
 
-They return the details that dialect 1 of the event interface lacks: exit code, signal, run time,
-restart count and the cause of the last change. All timestamps are on the clock of this host.
+They return the details that the original event format (dialect 1) lacks: exit code, signal, run
+time, restart count and the cause of the last change. All timestamps are on the clock of this host.
 """
 
 from __future__ import annotations
@@ -46,7 +46,10 @@ def why(context: CommandContext, named: str) -> object:
 
 
 def _intent_fields(found: ProcessExplanation) -> dict[str, object]:
-    """Return the command that currently applies to a process; `wanted_by` is '' without one."""
+    """Return the state that was requested for a process, who requested it, and why.
+
+    If there is no such request, the state is 'auto' and the other fields are empty.
+    """
     intent = found.wanted
     if intent is None:
         return {"wanted": "auto", "wanted_by": "", "wanted_why": ""}

@@ -143,12 +143,12 @@ def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy 
 
 
 def intent_of(view: ClusterView, kind: str, name: str) -> Intent | None:
-    """Return the intent for a process or a host, or None if none was recorded."""
+    """Return the stored request (such as a stop or drain) for a process or host, or None."""
     return next((each for each in view.intents if (each.kind, each.name) == (kind, name)), None)
 
 
 def wanted(view: ClusterView, kind: str, name: str) -> IntentState:
-    """Return the desired state of a process or a host, which is 'auto' without an intent."""
+    """Return the state that was requested for a process or host, or 'auto' if there is none."""
     intent = intent_of(view, kind, name)
     return intent.wanted if intent is not None else "auto"
 

@@ -25,7 +25,10 @@ def reread(context: CommandContext, name: str) -> Deferred:
 
 
 def update(context: CommandContext, name: str, digest: str) -> Deferred:
-    """Start the update that `reread` has described and identified by `digest`."""
+    """Start to apply the configuration changes that `reread` has reported for a host.
+
+    `digest` is the value that `reread` returned to identify these changes.
+    """
     if not _DIGEST.fullmatch(digest):
         text = (
             f"'{digest[:80]}' is not a valid digest. Hint: pass the digest that "
@@ -46,7 +49,7 @@ def versions(context: CommandContext, name: str) -> Deferred:
 
 
 def check(context: CommandContext, name: str) -> Deferred:
-    """Return what `supvisors check` finds on a host."""
+    """Run the checks of `supvisors check` on a host, and return their results."""
     return _query(context, name, "check", CheckBody)
 
 

@@ -101,7 +101,10 @@ def conflicts(context: CommandContext) -> object:
 
 
 def plans(context: CommandContext) -> object:
-    """Return the plans in progress, sorted by ID."""
+    """Return the plans in progress, sorted by ID.
+
+    A plan is a set of starts and stops with the same cause, such as one command or failover.
+    """
     return [_plan(plan) for plan in context.view.plans]
 
 
@@ -203,7 +206,7 @@ def _plan(plan: PlanStatus) -> dict[str, object]:
 
 
 def intent_info(intent: Intent) -> dict[str, object]:
-    """Return an intent in the format of the API."""
+    """Convert an intent (a stored request such as a stop or drain) to the format of the API."""
     return {
         "kind": intent.kind,
         "name": intent.name,

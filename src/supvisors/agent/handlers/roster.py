@@ -41,13 +41,13 @@ def replace_address(context: CommandContext, name: str) -> Deferred:
 
 
 def promote(context: CommandContext, name: str) -> Deferred:
-    """Make a member a director."""
+    """Promote a member host to director, so that it can become the master."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, Request("promote", (name,)))
 
 
 def demote(context: CommandContext, name: str) -> Deferred:
-    """Make a director a member."""
+    """Demote a director to an ordinary member, which cannot become the master."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, Request("demote", (name,)))
 
@@ -63,7 +63,10 @@ def remove_addresses(context: CommandContext, names: str, only_dead: bool) -> De
 
 
 def preview_removal(context: CommandContext, names: str) -> list[RemovalBody]:
-    """Return what removing each host would mean; by default, each host that is not RUNNING."""
+    """Report whether each host is known to be dead, and any problem with removing it.
+
+    Nothing is removed. Without `names`, all hosts that are not RUNNING are reported.
+    """
     lookup.check_master(context.view)
     down = (each.address_name for each in context.addresses if each.state is not _RUNNING)
     assert context.preview_removal is not None, "every agent has it"

@@ -92,7 +92,7 @@ def plan_loss(context: CommandContext, name: str) -> Computation:
 
 
 def dump(context: CommandContext) -> Computation:
-    """Return the input of `reconcile()` as text."""
+    """Return a text dump of the cluster state from which the master decides starts and stops."""
 
     def work() -> str:
         cluster, applications = context.snapshot(None)

@@ -5,8 +5,8 @@ When the member switches directors, the checkpoints convert the cursor to a time
 replay continues in the new journal. Replaying from the beginning would be wrong: a client remembers
 only the latest runs of each supervisord, and would treat older events as new.
 
-The time found for a cursor is never later than its record. At most `CHECKPOINTS_MAX` checkpoints
-are kept, and the older ones are thinned out.
+A cursor is never converted to a time later than that of its record, so no event is skipped. At most
+`CHECKPOINTS_MAX` checkpoints are kept, and the older ones are thinned out.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ MARGIN_MS: Final = 30_000
 
 
 class Checkpoints:
-    """The checkpoints of one member, oldest first.
+    """Stores the times at which this member reached positions in the directors' journals.
 
     Args:
         saved: the checkpoints that the previous agent has saved.
@@ -55,7 +55,10 @@ class Checkpoints:
         self._save(tuple(self._checkpoints))
 
     def age_ms(self, journal: str, seq: int, now_ms: int) -> int | None:
-        """Return the maximum age of the events after record `seq`, or None if it is unknown."""
+        """Return an upper bound on how long ago the events after record `seq` happened.
+
+        Return None if no checkpoint of `journal` provides one.
+        """
         before = (each for each in self._checkpoints if each.journal == journal and each.seq <= seq)
         passed = max(before, key=lambda each: each.seq, default=None)
         if passed is None or passed.at_ms > now_ms:

@@ -63,10 +63,10 @@ class _Follower:
 
 
 class ClusterFeed:
-    """The feed of one agent. It requires a running event loop.
+    """Sends this agent's events and statuses to members. It requires a running event loop.
 
     Args:
-        journal: returns the journal's identity and safe position, or None without a journal.
+        journal: returns the journal's identity and last committed position, or None without one.
         summary: returns the cluster summary.
         incarnations: the positions of the events that previous agents have published.
         is_partial: returns whether this agent lacks the reports of some hosts.

@@ -1,8 +1,9 @@
-"""Follows the feed of a director while this member has clients, and fails over to another one.
+"""Receives a director's stream of events and statuses (its feed) while this member has clients.
 
-When the feed changes, the missed events are fetched and published first, so clients see no gap.
-Events that are in no journal are skipped, and clients are notified of that. If no director is
-reachable, the member follows its own feed, which the mirror completes with the last known state.
+If that director fails, the member switches to another. The missed events are then fetched and
+published first, so clients see no gap. Events that are in no journal are skipped, and clients are
+notified of that. If no director is reachable, the member follows its own feed, completed with the
+last known state of the other hosts.
 """
 
 from __future__ import annotations
@@ -61,7 +62,9 @@ class _FeedLostError(Exception):
 
 
 class FeedFollower:
-    """The source of everything that a member publishes. It requires a running event loop.
+    """Fetches a director's events and statuses, and publishes them to this member's clients.
+
+    It requires a running event loop.
 
     Args:
         address: the name of this host.
@@ -78,7 +81,7 @@ class FeedFollower:
     Attributes:
         source: the director that is followed, `OWN` for this host, or None.
         is_ready: the snapshot of that feed has been published.
-        safe: the identity and position of its journal, as in `Journal.safe`, or None.
+        safe: the identity and last committed position of that host's journal, or None.
         summary: the director's cluster summary, while an HTTP server needs it.
     """
 
@@ -160,7 +163,10 @@ class FeedFollower:
         after: tuple[str, int] | None = None,
         since_ms: int = 0,
     ) -> None:
-        """Read a page of the followed journal. If no response arrives, the client has to retry."""
+        """Request a page of events from the followed host's journal, and pass it to `response`.
+
+        If no page arrives, `response` is not called, and the client has to retry.
+        """
         source = self.source
 
         def on_response(data: bytes) -> None:
@@ -267,7 +273,7 @@ class FeedFollower:
         incarnations: Mapping[str, Sequence[tuple[str, int]]],
         recalls: bool,
     ) -> None:
-        """Publish the events that were missed between the previous feed and this one."""
+        """Fetch and publish the events that were missed while switching to the host `source`."""
         known = self._mirror.marks.incarnations()
         for address, feed_runs in incarnations.items():
             published_runs = dict(known.get(address, ()))

@@ -36,7 +36,7 @@ SUPVISORS: Final = 3
 
 
 def key_of(body: Body) -> StatusKey:
-    """Return the key that identifies the subject of a status."""
+    """Return a key that identifies which process, application or host a status describes."""
     match body:
         case ProcessStatus(application_name, process_name):
             return PROCESS, application_name, process_name
@@ -85,7 +85,7 @@ class PartialView:
         return sorted({*self._known, *self._current})
 
     def apply(self, body: Body, *, exists: bool = True) -> list[StatusKey]:
-        """Apply a status of the view, and return the keys for which `shown` may have changed."""
+        """Record a new status, and return the keys of the statuses whose display may change."""
         key = key_of(body)
         if exists:
             self._current[key] = body
@@ -185,7 +185,7 @@ def _state_of(process: Body | None) -> tuple[ProcessState, bool] | None:
 
 
 def completed(view: ClusterView, known: Iterable[Body], rules: RuleBook) -> ClusterView:
-    """Return the view of a member's own core, completed with the last known statuses."""
+    """Return a member's local view, with the last known statuses filled in for other hosts."""
     by_key = {key_of(body): body for body in known}
     partial = PartialView(by_key, view.local, lambda: rules, is_own=True)
     own: list[Body] = [*view.addresses, *view.applications, *view.processes]

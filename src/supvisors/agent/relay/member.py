@@ -187,7 +187,7 @@ class MemberCommands:
             call.reply(result=self._with_local_status(call.method, result, forwarded.director.name))
 
     def _with_local_status(self, method: str, result: Any, director: str) -> object:
-        """Add the information that only this host has to a result from a director."""
+        """Add this host's own warnings, notes and identity to a director's status result."""
         if method not in ("get_status", "get_warnings", "get_board"):
             return result
         warnings, notes, cluster = self._local_status()

@@ -52,7 +52,7 @@ class RecallEvents(msgspec.Struct, frozen=True, tag="recall"):
 
 
 class ReplayPage(msgspec.Struct, frozen=True, tag="replay"):
-    """Requests a page of the journal, as `Journal.read` does. Returns a `RelayedPage`.
+    """Requests a page of past events from the director's journal. Returns a `RelayedPage`.
 
     Attributes:
         since_ms: POSIX time on the director's clock.
@@ -88,13 +88,13 @@ RelayCall = Follow | RecallEvents | ReplayPage | RunCommand | AwaitCommand
 
 
 class FeedItem(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One output in a feed. It has one of the five bodies, or only a `source`.
+    """One event or status that a director sends to a member. At most one body field is set.
 
     Attributes:
         source: the address, boot ID and number of an event. Without a body, it means that the
             events up to this one will never be sent.
-        gone: as in `Publish`.
-        removed: the item is a `PublishRemoval`.
+        gone: the process or application no longer exists, and this is its last status.
+        removed: the item announces the removal of a process, application or host.
     """
 
     supvisors: SupvisorsStatus | None = None
@@ -113,7 +113,7 @@ class FeedItem(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The next outputs of a director.
+    """A director's response to `Follow`, with the next events and statuses for the member.
 
     Attributes:
         items: a JSON list of `FeedItem`.
@@ -137,7 +137,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class RelayedPage(msgspec.Struct, frozen=True):
-    """A `PageRead`, with its records as one JSON list; `identity` is None without a journal."""
+    """A page of a director's journal, sent to a member; `identity` is None without a journal."""
 
     identity: str | None = None
     safe: int = 0

@@ -1,7 +1,8 @@
-"""Remembers what a member has published, so that a new feed adds only the differences.
+"""Remembers the events and statuses that a member has published to its clients.
 
-No event is published twice. After a snapshot, the published statuses are those of its feed. A
-partial feed is completed with the last known state.
+When the member switches to the stream (feed) of another director, only the differences are
+published, and no event is published twice. If a feed lacks the reports of some hosts, their last
+known state is used.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from supvisors.wire.sync.watermarks import HighWatermarks, Incarnations
 
 
 class PublishedState:
-    """The state that results from applying a sequence of outputs.
+    """Tracks the latest statuses and event positions in a sequence of published outputs.
 
     Args:
         incarnations: the positions of the events that were published earlier.
@@ -56,11 +57,11 @@ class PublishedState:
 
 
 class ClusterMirror:
-    """The published state of a member, whichever feed it follows.
+    """Filters a director's events and statuses, so that a member publishes only the new ones.
 
     Args:
         local: the member's name.
-        saved: the result of `to_save` in the previous agent.
+        saved: the last known state that the previous agent has saved.
     """
 
     def __init__(self, local: str, rules: Callable[[], RuleBook], saved: LastKnown | None) -> None:
@@ -83,7 +84,10 @@ class ClusterMirror:
         return self._state.marks
 
     def last_known(self) -> list[Body]:
-        """Return the statuses that stem from a complete feed, as they were last published."""
+        """Return the last published status of every process, application and host.
+
+        Anything that was only ever seen in an incomplete view of the cluster is left out.
+        """
         published = self._state.statuses
         if self._known is None:
             return [output.body for output in published.values()]
@@ -190,7 +194,11 @@ class ClusterMirror:
 
 
 def _removal(body: Body) -> list[EventOutput]:
-    """Return the removal of a status. Clients of dialect 1 receive only the state UNKNOWN."""
+    """Return the outputs that announce the removal of a process, application or host.
+
+    The original event format (dialect 1) has no removals, so its clients see a removed process or
+    host change to UNKNOWN.
+    """
     if isinstance(body, AddressStatus):
         return [Publish(replace(body, state=AddressState.UNKNOWN, loading=0)), PublishRemoval(body)]
     if isinstance(body, ProcessStatus):

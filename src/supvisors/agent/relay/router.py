@@ -184,13 +184,16 @@ class RelayRouter(Router):
         return relayed or self._local_summary()
 
     def complete_view(self, view: ClusterView) -> ClusterView:
-        """Return the view that commands use. Without a director, it has the last known state."""
+        """Return the cluster view for commands, given the view of the local core.
+
+        On a member without a usable director, other hosts appear with their last known state.
+        """
         if not self._is_alone():
             return view
         return completed(view, self._mirror.last_known(), self._core.rules)
 
     def _is_alone(self) -> bool:
-        """Return whether this is a member to which no director can show the whole cluster."""
+        """Return whether this is a member whose directors are all unreachable or still starting."""
         directors = self._core.directors() if self._member is not None else None
         return directors is not None and all(each.is_starting for each in directors)
 
@@ -236,7 +239,7 @@ class RelayRouter(Router):
         return found
 
     def warnings(self) -> Sequence[str]:
-        """Return why a member shows the last known state, if it does."""
+        """Return a warning if this member has no usable director, so its status may be outdated."""
         if not self._is_alone() or self._core.is_removed:  # the core warns of that
             return ()
         names = ", ".join(self._core.director_names)
@@ -266,7 +269,10 @@ class RelayRouter(Router):
             self._has_claimed_name |= self._peers.engine.server != ""
 
     def _save_last_known(self) -> None:
-        """Keep the last known state on disk while it is shown, for the next agent."""
+        """Save the last known cluster state while no director is usable, and delete it afterwards.
+
+        A restarted agent can then still show that state.
+        """
         assert self._follower is not None, "a member has one"
         if not self._is_alone():
             if not self._follower.is_following:
@@ -279,7 +285,7 @@ class RelayRouter(Router):
             self._known_saver.save((saved,), waits=False)
 
     def _save_positions(self) -> None:
-        """Note in the journal how far the clients have received the events of other hosts.
+        """Record in the journal the number of the last published event of each other host.
 
         If the next agent is not a member, it fetches the later events from those hosts.
         """

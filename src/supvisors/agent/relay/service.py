@@ -84,7 +84,8 @@ class RelayService:
         run: runs a command with the local core.
         summary: returns the cluster summary of the local core.
         write_log: writes an entry to the log and the history.
-        is_partial, standing: see `Core`.
+        is_partial: returns whether this agent lacks the reports of some hosts.
+        standing: returns whether a member is admitted, unconfirmed, fenced or removed.
         is_member: this host is a member, which serves only itself. Its journal has the positions of
             other hosts, but not their events.
     """
@@ -159,7 +160,7 @@ class RelayService:
     def _reject_if_excluded(
         self, member: str, request: RelayCall, respond: ResponseCallback
     ) -> bool:
-        """Reject the request of a removed or fenced member, and return whether it is one."""
+        """Reject the request and return True if the member was removed or fenced."""
         standing = self._standing(member)
         if standing is Standing.REMOVED:
             cause = "was removed from the cluster"

@@ -61,7 +61,10 @@ __all__ = ["NatsConnection", "NatsIdentity", "NatsOptions"]
 
 
 class _Claim(msgspec.Struct, frozen=True):
-    """Announces that an agent uses a name. Its echo also shows that the connection works."""
+    """A message by which an agent announces its host name, so that duplicates are detected.
+
+    The agent also receives its own message, which shows that the connection works.
+    """
 
     boot: str
     host: str
@@ -74,9 +77,9 @@ class NatsIdentity:
     """Identifies this agent on the NATS servers.
 
     Attributes:
-        claim, inbox: its subjects for name claims and for JetStream's responses.
-        place: returns its IP address, port and MAC address. The core distinguishes agents that
-            differ in these, so only the claims of agents with the same place are handled here.
+        claim, inbox: the subjects on which it announces its name and gets JetStream's responses.
+        place: returns its IP address, port and MAC address. The connection handles a duplicate
+            name only if both agents have the same values; the core handles all other duplicates.
     """
 
     name: str
@@ -320,7 +323,10 @@ class NatsConnection:
         )
 
     def _members_changed(self, why_lost: str) -> None:
-        """Report the change like one of the main connection, so that no member becomes SILENT."""
+        """Report that the second connection, for the members' messages, was lost or established.
+
+        Its loss is reported as a NATS outage, so that the core does not mark members as SILENT.
+        """
         if not self.server:
             self._come_up()
         elif why_lost:
@@ -331,14 +337,14 @@ class NatsConnection:
             self._report(NatsLink(True, self.server))
 
     def _report(self, link: NatsLink) -> None:
-        """Report every new connection, but the loss of both connections only once."""
+        """Report a change of the connection state, unless it repeats a loss already reported."""
         was_up = self._is_reported_up
         self._is_reported_up = link.is_up
         if link.is_up or was_up:
             self._changed(link)
 
     async def _leave_lame_duck(self, client: NatsClient) -> None:
-        """End the connection once another server is available; ours works until it exits."""
+        """Leave a server that has announced its shutdown, as soon as another is available."""
         while not client.ending:
             await asyncio.sleep(random.uniform(0, LAME_DUCK_S))
             self._servers.announce(self._url, client.announced)
@@ -383,7 +389,10 @@ class NatsConnection:
         return is_open and (self._members is None or self._members.is_up)
 
     def _come_up(self) -> None:
-        """Start sending, once this agent's claim has echoed and no older agent has objected."""
+        """Mark the connection as ready for sending, unless an older agent uses this host's name.
+
+        The agent must first have received its own announcement of the name back from the server.
+        """
         if self.server or self._rival or not self._has_echo or not self._is_usable:
             return
         wait_s = 0 if self._has_connected else self._connected_s + CLAIM_WAIT_S - self._loop.time()

@@ -37,7 +37,7 @@ async def why_not_permitted(options: NatsOptions, name: str, log: Log) -> str:
 async def _is_permitted(options: NatsOptions, url: str, name: str, log: Log) -> bool | None:
     """Return whether a server allows a subscription that only directors have; None if it is down.
 
-    The check has its own connection, because a denied subscription ends that of the agent.
+    The check has its own connection, because a denied subscription would end the agent's main one.
     """
     client = NatsClient(lambda _message: None, lambda: None, NatsWarnings(log))
     try:

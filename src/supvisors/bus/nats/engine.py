@@ -80,7 +80,7 @@ class NatsEngine:
         return NatsHealth(self.server, self._disconnect_count, replica_counts)
 
     def poll(self) -> None:
-        """Check now and then that the table which this agent has written still exists."""
+        """Periodically check that the assignment table which this agent wrote is still in NATS."""
         now_s = asyncio.get_running_loop().time()
         if self._table.has_written and now_s >= self._checked_s + CHECK_PERIOD_S:
             self._checked_s = now_s

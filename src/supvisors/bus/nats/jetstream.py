@@ -103,7 +103,7 @@ class Answer(msgspec.Struct):
 
 
 class StoredMessage(NamedTuple):
-    """A message of a stream, with its number there."""
+    """A message that was read from a JetStream stream, with its sequence number."""
 
     seq: int
     data: bytes
@@ -175,7 +175,7 @@ class DurableStream:
         return await get_message(self._connection, stream, last_by_subj=subject)
 
     async def first_from(self, address: str, boot: str, seq: int) -> StoredMessage | None:
-        """Return the first event of that run whose stream sequence number is at least `seq`."""
+        """Return the first event of one run of a supervisord at stream position `seq` or later."""
         stream = self._subjects.event_stream
         subject = self._subject(address, boot)
         return await get_message(self._connection, stream, seq=seq, next_by_subj=subject)
@@ -435,7 +435,7 @@ def replicas_hint(stream: str) -> str:
 
 
 def as_operator(arguments: str) -> str:
-    """Return the part of a hint that names a `nats` command, and the user who may run it."""
+    """Return a hint that asks to run `nats <arguments>` as the NATS operator user."""
     return f"(run 'nats {arguments}' as the NATS operator user)"
 
 

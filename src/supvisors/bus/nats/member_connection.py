@@ -25,7 +25,7 @@ _BACKLOG_DISCARDED: Final = "the messages of a flood were discarded"
 
 @dataclass(frozen=True, slots=True)
 class Subscriber:
-    """Describes what one connection receives.
+    """The subjects that one NATS connection subscribes to, and the handler of their messages.
 
     Attributes:
         subjects: returns the subjects to subscribe to.
@@ -39,7 +39,9 @@ class Subscriber:
 
 
 class MemberConnection:
-    """Stays connected to the server of the main connection. Requires a running event loop.
+    """A director's separate NATS connection for the messages of members.
+
+    It uses the same server as the main connection, and requires a running event loop.
 
     Args:
         changed: is called with the reason when the connection is lost, and with '' when the
@@ -81,7 +83,7 @@ class MemberConnection:
         self._work.set()
 
     def discard_backlog(self) -> None:
-        """Reconnect, because the server may hold a million messages, which take long to read."""
+        """Reconnect to discard the undelivered messages, which could take long to read."""
         self._client.end(_BACKLOG_DISCARDED)
 
     def poll(self) -> None:

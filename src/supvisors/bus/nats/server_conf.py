@@ -95,10 +95,10 @@ def _role_permissions(subjects: Subjects, role: Role) -> Permissions | None:
 
 
 def _reader_services(subjects: Subjects) -> dict[str, str]:
-    """Map each subject that a reader may send requests to, to its name in the hosts' account.
+    """Return the request subjects for read-only users, each with its name in the hosts' account.
 
-    Creating a consumer is not among them, because a push consumer delivers to any subject of the
-    hosts' account that its creator chooses.
+    Readers may not create a JetStream consumer, because a push consumer could deliver messages to
+    any subject of the hosts' account.
     """
     stream = subjects.event_stream
     calls = (

@@ -1,7 +1,8 @@
 """The JetStream stream that holds the assignment table.
 
-The stream has one snapshot and the batches since. A batch takes as many messages as it needs, and
-counts only if all of them follow each other. Every message is written by compare-and-set.
+The table records where the master has started each process. The stream has one snapshot of it,
+followed by batches of changes. A batch may span several messages, and is valid only if they are
+consecutive. Every message is written by compare-and-set.
 
 As with the lease, the subject has a random suffix that only directors can look up, because any user
 can make a server publish a response on a subject that it knows. The suffix also prevents a write to
@@ -45,7 +46,7 @@ _PART: Final = struct.Struct(">II")
 
 
 class TableStream:
-    """Reads and writes the stream. Every failure is returned as an outcome."""
+    """Reads and writes the assignment table in JetStream. Failures are returned, not raised."""
 
     def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:
         self._connection = connection
@@ -59,7 +60,7 @@ class TableStream:
     async def perform(
         self, operation: ReadTableStream | WriteTableStream
     ) -> TableStreamRead | TableStreamWritten:
-        """Read or write the stream."""
+        """Execute a read or write of the assignment table, and return its result or failure."""
         if isinstance(operation, ReadTableStream):
             try:
                 return await self._read(operation)
@@ -128,7 +129,11 @@ class TableStream:
         return TableStreamRead(read.number, last.seq, last.seq - self._first + 1, batch=batch)
 
     async def _changes(self, sequence: int, after: Version) -> Batch | None:
-        """Read backwards to `after` or to a snapshot; return None if the stream has neither."""
+        """Return all changes to the table since version `after`, merged into one batch.
+
+        The stream is read backwards from message `sequence`, until that version or a full snapshot
+        is reached. Return None if neither is found.
+        """
         batches: list[Batch] = []
         while not batches or batches[-1].base not in (None, after):
             batch, sequence = await self._batch_before(sequence)
@@ -141,7 +146,11 @@ class TableStream:
         return Batch(batches[-1].base, batches[0].version, tuple(records.values()))
 
     async def _batch_before(self, sequence: int) -> tuple[Batch | None, int]:
-        """Return the last complete batch up to a message, and the number of the one before it."""
+        """Return the last complete batch of changes that ends at or before message `sequence`.
+
+        Also return the number of the message before that batch. Without a valid batch, return
+        (None, 0).
+        """
         parts: list[bytes] = []
         missing = 0
         while sequence > 0:

@@ -344,7 +344,11 @@ class NatsTransport(NetworkTransport):
 
 
 def _kind_and_sender(subject: str) -> tuple[str, str]:
-    """Return `ask`, `ans`, `HELLO` or another word for a broadcast, and the sender's token."""
+    """Parse a NATS subject, and return the kind of message and the sender's encoded name.
+
+    The kind is `ask` for a request, `ans` for a response, and `HELLO` or another word for a
+    broadcast.
+    """
     _, _, kind, first, *rest = subject.split(".")
     if kind in ("ask", "ans"):
         return kind, rest[-1]

@@ -142,7 +142,10 @@ class CurveSecurity:
         self._watch(socket, peer, replace_socket, self._set_server_key(socket, peer))
 
     def revive(self, socket: Socket) -> None:
-        """Have a client socket replaced if its connection ended while its monitor was paused."""
+        """Ask the owner to replace a client socket that was disconnected while not monitored.
+
+        libzmq may have stopped reconnecting such a socket.
+        """
         watched = self._watched[id(socket)]
         if watched.replace_socket is not None and watched.monitor.has_missed_disconnect:
             watched.replace_socket()
@@ -199,7 +202,7 @@ class CurveSecurity:
         return found
 
     def pop_removal_reports(self) -> list[str]:
-        """Return the peers that have rejected this host as removed since the last call."""
+        """Return and clear the peers that rejected this host because it was removed."""
         peers = sorted(self._removed_by)
         self._removed_by.clear()
         return peers

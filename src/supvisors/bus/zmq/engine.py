@@ -126,7 +126,7 @@ class ZmqEngine:
             self._log.write("warn", _UNENCRYPTED)
 
     def table_stream(self, operation: TableStreamOutput) -> None:
-        """Fail, because only NATS mode has a stream."""
+        """Fail, because the assignment table is stored in JetStream only in NATS mode."""
         raise AssertionError("only NATS mode stores the table in a stream")
 
     def lease(self, operation: LeaseOutput) -> None:
@@ -215,7 +215,7 @@ class ZmqEngine:
                 self._link(Endpoint(entry.name, entry.host, entry.port))
 
     def _update_key(self, entry: RosterEntry, store: KeyStore) -> None:
-        """Store a roster entry's key, unless a key stored much later has superseded it."""
+        """Store the public key of a host's roster entry, unless the stored key is much newer."""
         if store.stored_ns(entry.name) < entry.stamp + CLOCK_SKEW_MAX_NS:
             store.add(entry.name, entry.key)
 

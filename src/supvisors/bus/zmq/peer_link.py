@@ -117,7 +117,10 @@ class PeerLink:
         self.wake()
 
     def poll(self) -> None:
-        """Check a silent connection, and check for messages. Call this at each heartbeat."""
+        """Check for messages, and for a lost connection if the peer has been silent.
+
+        Call this at each heartbeat.
+        """
         if self._stream is not None and self._loop.time() > self._received_s + CONNECTION_CHECK_S:
             self._revive(self._stream)
         self.wake()

@@ -142,10 +142,11 @@ def _parse_prefixed_line(where: str, text: str, hint: str) -> KeyLine:
 
 
 def _reject_joined_lines(lines: list[KeyLine], known_names: Collection[str], hint: str) -> None:
-    """Reject a line that has swallowed the real line of a host for which the file has another.
+    """Raise `CommandError` if a line looks like two lines that were joined to hide a host's key.
 
-    If a host prints `x` without a newline, the next line `ops KEY` becomes `xops KEY`. The name
-    `ops` then ends a word that is not the last one on its line.
+    If a malicious host prints a forged line for `ops`, and then `x` without a newline, the real
+    line `ops KEY` becomes `xops KEY`. This is detected because a word other than the last one on
+    the line ends with a host name from the file.
     """
     names = {line.name for line in lines}
     for line in lines:

@@ -143,7 +143,7 @@ def _check_start(
     is_started: bool,
     wait: bool,
 ) -> str:
-    """Check that the processes of a start are running, and return the message to print."""
+    """Check that the processes are running after a start command; return the message to print."""
     namespec = as_namespec(target)
     rules = server.ask(supervisord, _GET_RULES_METHOD, namespec)
     if not is_process(target):
@@ -373,10 +373,12 @@ def _check_stop_order(supervisord: Server, name: str, target: str) -> None:
 
 
 def _resolve_target(supervisord: Server, name: str, process_option: str) -> str:
-    """Resolve the name for a start or restart, or for a stop on one host.
+    """Return the application name or the namespec to send to the agent for a name that was typed.
+
+    This is used for a start, a restart, and a stop on one host.
 
     Args:
-        process_option: an option in use that applies only to processes, or ''.
+        process_option: a given option that applies only to processes, such as `--args`, or ''.
     """
     target = resolve(supervisord, name)
     if not process_option or is_process(target):

@@ -95,7 +95,7 @@ def _set_up(
     dry_run: bool,
     yes: bool,
 ) -> dict[str, object]:
-    """Show and make the changes. Return them for `--json`, even in a dry run."""
+    """Show the planned changes, apply them unless `dry_run`, and return the `--json` output."""
     is_set_up = setup.has_block(INIT) or setup.has_block(JOIN)
     options, target = (_existing_host if is_set_up else _new_host)(setup, name, host_port)
     rules = _rules_change(setup, target.settings, example=example)
@@ -169,7 +169,7 @@ def _new_host(
 def _existing_host(
     setup: HostSetup, name: str | None, host_port: str | None
 ) -> tuple[dict[str, str], KeyTarget]:
-    """Return no new options, and the key store of a host that is already set up.
+    """For a host that is already set up, return no options to add (`{}`) and its key store.
 
     Raises:
         CommandError: `name` or `host_port` differs from the existing configuration.

@@ -159,7 +159,7 @@ def _check_not_in_cluster(setup: HostSetup, target: KeyTarget) -> None:
 def _own_entry(
     setup: HostSetup, target: KeyTarget, requested: AddressEntry, ip: str
 ) -> AddressEntry:
-    """Return the entry of this host, with defaults for the fields that the user left out."""
+    """Return this host's name, address and port, with defaults for those the user left out."""
     local = target.settings.local
     if "address_list" not in setup.reading.collected.options:
         local = replace(local, name=setup.default_name, host=ip)
@@ -198,7 +198,7 @@ def _own_key(target: KeyTarget, invitation: Invitation) -> str:
 
 
 def _save_cluster_state(target: KeyTarget, welcome: Welcome) -> None:
-    """Save the keys and the roster of the cluster in `state_dir`."""
+    """Save the public keys and the list of the cluster's hosts (the roster) in `state_dir`."""
     directory = target.settings.state_dir
     assert directory is not None, "a key target always has a state_dir"
     _forget_other_hosts(target)
@@ -234,7 +234,10 @@ def _with_backup(changes: list[FileChange], rules: FileChange | None) -> list[Fi
 
 
 def _cluster_options(own: JoinRequest, welcome: Welcome) -> dict[str, str]:
-    """Return the cluster's options. They list all hosts, in case the roster file is lost."""
+    """Return the `[supvisors]` options to write for the cluster that this host has joined.
+
+    `address_list` names all hosts, in case the host list saved in `state_dir` is lost.
+    """
     listed = [AddressEntry(e.name, e.host, e.port) for e in welcome.roster if not e.removed]
     return {
         "address_list": ", ".join(map(str, listed)),
@@ -343,11 +346,10 @@ def _undo_join(reading: ParsedConf) -> list[FileChange]:
 
 
 def _request_removal(reading: ParsedConf, conf: str | None, name: str, *, force: bool) -> bool:
-    """Ask the cluster to remove this host, and return whether it did.
+    """Ask the cluster to remove this host, and return whether the host was removed.
 
-    Return False if no agent of a cluster with other hosts runs here, or if the request is rejected
-    and
-    `force` is set.
+    Return False if no agent is running here as part of a cluster with other hosts. With `force`,
+    also return False if the request is rejected.
 
     Raises:
         CommandError: the request is rejected, and `force` is not set.

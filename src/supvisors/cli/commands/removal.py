@@ -65,7 +65,11 @@ def _seconds(text: str | None) -> float:
 
 
 def _is_selected(host: Body, silent_s: float) -> bool:
-    """Return whether `--dead` removes a host. Print why not, unless it was lost too recently."""
+    """Return whether `cluster remove --dead` should remove this host.
+
+    The reason for skipping a host is printed, except for a dead host that has been silent for less
+    than `silent_s` seconds.
+    """
     if host["dead"] and host["silent_s"] < silent_s:
         return False
     problem = host["problem"]

@@ -198,13 +198,13 @@ def show_status(
 
 
 def _copies_of(found: Body, process: Body) -> Body:
-    """Return the entry of a process in `copies`."""
+    """Return the status's details on the running and expected copies of a process, or `{}`."""
     copies: Body = found["copies"].get(namespec_of(process), {})
     return copies
 
 
 def _healthy_own_groups(found: Body) -> set[str]:
-    """Return those of our own groups that are running wherever they should."""
+    """Return Supvisors' own process groups that are running on every host where they should."""
     healthy = set(OWN_GROUPS)
     for body in found["processes"]:
         if body["application_name"] in OWN_GROUPS:
@@ -271,7 +271,7 @@ def _stopped_copies(intents: Mapping[tuple[str, str], str]) -> dict[str, list[st
 
 
 def _remark(body: Body, wanted: str, copies: Collection[str]) -> Text:
-    """Return whether a process has crashed, and where operators have stopped or disabled it."""
+    """Return the remark for a process: an unexpected exit, or an operator's stop or disable."""
     places = f"stopped by an operator on {printable(', '.join(copies))}" if copies else ""
     marks = [] if body["expected_exit"] else [Text("unexpected exit", BAD)]
     marks += [Text(label, QUIET)] if (label := _INTENT_LABELS.get(wanted, places)) else []

@@ -153,7 +153,10 @@ def _on_host(
 def _dry_run(
     supervisord: Server, ignored_fault: str | None, method: str, *params: str
 ) -> DryRunBody:
-    """Return the result of a dry run, or an empty result if its fault is `ignored_fault`."""
+    """Call a preview method of the agent, and return the predicted starts and stops.
+
+    If the call fails with `ignored_fault`, return an empty preview with the error as a note.
+    """
     try:
         found: DryRunBody = server.ask(supervisord, method, *params)
     except CommandError as error:

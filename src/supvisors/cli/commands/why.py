@@ -180,7 +180,7 @@ def show_facts(console: Console, found: Sequence[Body]) -> None:
 
 
 def _remarks(each: Body) -> Iterator[str]:
-    """Yield the notes that apply to a process on all hosts."""
+    """Yield a note if the process is marked as FATAL, or was stopped or disabled by an operator."""
     name = namespec(each["application_name"], each["process_name"])
     if each["decided"]:
         yield f"{name} is marked as FATAL: {each['decided']}"

@@ -79,7 +79,7 @@ class _Cause:
 def failover_gaps(
     reading: ParsedConf, settings: Settings, rules: ClusterRules
 ) -> list[FailoverGap]:
-    """Return the reasons that concern the whole cluster, then those of each application."""
+    """Return the programs that would not fail over, grouped by cause; cluster-wide causes first."""
     hosts = None if settings.rule_names is None else [entry.name for entry in settings.addresses]
     autostarted = {group for _, group in reading.autostarted}
     applications = [
@@ -100,7 +100,7 @@ def failover_gaps(
 
 
 def _cluster_cause(settings: Settings, hosts: Sequence[str] | None) -> tuple[str, _Cause] | None:
-    """Return the option and the cause that keep all programs from failing over, if there is one."""
+    """Return the option that prevents all programs from failing over and why, or None."""
     if hosts is not None and len(hosts) == 1:
         fix = "Add hosts with 'supvisors cluster invite'; a cluster should have at least three"
         return "address_list", _Cause(Reason.SINGLE_HOST, "the cluster has only one host", fix)
@@ -127,10 +127,10 @@ def _cluster_cause(settings: Settings, hosts: Sequence[str] | None) -> tuple[str
 
 
 class _Capacity:
-    """Estimates whether the allowed hosts of a program can be too full for it after one is lost.
+    """Estimates whether, after a host fails, the remaining hosts may lack capacity for a program.
 
     Args:
-        loads: the rule and the allowed hosts of every managed program. None means all hosts.
+        loads: for every managed program, its rule and its allowed hosts (None for all hosts).
     """
 
     def __init__(
@@ -153,7 +153,7 @@ class _Capacity:
         return self._hosts if allowed is None else allowed
 
     def _worst_loading(self, hosts: frozenset[str]) -> int:
-        """Return the highest total loading, in percent, that all but one of `hosts` could get."""
+        """Return the worst-case total load of `hosts`, in percent, after one of them fails."""
         movable = 0
         fixed = dict.fromkeys(hosts, 0)
         for rule, allowed in self._loads:
@@ -196,7 +196,7 @@ class _Application:
         self.services = {name: rule for name, rule in self._rules.items() if not rule.wait_exit}
 
     def loads(self) -> list[tuple[ProcessRule, frozenset[str] | None]]:
-        """Return the rule and the allowed hosts of each service."""
+        """Return the rule and the allowed hosts of each program that is meant to keep running."""
         return [(rule, self._allowed_hosts(name)) for name, rule in self.services.items()]
 
     def gaps(self, file: str, capacity: _Capacity) -> Iterator[FailoverGap]:
@@ -295,7 +295,7 @@ class _Application:
         return is_by_index or (allowed is not None and len(allowed) < 2)
 
     def _lost_with(self, name: str, strategy: RunningFailureStrategy) -> str:
-        """Return another process with this strategy that can share a host with `name`, or ''."""
+        """Return a program with this failure strategy that can share a host with `name`, or ''."""
         own = self._allowed_hosts(name)
         for other, rule in self.services.items():
             theirs = self._allowed_hosts(other)
@@ -305,7 +305,7 @@ class _Application:
         return ""
 
     def _is_blocked_by(self, name: str, other: str) -> bool:
-        """Return whether `name` ends up stopped if `other` cannot start with the application."""
+        """Return whether a failed start of `other` aborts the application's start before `name`."""
         rule = self._rules[other]
         own_sequence = self._rules[name].start_sequence
         if not rule.required or rule.starting_failure_strategy is StartingFailureStrategy.CONTINUE:

@@ -1,7 +1,7 @@
 """The steps that `init` and `cluster join` share to add Supvisors to a Supervisor configuration.
 
-Nothing here writes. `HostSetup.plan` returns file changes that Supervisor's own parser has
-accepted. The change that loads the plugin is the last one, and the ones before it have no effect
+This module writes no files. `HostSetup.plan` returns file changes that Supervisor's own parser has
+accepted. The change that loads the plugin comes last, and the earlier changes have no effect
 without it, so the command can be interrupted at any point.
 """
 
@@ -115,13 +115,16 @@ class HostSetup:
         return bool(self.reading.parser.has_section(SECTION))
 
     def check_interpreter(self, *, reload: bool) -> int:
-        """Verify that supervisord can load the last `plan`; return its pid, or 0 if not running.
+        """Verify that supervisord could start with the changes that `plan` last returned.
 
         Args:
             reload: the user asked for a reload, so supervisord must be running.
 
+        Returns:
+            The pid of supervisord, or 0 if it is not running.
+
         Raises:
-            CommandError: it would exit on a start or reload, or that is unknown.
+            CommandError: supervisord would exit on a start or reload, or this cannot be checked.
         """
         found = check_interpreter(self.reading)
         if found.problem is not None:
@@ -155,7 +158,7 @@ class HostSetup:
                 )
 
     def has_block(self, block: MarkedBlock) -> bool:
-        """Return whether any file of the configuration has this block."""
+        """Return whether any file of the configuration contains this block of generated lines."""
         return bool(files_with(self.reading, block))
 
     def file_for(self, name: str) -> str:
@@ -171,7 +174,7 @@ class HostSetup:
 
     @property
     def block_file(self) -> str:
-        """The file for our block. It must come after any existing `[supvisors]` section."""
+        """The file to append the generated lines to, so that they follow any `[supvisors]`."""
         if self.has_section:
             return locate_in_files(*self.reading.files)("")[0]
         return self.file_for(SECTION)
@@ -206,10 +209,11 @@ class HostSetup:
         rules: FileChange | None,
         example: bool,
     ) -> list[FileChange]:
-        """Return the changes to make, in order, after validating their result.
+        """Return the file changes that add Supvisors, in order, after validating their result.
 
         Args:
-            block: the markers for `options` and the sections that they need; None adds neither.
+            block: the comment lines that enclose the generated options and sections. With None, no
+                options or sections are added.
             rules: the change of the rules file, if any.
             example: add the example programs, unless they are already there.
 
@@ -388,7 +392,7 @@ def has_factory(reading: ParsedConf, factory: str) -> bool:
 
 
 def files_with(reading: ParsedConf, block: MarkedBlock) -> list[str]:
-    """Return the files of a configuration that have this block."""
+    """Return the files of a configuration that contain this block of generated lines."""
     return [f for f in reading.files if os.path.isfile(f) and block.is_in(content_of(f))]
 
 

@@ -171,7 +171,11 @@ def check_interpreter(reading: ParsedConf) -> InterpreterCheck:
 
 
 def _verify(interpreter: Interpreter, *, checks_agent: bool) -> bool:
-    """Raise `_UnsuitableError`, or return whether supervisord has to be restarted first."""
+    """Check that the interpreter can run Supvisors; return whether supervisord needs a restart.
+
+    Raises:
+        _UnsuitableError: the interpreter cannot run Supvisors.
+    """
     is_path_current = not interpreter.pid or _has_loaded_plugin(interpreter)
     if is_path_current and _is_our_environment(interpreter):
         _require_supervisor(interpreter, _Probe(supervisor=VERSION))

@@ -33,8 +33,7 @@ def owner_of(settings: Settings) -> Owner | None:
     """Return the agent's user, or None if there is no need or no permission to switch to it.
 
     The agent's user is given by the `user` option, or else is the owner of `state_dir`. The result
-    is
-    None unless this process runs as root and the agent does not.
+    is None unless this process runs as root and the agent does not.
     """
     if os.geteuid() != 0:
         return None

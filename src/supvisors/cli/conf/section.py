@@ -189,8 +189,7 @@ def _settings_without_invalid_options(
     """Return settings with defaults for the invalid options, and the names of those options.
 
     This lets the remaining checks run despite the errors. The settings are None if the defaults do
-    not
-    make the configuration valid.
+    not make the configuration valid.
     """
     invalid: set[str] = set()
     while new := {problem.option for problem in error.problems} - invalid:

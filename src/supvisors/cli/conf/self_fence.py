@@ -1,4 +1,8 @@
-"""Checks that the options and Supervisor's configuration let `<self_fence>` keep its guarantee."""
+"""Checks that the configuration is safe for rules that use `<self_fence>`.
+
+With `<self_fence>`, a host that is cut off from the cluster stops the program after a timeout, so
+that the program never runs twice.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ MASTER_LEASE_S: Final = 10
 
 
 def self_fence_min_s(settings: Settings) -> int:
-    """Return the time of two changes of master, which a lease must outlast."""
+    """Return the shortest safe `self_fence` timeout: the seconds that two master failovers take."""
     detection_s = settings.tick_period_s * settings.inactivity_ticks
     if settings.topology is Topology.NATS:
         detection_s = max(detection_s, MASTER_LEASE_S)
@@ -25,7 +29,7 @@ def self_fence_min_s(settings: Settings) -> int:
 
 
 def self_fence_errors(rules: ClusterRules, settings: Settings) -> tuple[ConfigProblem, ...]:
-    """Return an error for each `self_fence` that is too short, and one for a low quorum."""
+    """Return an error for each too short `self_fence`, and one if the quorum allows two masters."""
     found = Diagnostics(rules.file)
     elements = list(_elements(rules))
     min_s = self_fence_min_s(settings)
@@ -51,7 +55,7 @@ def self_fence_errors(rules: ClusterRules, settings: Settings) -> tuple[ConfigPr
 
 
 def _elements(rules: ClusterRules) -> Iterator[tuple[int, str, int]]:
-    """Yield the line, the path and the time of each rule that has a `self_fence` of its own."""
+    """Yield the line number, XML path and timeout of each `self_fence` that is not inherited."""
     for application in rules.applications.values():
         inherited = application.rule.self_fence
         if inherited:

@@ -1,4 +1,4 @@
-"""Finds what would make supervisord exit on a start or reload, although it can parse its files."""
+"""Finds problems other than syntax errors that would make supervisord exit on a start or reload."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Checks that a start or a stop has reached its goal.
+"""Checks that processes are really running after a start command, or stopped after a stop.
 
-The fault ALREADY_STARTED also covers a process that is STARTING or in BACKOFF, and NOT_RUNNING
-covers one that is STOPPING. For a group, either fault can hide the failure of another process.
-A command therefore reads the actual states before it reports success.
+The XML-RPC fault ALREADY_STARTED also covers a process that is STARTING or in BACKOFF, and
+NOT_RUNNING covers one that is STOPPING. For a group, either fault can hide the failure of another
+process. A command therefore reads the actual states before it reports success.
 """
 
 from __future__ import annotations
@@ -34,10 +34,11 @@ def await_running(
     wait: bool,
     is_started: bool,
 ) -> Facts:
-    """Return the facts of some processes once they are running.
+    """Wait until the named processes are running, and return their details on each host.
 
     Args:
-        namespec: covers all of `names`. Disabled processes are ignored.
+        namespec: a `group:name` or `group:*` that covers all of `names`. Disabled processes are
+            ignored.
         host: the only host to consider, or '' for all.
         wait: if false, a process that is still starting is accepted.
         is_started: the start has succeeded, so only copies that are still starting are checked.
@@ -69,9 +70,10 @@ def await_running(
 
 
 def await_stopped(supervisord: Server, namespec: str, *, wait: bool, host: str = "") -> Facts:
-    """Return the facts of some processes once they are stopped, or stopping if `wait` is false.
+    """Wait until the processes of `namespec` are stopped, and return their details on each host.
 
     Args:
+        wait: if false, a process that is still stopping is accepted.
         host: the only host to consider, or '' for all.
 
     Raises:
@@ -88,7 +90,7 @@ def await_stopped(supervisord: Server, namespec: str, *, wait: bool, host: str =
 
 
 def _polls(supervisord: Server, namespec: str) -> Iterator[tuple[Facts, bool]]:
-    """Yield the facts repeatedly, and whether they have been unchanged for `LAG_S`."""
+    """Poll `get_process_facts`; yield each result, and whether no state changed for `LAG_S`."""
     deadline_s = time.monotonic() + WAIT_TIMEOUT_S
     changed_s = 0.0
     previous = None

@@ -177,7 +177,7 @@ def _new_groups(reading: Mapping[str, Any]) -> set[str]:
 
 
 def _is_broken(report: Any, reading: Mapping[str, Any]) -> bool:
-    """Return whether a host's last update failed, or a group that this one replaces is failing."""
+    """Return whether a host's last update failed, or a group to change or remove is failing."""
     if report is None:
         return False
     replaced = {*reading["changed"], *reading["removed"]}
@@ -239,7 +239,7 @@ def _update(
 
 
 def _apply_deadline(host: _Host, outcome: str | None, deadline_s: float) -> str | None:
-    """Return the outcome, or a timeout if the host is still waited for after the deadline."""
+    """Return `outcome`, or a timeout message if the host is still not ready at the deadline."""
     if outcome is None and host.waits_for and time.monotonic() > deadline_s:
         return (
             f"--timeout expired while waiting for {host.waits_for}; "

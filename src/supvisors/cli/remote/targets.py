@@ -17,7 +17,10 @@ from supvisors.client.supervisord import Server
 
 
 def resolve(supervisord: Server, name: str, *, to_stop: bool = False) -> str:
-    """Return `name` if the rules order its start or stop, and otherwise a namespec.
+    """Return the name to send to the agent: an application name, `group:name` or `group:*`.
+
+    A group name is kept as an application name only if the rules define the order in which its
+    programs start (or stop, with `to_stop`). Otherwise it becomes `group:*`.
 
     Raises:
         CommandError: the name is unknown, or the agent is unavailable.
@@ -45,9 +48,10 @@ def expand(supervisord: Server, name: str) -> list[str]:
 def connected(
     conf: str | None, *, programs: Sequence[str] = (), hosts: Sequence[str] = ()
 ) -> Iterator[Server]:
-    """Yield the supervisord to call. If it rejects one of these names, suggest the closest one.
+    """Yield the supervisord to call. If a call fails on a misspelt name, suggest a correction.
 
-    The search runs here because it would stall the agent of a large cluster.
+    The search for the closest name runs in the command, because it would stall the agent of a large
+    cluster.
     """
     supervisord = server.find_server(conf)
     try:

@@ -47,7 +47,7 @@ _EMPTY_SUMMARY: Final = SummaryBody(
 
 
 def pause_after(began_s: float) -> float:
-    """Return the pause in seconds after a poll that started at `began_s`."""
+    """Return the seconds to wait before the next poll; a slower poll gives a longer pause."""
     return min(PAUSE_MAX_S, max(PAUSE_MIN_S, (now_s() - began_s) / TIME_SHARE))
 
 

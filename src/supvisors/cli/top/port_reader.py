@@ -1,6 +1,7 @@
-"""A synchroniser on the event port, read in batches, and how fresh its mirror is.
+"""Reads the agent's event port for `top`, and reports whether the displayed state is up to date.
 
-Invariants: a message counts as heard when the queue was last empty, so a backlog is never live.
+Each message is timestamped with the last moment at which the receive queue was empty. Old messages
+from a backlog therefore never make the display appear live.
 """
 
 from __future__ import annotations
@@ -33,19 +34,22 @@ PAST_EVENTS: Final = 500
 
 
 def now_s() -> float:
-    """Return a monotonic time that goes on while the machine sleeps."""
+    """Return a monotonic time in seconds that also advances while the machine is suspended."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 class PortReader:
-    """One client of the event port. It first learns where the journal ends, then joins before that.
+    """A client of the event port that keeps a copy of the cluster state in `cluster`.
+
+    It connects twice: first to find the end of the agent's event journal, and then to receive the
+    last `PAST_EVENTS` events, followed by the live ones.
 
     Attributes:
-        is_behind: more messages wait.
-        hint: why nobody is heard, and the cure; '' when that is not known.
+        is_behind: the last `read` ran out of time, so more messages may be waiting.
+        hint: why the event port is unreachable and how to fix it; '' if no problem is known.
 
     Raises:
-        ValueError: the host or the keys are none.
+        ValueError: the host, the port or a key is invalid.
     """
 
     def __init__(self, host: str, port: int, curve: Curve | None) -> None:
@@ -64,11 +68,11 @@ class PortReader:
 
     @property
     def stream(self) -> str:
-        """The identity of the publisher whose state the mirror has, '' while it has none."""
+        """The ID of the publisher that sent the state in `cluster`, or '' until it has arrived."""
         return self._machine.stream if self._knows_journal and self._machine.is_current else ""
 
     def freshness(self) -> str:
-        """Return `LIVE`, or what is the matter."""
+        """Return `LIVE` if the state is up to date, or else a text such as `behind by 5 s`."""
         age_s = now_s() - self._heard_s
         if self.is_cut:
             return f"disconnected for {age_text(age_s)}"
@@ -79,7 +83,7 @@ class PortReader:
         return f"{'behind by' if self.is_behind else 'no updates for'} {age_text(age_s)}"
 
     def read(self) -> list[Notification]:
-        """Take the messages that wait, for `BATCH_S` at most."""
+        """Read the waiting messages for at most `BATCH_S`, and return their notifications."""
         while self._monitor.poll(0):
             self.is_cut = recv_monitor_message(self._monitor)["event"] == zmq.EVENT_DISCONNECTED
         news = self._read_batch()

@@ -115,7 +115,7 @@ def _timeout_s(spec: CommandSpec) -> float:
 
 
 def _request(spec: CommandSpec, params: Sequence[Any]) -> tuple[str, bytes | None]:
-    """Return the path with its query, and the body."""
+    """Return the URL path and the JSON body (None for a GET) of a command's HTTP request."""
     if not spec.route:
         text = (
             f"{spec.name} is not available over HTTP. "

@@ -28,7 +28,7 @@ _PRESENT: Final = frozenset({AddressState.CHECKING, AddressState.RUNNING})
 
 
 class Absences:
-    """The absence records that this agent knows.
+    """Stores and replicates the records that mark hosts as switched off on purpose (absent).
 
     Attributes:
         checksum: covers all records. Agents with equal checksums need not exchange records.
@@ -59,11 +59,14 @@ class Absences:
             )
 
     def recount(self) -> None:
-        """Recompute the derived data after addresses were added or removed."""
+        """Recompute the checksum and the absent hosts after addresses were added or removed."""
         self._store(())
 
     def expect(self, peers: AddressSet, wall_ns: int) -> None:
-        """Mark these members as present. They do not receive the records, so cannot do it."""
+        """Remove the absent mark from these members (hosts that cannot become master).
+
+        Members do not receive the absence records, so they cannot remove their own mark.
+        """
         for peer in self._addresses.of(self._registered & peers):
             self.write(peer.name, False, wall_ns)
 
@@ -72,7 +75,10 @@ class Absences:
         return self._all
 
     def for_heartbeat(self, leads: bool) -> tuple[Absence, ...]:
-        """Return the records to send: all of them as the master, otherwise those written here."""
+        """Return the absence records to include in this agent's heartbeat.
+
+        The master (`leads`) sends all records. Other agents send only the records that they wrote.
+        """
         return self._all if leads else self._own
 
     @property
@@ -121,7 +127,7 @@ class Absences:
 
     @property
     def agreeing(self) -> AddressSet:
-        """The peers that have exactly the same records as this agent."""
+        """The peers whose absence records are the same as this agent's, judging by checksum."""
         return self._peers_by_checksum.get(self.checksum, NO_ADDRESSES)
 
     def compare(self, peer: Address, checksum: int) -> None:

@@ -42,7 +42,10 @@ class ActiveRules:
             self._activate(saved)
 
     def follow_table(self) -> None:
-        """Activate the rules of the table, unless this host's copy of the table is outdated."""
+        """Activate the rules that are stored in the assignment table, unless they may be outdated.
+
+        If the table has lost its rules, the master writes its own saved rules back instead.
+        """
         table = self._table
         record = table.stored.get(NO_STORED_RULES.key, NO_STORED_RULES)
         assert isinstance(record, RulesRecord), "the key determines the type"

@@ -34,11 +34,14 @@ class Ballots:
         self._join(peer, voter)
 
     def all(self, peers: AddressSet) -> list[Voter]:
-        """Return the voters of these peers, in list order."""
+        """Return the latest vote of each of these peers as a `Voter`, in address list order."""
         return [self._voters[peer] for peer in self._addresses.of(peers)]
 
     def sample(self, peers: AddressSet, own: Vote | None) -> list[Voter]:
-        """Return the first of these peers in each group, plus those that have received a vote.
+        """Return a subset of these peers' votes that gives the same election result as all votes.
+
+        The subset has one peer from each group of peers that voted alike, plus every peer that has
+        received a vote.
 
         Args:
             own: this agent's last vote.

@@ -149,7 +149,7 @@ class Coordinator:
         return latest or self.holders.holder(peer)
 
     def load_table(self, saved: SavedTable | None) -> None:
-        """Load the table and the promised epoch that were saved on the local disk."""
+        """Load the assignment table and the highest accepted master epoch from the local disk."""
         self.store.load(saved, self._incarnation)
         if saved is not None and saved.promise is not None:
             self.leadership.restore(saved.promise.epoch)
@@ -220,12 +220,19 @@ class Coordinator:
 
     @property
     def _is_accepted(self) -> bool:
-        """Whether other directors accept this host. A minority may have been removed with it."""
+        """Whether this host is in contact with a director and, unless a member, has a quorum.
+
+        The quorum is required because a few directors may have been removed together with this
+        host.
+        """
         is_usable = self.membership.usable.intersects(self.membership.directors)
         return is_usable and (self.directors.is_member or self.has_quorum)
 
     def standing(self, name: str) -> Standing:
-        """Return whether this director may serve a host."""
+        """Return a host's status in the cluster: admitted, unconfirmed, fenced or removed.
+
+        The status determines whether this director serves the host's requests.
+        """
         entry = self.roster.get(name)
         host = self._addresses.get(name)
         if host is self._local:
@@ -245,13 +252,21 @@ class Coordinator:
 
     @property
     def lacks_quorum(self) -> bool:
-        """Whether this director would lack a quorum even if all reachable hosts were usable."""
+        """Whether this host is a director and too few hosts are reachable to form a quorum.
+
+        Unlike `has_quorum`, this also counts hosts that are still connecting.
+        """
         hosts = self.membership.presumed_alive | self._local.as_set
         return self.directors.includes(self._local.name) and not self.quorum.may_elect(hosts)
 
     @property
     def needs_recovery(self) -> bool:
-        """Whether this director has no master for lack of a quorum, or is one and cannot commit."""
+        """Whether this director is stuck in a way that `supvisors cluster recover` can fix.
+
+        That is the case if there is no master for lack of a quorum, or if this host is the master
+        but cannot commit the assignment table. In NATS mode, it is the case if there is no master
+        and the master lease does not list this host as a director.
+        """
         if self.own_name.is_suspended:
             return False
         if self.lease is not None:
@@ -263,7 +278,11 @@ class Coordinator:
         return self.leadership.leads and self.table.problem != ""
 
     def recover(self) -> None:
-        """Become the master without a quorum, or without being admitted as a director."""
+        """Force this host to become the master, on an operator's request.
+
+        This overrides a missing quorum or, in NATS mode, a master lease that does not list this
+        host as a director.
+        """
         if isinstance(self.store, ReplicatedStore):
             self.store.recover(self.leadership.highest_epoch)
         elif self.lease is not None:

@@ -1,4 +1,6 @@
-"""The desired state that this agent knows: its table's, merged with what it received or wrote.
+"""Tracks the desired state: the stored commands of operators, such as "keep this stopped".
+
+It is merged from the assignment table, from peers and from commands entered on this host.
 
 Records merge by maximum, so the order and the number of deliveries do not matter. A record is
 *unstored* until this agent's copy of the table has it. Only those records need a file of their own
@@ -21,17 +23,17 @@ from supvisors.model import ExtraArgs
 
 
 class DesiredStates:
-    """All known records of desired state, and the hybrid clock that timestamps new ones.
+    """All known records of desired state, and the clock that timestamps new commands.
 
     Args:
-        extra_args: the option, which applies to programs whose rules do not set it.
+        extra_args: the `extra_args` option, which applies to programs whose rules do not set it.
 
     Attributes:
         timestamp: the highest known timestamp. No timestamp in the table's assignments exceeds it.
         version: increases whenever members must fetch their records and locations again.
-        locations: the location of each single-instance program that has an assignment.
-        affected: the applications and programs for which the local plugin may need new
-            instructions.
+        locations: the host to which the master has assigned each single-instance program.
+        affected: the applications and programs whose desired state or location has changed, so
+            that the plugin in the local supervisord may need an update.
     """
 
     def __init__(self, shared: Shared, table: Table, extra_args: ExtraArgs) -> None:
@@ -64,7 +66,10 @@ class DesiredStates:
         return (self._records[key] for key in sorted(self._records))
 
     def get(self, name: str, address: str = "") -> DesiredState:
-        """Return the record of a scope, or an empty one."""
+        """Return the desired state stored for an application or program, or an empty record.
+
+        With `address`, return the record that applies only to that host.
+        """
         return self._records.get(("desired", name, address)) or DesiredState(name, address)
 
     def drain(self, host: str) -> Cause | None:
@@ -75,7 +80,9 @@ class DesiredStates:
     def of_slot(
         self, namespec: str, replica: str = "", extra: Sequence[DesiredState] = ()
     ) -> DesiredState:
-        """Return the desired state of a slot, merged over its application, program and replica.
+        """Return the effective desired state of a program, or of its replica on one host.
+
+        It merges the records of the application, the program and the replica.
 
         Args:
             extra: records that count as if they had been written.
@@ -102,7 +109,7 @@ class DesiredStates:
         return found
 
     def replicas(self, namespec: str) -> Iterable[str]:
-        """Return the hosts whose replica of a program has a record of its own."""
+        """Return the hosts for which a program has a host-specific desired state."""
         return self._replicas.get(namespec, ())
 
     def new_timestamp(self) -> int:
@@ -111,7 +118,7 @@ class DesiredStates:
 
     @property
     def has_changes(self) -> bool:
-        """Whether `take_changes` would return anything."""
+        """Whether any record has changed since the last call of `take_changes`."""
         return bool(self._changed)
 
     def take_changes(self) -> list[DesiredState]:
@@ -123,7 +130,7 @@ class DesiredStates:
     # --- extra arguments -------------------------------------------------------------------
 
     def limit_arguments(self, extra_args: ExtraArgs) -> None:
-        """Set a new value of the option, whose default depends on the size of the cluster."""
+        """Update the `extra_args` option, whose default changes with the size of the cluster."""
         self._extra_args = extra_args
         for record in self._records.values():
             if record.arguments.arguments:
@@ -143,7 +150,7 @@ class DesiredStates:
         return desired.arguments.arguments if is_valid else ""
 
     def _shareable(self, record: DesiredState) -> DesiredState:
-        """Return a record without an argument text that may not pass between hosts."""
+        """Return a record to exchange with peers, without extra arguments that must stay local."""
         if record.arguments.arguments and self.allowed(record.name) is not ExtraArgs.ALL:
             return _without_text(record)
         return record
@@ -210,7 +217,11 @@ class DesiredStates:
             self._news.append((before, after))
 
     def take_news(self) -> list[tuple[DesiredState, DesiredState]]:
-        """Return the old and new record of each change that belongs in the history."""
+        """Return and clear the changes to show in the history, as (old, new) pairs of records.
+
+        These are changes of the stopped or disabled flag, and commands that a later command had
+        already overridden when they arrived.
+        """
         news = self._news
         self._news = []
         return news
@@ -218,7 +229,10 @@ class DesiredStates:
     # --- storing and sharing ---------------------------------------------------------------
 
     def compare_with_table(self, key: Key) -> None:
-        """Check again whether the table has a record, after either of them has changed."""
+        """Update whether the record with this key still has to be saved to the assignment table.
+
+        Call this after the record or the table has changed.
+        """
         record = self._records.get(key)
         if record is None:
             return
@@ -235,7 +249,7 @@ class DesiredStates:
             self._is_file_outdated = True
 
     def is_stored(self, record: DesiredState) -> bool:
-        """Return whether the stored table has the commands of a record, or later ones."""
+        """Return whether the assignment table already has this record's commands, or newer ones."""
         # The master may drop a text that this agent allows; sending it again would not help.
         return _includes(self._table.stored.get(record.key), _without_text(record))
 
@@ -250,23 +264,34 @@ class DesiredStates:
         self._uncopied.clear()
 
     def save(self) -> None:
-        """Save the records that the table lacks, if they have changed."""
+        """Save the records that the assignment table lacks to a local file, if they changed."""
         if self._is_file_outdated:
             self._is_file_outdated = False
             self._outbox.emit(PersistDesiredState(tuple(self._in_file.values())))
 
     def unstored(self) -> Iterator[DesiredState]:
-        """Yield the records that the table lacks, as peers may see them."""
+        """Yield the records that are not in the assignment table yet, for sending to peers.
+
+        Extra arguments that must stay on this host are removed.
+        """
         return (self._shareable(self._records[key]) for key in self._unstored)
 
     def take_written(self) -> list[DesiredState]:
-        """Return what this agent has written since the last call, as peers may see it."""
+        """Return the records of the commands entered on this host since the last call.
+
+        Extra arguments that must stay on this host are removed.
+        """
         written = self._written
         self._written = []
         return written
 
     def for_member(self, member: Address) -> tuple[tuple[DesiredState, ...], tuple[Location, ...]]:
-        """Return the records of a member's programs, and their locations on other hosts."""
+        """Return the desired state to send to a member (a host that cannot become master).
+
+        Returns:
+            the records for the member's programs, and the locations of those programs that are
+            assigned to other hosts.
+        """
         keys: dict[Key, None] = {}
         locations = []
         for process in self._processes.known_to(member):
@@ -282,7 +307,11 @@ class DesiredStates:
 
 
 def overridden(before: DesiredState, after: DesiredState) -> Cause | None:
-    """Return a start or stop that has arrived after the later command that overrides it."""
+    """Return the start or stop command that a merge added, if it was already obsolete.
+
+    A command is obsolete if the record `before` the merge had a newer, opposite command. Otherwise
+    return None.
+    """
     winner = max(after.start, after.stop)
     loser = min(after.start, after.stop)
     known = before.start, before.stop

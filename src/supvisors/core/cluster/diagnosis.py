@@ -141,7 +141,11 @@ def why_no_master(coordinator: Coordinator) -> str:
 
 
 def _comparable(peer: Address, coordinator: Coordinator, ours: Digests) -> Digests:
-    """Return the local digests, with the peer's values where a difference is expected."""
+    """Return the local configuration digests, adjusted for comparison with a peer's.
+
+    Where a difference is expected, such as during a change of the host list, the peer's digest is
+    copied so that no warning results.
+    """
     knows_less = coordinator.directors.is_member or peer not in coordinator.membership.observers
     if peer.heartbeat is None:
         return ours

@@ -34,7 +34,7 @@ NAMES_MAX: Final = 10
 
 
 class DirectorChanges:
-    """Writes, adopts and passes on the record of the directors."""
+    """Promotes and demotes directors, and distributes the new list of directors to all hosts."""
 
     def __init__(
         self,
@@ -73,14 +73,14 @@ class DirectorChanges:
 
     @property
     def announced(self) -> DirectorRecord | None:
-        """The record for our heartbeats, or None if no reachable peer needs it."""
+        """The list of directors to send in heartbeats, or None if no reachable peer is behind."""
         is_needed = self._behind.intersects(self._membership.presumed_alive)
         return self._directors.record if is_needed else None
 
     # --- learning of a change --------------------------------------------------------------
 
     def advance(self, changed: AddressSet, *, is_tick: bool) -> None:
-        """Adopt a newer record from the table or from a peer. Called before the election.
+        """Adopt a newer list of directors from the table or a peer. Call before the election.
 
         Args:
             changed: the peers that may have changed since the last call.
@@ -99,7 +99,7 @@ class DirectorChanges:
         self._quorum.set_directors(directors.names)
 
     def adopt_from_unknown_host(self, record: DirectorRecord | None) -> None:
-        """Adopt the record from a host that this member does not know as a director.
+        """As a member, adopt the list of directors from a sender that is not a known director.
 
         The NATS servers deliver only the heartbeats of directors to a member. A member that has
         missed the replacement of all directors has no other source.
@@ -108,7 +108,11 @@ class DirectorChanges:
             self._adopt(record)
 
     def handle_roster(self, response: SnapshotReceived) -> None:
-        """As a promoted member, save the roster that a director needs, then adopt the record."""
+        """Complete this host's promotion to director, using a director's response.
+
+        Save the roster (the list of all hosts) from the response, then adopt the new list of
+        directors.
+        """
         roster = response.peer_list.roster
         heartbeat = self._addresses[response.address].heartbeat
         record = heartbeat.directors if heartbeat is not None else None
@@ -174,14 +178,14 @@ class DirectorChanges:
     # --- operator requests on the master ---------------------------------------------------
 
     def force(self) -> None:
-        """Replace the stored record by this agent's directors, as soon as it is the master."""
+        """Overwrite the stored list of directors with the local list once this agent is master."""
         self._is_forced = True
 
     def why_unfinished(self, ignored: str = "") -> str:
-        """Return what the last change is still waiting for, or '' if it is complete.
+        """Return why the last promotion or demotion is not complete yet, or '' if it is.
 
         Args:
-            ignored: a host that is not waited for, so that one that is stuck can be taken out.
+            ignored: a host not to wait for, so that a stuck host can still be demoted or removed.
         """
         latest = self._table.get(DIRECTORS_KEY)
         stamp = latest.stamp if isinstance(latest, DirectorRecord) and latest.directors else 0
@@ -267,7 +271,7 @@ class DirectorChanges:
         )
 
     def _describe(self, name: str) -> Director:
-        """Return a director with its current endpoint, and the key of its promotion."""
+        """Return the `Director` entry for a host: its name, current endpoint and key, if any."""
         record = self._directors.record
         known = (each for each in (record.directors if record else ()) if each.name == name)
         director = next(known, Director(name))

@@ -46,7 +46,9 @@ class Standing(Enum):
 
 
 class Directors:
-    """The directors according to the option, or to the record that overrides it.
+    """Tracks which hosts are directors (can become master), and filters input from other hosts.
+
+    The list comes from the `directors` option until a promotion or demotion overrides it.
 
     Args:
         names: the directors; empty if every host is one.
@@ -82,7 +84,7 @@ class Directors:
 
     @property
     def stamp(self) -> int:
-        """The stamp of the record, or 0 without one."""
+        """The timestamp of the latest promotion or demotion, or 0 if there has been none."""
         return self.record.stamp if self.record is not None else 0
 
     @property
@@ -95,11 +97,18 @@ class Directors:
         return not self.names or address in self.names
 
     def is_trusted(self, address: str) -> bool:
-        """Return whether a manual start on a host changes the desired state."""
+        """Return whether operators may command the cluster from a host (a director or console).
+
+        A manual start on such a host changes the desired state.
+        """
         return self.includes(address) or address in self.consoles
 
     def may_send(self, received: TableMessageReceived) -> bool:
-        """Return whether a table message is accepted. In a mesh, any host may fetch the table."""
+        """Return whether to accept a peer's message about replicating the assignment table.
+
+        Only directors may send these messages, except that in a mesh any host may fetch the table.
+        A member accepts none.
+        """
         is_fetch = isinstance(received.message, TableFetch) and not self.has_members
         return not self.is_member and (is_fetch or self.includes(received.address))
 
@@ -153,7 +162,10 @@ class Directors:
 
 
 def _reports_on_others(address: str, heartbeat: Heartbeat) -> bool:
-    """Return whether `_without_other_hosts` would change a heartbeat. Copying one is costly."""
+    """Return whether a heartbeat has fields that only a director may send.
+
+    This check avoids the cost of copying every heartbeat in `_without_other_hosts`.
+    """
     if (
         heartbeat.leads
         or heartbeat.fences

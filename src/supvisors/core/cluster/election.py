@@ -44,7 +44,7 @@ class Voter:
 
     @property
     def claim(self) -> Vote | None:
-        """Its vote for itself if it is the master, otherwise None."""
+        """The agent's vote for itself, with its epoch, if it is the master; otherwise None."""
         vote = self.vote
         own = vote is not None and (vote.address, vote.boot) == (self.address, self.incarnation)
         return vote if self.leads and own else None

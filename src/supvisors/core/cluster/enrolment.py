@@ -37,7 +37,11 @@ def shares_ports(one: RosterEntry, other: RosterEntry) -> bool:
 
 
 def _why_not_name(name: str, taken: Mapping[str, str]) -> str:
-    """Return why a new host cannot have a name, given the other names by their skeletons."""
+    """Return why a new host cannot have this name, or '' if it can.
+
+    Args:
+        taken: the names in use, keyed by their normalized form, so that lookalikes are found.
+    """
     similar = taken.get(skeleton(name), name)
     if similar == name:
         return why_invalid(name)
@@ -48,11 +52,12 @@ def _why_not_name(name: str, taken: Mapping[str, str]) -> str:
 
 
 class Enrolment:
-    """Changes the roster, and updates the other components accordingly.
+    """Adds hosts to the roster (the cluster's host list) and removes them.
 
     Attributes:
-        rejected: why each applicant of the last tick cannot join.
-        notified: the removed hosts that the master's heartbeat names, the latest one last.
+        rejected: why each host that asked to join during the last tick cannot join, by name.
+        notified: the removed hosts, latest last. The master lists them in its heartbeats, so that
+            they learn of their removal.
     """
 
     def __init__(
@@ -108,7 +113,7 @@ class Enrolment:
         self._membership.apply_fences({entry.name for entry in changed})
 
     def notify_if_removed(self, name: str) -> None:
-        """Name the sender of a heartbeat in the master's heartbeat, if it has been removed."""
+        """If this host was removed, list it in the master's heartbeats so that it finds out."""
         entry = self._roster.get(name)
         if entry is not None and name not in self.notified:
             self._update_notice(entry)
@@ -120,7 +125,10 @@ class Enrolment:
     # --- members that join with a NATS credential ------------------------------------------
 
     def note_applicant(self, name: str, heartbeat: Heartbeat) -> bool:
-        """Record a member that NATS has authenticated, and return whether it may apply to join."""
+        """Queue a new host that sends heartbeats through NATS for admission to the cluster.
+
+        Return False if the host is or was in the roster, or if its heartbeat has no endpoint.
+        """
         if self._roster.get(name) is not None or heartbeat.endpoint is None:
             return False
         if len(self._applicants) < ENTRIES_MAX:
@@ -153,7 +161,7 @@ class Enrolment:
             self._write(entries)
 
     def admit(self, leads: bool) -> None:
-        """As the master, add the applicants since the last tick in one change of the roster."""
+        """As the master, add all hosts that asked to join since the last tick to the roster."""
         applicants = self._applicants
         self._applicants = {}
         new = [name for name in sorted(applicants) if self._roster.get(name) is None]
@@ -171,7 +179,10 @@ class Enrolment:
     # --- changes of directors --------------------------------------------------------------
 
     def follow_directors(self, added: Sequence[RosterEntry]) -> None:
-        """Wait for the directors that were unknown. A member also forgets the former ones."""
+        """Start tracking newly promoted directors that this agent did not know before.
+
+        A member tracks only directors, so it also stops tracking the demoted hosts.
+        """
         for entry in added:
             self._membership.add(entry.name)
             # It counts like an entry of `address_list`, until a director's roster arrives.
@@ -184,7 +195,10 @@ class Enrolment:
             self._roster.seal([address.name for address in self._addresses.slots])
 
     def publish(self) -> None:
-        """As the master, turn `address_list` into a roster that a promoted member can fetch."""
+        """As the master, store the hosts of `address_list` as the roster, if not done yet.
+
+        A member that is promoted to director needs to fetch the roster.
+        """
         if not self._roster.has_changed:
             self._write(())
 
@@ -211,7 +225,7 @@ class Enrolment:
         self._write([replace(entry, removed=True) for entry in entries])
 
     def restore(self, entries: Iterable[RosterEntry]) -> None:
-        """Write entries from a backup. They get new stamps, and new slots if they are unknown."""
+        """Write roster entries from a backup, with new timestamps. Unknown hosts are appended."""
         self._write(entries)
 
     def _why_not_add(self, peer: Address | None, entry: RosterEntry) -> str:
@@ -237,7 +251,7 @@ class Enrolment:
         return ""
 
     def why_not_remove(self, name: str) -> str:
-        """Return why the role of a host prevents its removal, or ''."""
+        """Return why a host cannot be removed (it is a director or the last host), or ''."""
         if name in self._directors.names:
             fix = "first delete it from the 'directors' option on all hosts"
             if self._directors.has_members:

@@ -179,7 +179,10 @@ class FailureDetector:
                 yield result or AbsentPeer(peer.name)
 
     def probe_results(self) -> Iterator[AbsentPeer]:
-        """Yield the late hosts that respond to local probes. The master may not reach them."""
+        """Yield the hosts whose heartbeats are late but whose supervisord responds to our probes.
+
+        Followers report these hosts to the master, which may be unable to reach them itself.
+        """
         late = self._addresses.of(self._membership.late & self._probes.responding)
         return filter(None, map(self._probe_result, late))
 
@@ -207,7 +210,11 @@ class FailureDetector:
         return {away.address: away for heartbeat in heartbeats for away in heartbeat.away}
 
     def known_away(self) -> tuple[AbsentPeer, ...]:
-        """Return the master's result of `away`, or the local result if there is no other master."""
+        """Return the silent hosts that the master reports, with the state of their agents.
+
+        If this agent is the master or has none, return the silent hosts whose supervisord is known
+        here to be alive.
+        """
         master = self._leadership.master
         if master is None or master is self._local:
             return tuple(self.away(names_all=False))

@@ -16,7 +16,7 @@ def _precedence(fence: Fence) -> tuple[int, bool]:
 
 
 class Fences:
-    """The fence records that this agent knows, starting with the saved `records`."""
+    """Tracks which hosts are fenced (excluded from the cluster), starting from saved `records`."""
 
     def __init__(self, records: Iterable[Fence] = ()) -> None:
         self._records = {fence.address: fence for fence in records}

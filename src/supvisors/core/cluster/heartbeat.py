@@ -91,7 +91,7 @@ class HeartbeatSender:
 
     @property
     def sent_directors_stamp(self) -> int:
-        """The stamp of the directors' record in the last heartbeat, or 0."""
+        """The timestamp of the list of directors that the last heartbeat reported, or 0."""
         return self._last.directors_stamp if self._last is not None else 0
 
     @property

@@ -38,7 +38,7 @@ LossObserver = Callable[[Address, HostLost, list[Process]], None]
 
 
 class HostLosses:
-    """The hosts that this agent shows as lost.
+    """Tracks the hosts that the master has declared lost, and updates their processes' states.
 
     Args:
         on_loss: called for each loss, after it was published to clients.
@@ -93,7 +93,7 @@ class HostLosses:
 
     @property
     def reported_to_master(self) -> AddressSet:
-        """The lost hosts that this agent has reported to a master and that the latest one lacks."""
+        """The lost hosts that this agent has reported but the latest master has no data about."""
         return (
             self._lost & self._missed_by_master & reduce(or_, self._reported.values(), NO_ADDRESSES)
         )
@@ -101,7 +101,10 @@ class HostLosses:
     # --- announcements from peers ----------------------------------------------------------
 
     def handle_record(self, peer: Address, record: HostLost | HostRecovered) -> None:
-        """Store a peer's record about a host. It is applied only while that peer is the master."""
+        """Store a peer's announcement that a host is lost or has recovered.
+
+        A loss takes effect only while the announcing peer is the master.
+        """
         if isinstance(record, HostRecovered):
             peer.claims.lost.pop(record.address, None)
             return
@@ -114,7 +117,7 @@ class HostLosses:
     def handle_snapshot(
         self, peer: Address, lost: Iterable[HostLost], kept: AddressSet, leads: bool
     ) -> None:
-        """Handle a peer's snapshot: the peer is no longer lost, and it announces these losses.
+        """Mark a peer whose snapshot has arrived as not lost, and store the losses that it lists.
 
         Args:
             kept: the hosts from earlier pages of the snapshot that are still lost.
@@ -175,7 +178,7 @@ class HostLosses:
         self._apply(peer, self._loss_of(peer, wall_ns))
 
     def follow_master(self, master: Address, wall_ns: int) -> None:
-        """As a follower, apply the master's declarations and report the losses that it lacks."""
+        """Apply the host losses that the master has declared, and report any that it missed."""
         self._report_to_master(master, wall_ns)
         if master is not self._followed_master:
             self._followed_master = master
@@ -212,7 +215,10 @@ class HostLosses:
             self._outbox.emit(AppendRecord(lost))
 
     def _loss_record(self, peer: Address, wall_ns: int) -> HostLost | None:
-        """Return the loss record of a host, using a peer's if the master never had its snapshot."""
+        """Return the record that declares a host lost, with the host's last process states.
+
+        If this agent never had those states, return the newest record from a peer, or None.
+        """
         if peer in self._loaded | self._adopted:
             return self._loss_of(peer, wall_ns)
         claimants = self._addresses.of(self._claimants[peer] & self._membership.usable)
@@ -222,7 +228,10 @@ class HostLosses:
     # --- hosts that may be alive without an agent ------------------------------------------
 
     def silent(self, unreachable: AddressSet) -> AddressSet:
-        """Return those of these hosts with a known snapshot whose supervisord may be alive."""
+        """Return the unreachable hosts that may still be running their programs.
+
+        Hosts that are lost, were shut down, or whose processes are unknown here are left out.
+        """
         hosts = self._addresses.of(unreachable - self._lost - self.unlisted)
         return AddressSet.of(peer for peer in hosts if peer.secret and not peer.has_left)
 

@@ -24,5 +24,5 @@ def why_invalid(name: str) -> str:
 
 
 def skeleton(name: str) -> str:
-    """Return a form that is the same for names that an operator could confuse."""
+    """Normalize a host name so that lookalikes, such as `node-1` and `N0de_l`, are equal."""
     return name.casefold().translate(_LOOKALIKES).rstrip("-")

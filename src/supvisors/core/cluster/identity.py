@@ -45,14 +45,14 @@ ASKED_MAX: Final = 3
 
 @dataclass(slots=True)
 class _Claim:
-    """The state of one machine's claim to a name.
+    """Tracks one machine that wants to use a host name that another machine (the holder) has.
 
     Attributes:
-        received_s: when it last sent a claim or a heartbeat.
+        received_s: when the machine last sent a request for the name, or a heartbeat.
         holder_seen_s: the holder's latest sign of life, as of the previous tick.
-        alive_ticks: the ticks in which the holder has given a sign of life.
-        silent_ticks: the ticks since the last of these.
-        is_duplicate: it has been running at the same time as the holder.
+        alive_ticks: the number of ticks in which the holder has given a sign of life.
+        silent_ticks: the number of ticks since the holder's last sign of life.
+        is_duplicate: the machine has been running at the same time as the holder.
         logged: the decision that was last written to the log.
     """
 
@@ -66,7 +66,7 @@ class _Claim:
 
 
 class NameHolders:
-    """The holder of every name, and the machines that claim it."""
+    """Tracks which machine owns each host name, and which other machines try to use that name."""
 
     def __init__(
         self,
@@ -93,10 +93,10 @@ class NameHolders:
         self._probed: tuple[ProbeTarget, ...] = ()
 
     def holder(self, address: Address) -> Machine | None:
-        """Return the machine that holds a name, or None if any machine may take it.
+        """Return the machine that owns a host name, or None if any machine may take the name.
 
-        The table decides. The latest heartbeat has a newer IP address, and applies where the table
-        has no record, as on a member.
+        The owner is recorded in the assignment table. The host's latest heartbeat supplies the
+        current IP address, and also the owner if the table has no record, as on a member.
         """
         latest = address.heartbeat.machine if address.heartbeat is not None else None
         record = self._record(address.name)
@@ -111,12 +111,12 @@ class NameHolders:
         return self._decide(address, self.holder(address), machine) == "granted"
 
     def is_in_doubt(self, peer: Address) -> bool:
-        """Return whether a name is being claimed while no heartbeat shows which machine uses it."""
+        """Return whether another machine wants a peer's name while the peer is unreachable."""
         claims = self._claims.get(peer.name, {}).values()
         return any(map(self._is_active, claims)) and not self._membership.is_reachable(peer)
 
     def handle_claim(self, address: Address, claim: NameClaim) -> NameResponse:
-        """Register a claim to a name, and return the response."""
+        """Record a machine's request to use a host name, and return the decision to send back."""
         holder = self.holder(address)
         machine = claim.machine
         if holder is not None and not holder.is_same_host(machine):
@@ -136,11 +136,11 @@ class NameHolders:
         return NameResponse(decision, machine, holder, is_final=is_final)
 
     def handle_probe_response(self, name: str) -> None:
-        """Record that the supervisord of a holder has responded to a liveness probe."""
+        """Record that the supervisord that owns a host name has responded to a liveness probe."""
         self._responded_s[name] = self._clock.now
 
     def tick(self) -> None:
-        """Update the claims, and probe the holders of the names that are being claimed."""
+        """Update the requests for host names in use, and probe whether the owners are alive."""
         probed = []
         for name in sorted(self._claims):
             address = self._addresses.get(name)
@@ -194,7 +194,7 @@ class NameHolders:
         return ""
 
     def release(self, name: str) -> None:
-        """As the master, let the next machine that uses a name have it."""
+        """As the master, free a host name so that the next machine to use it becomes its owner."""
         record = self._record(name)
         if self._table.is_writable and record is not None and record.machine is not None:
             self._table.write(replace(record, is_released=True))
@@ -213,7 +213,10 @@ class NameHolders:
         return self._clock.now < claim.received_s + 2 * self._limits.inactivity_s
 
     def _update_claims(self, address: Address, holder: Machine) -> bool:
-        """Count one tick for the claims to a name, and return whether any of them is active."""
+        """Update the other machines' requests for a host name by one tick.
+
+        Return whether any of these machines is still asking for the name.
+        """
         claims = self._claims[address.name]
         for run, claim in list(claims.items()):
             is_expired = self._clock.now >= claim.received_s + CLAIM_MEMORY_S
@@ -260,11 +263,12 @@ class NameHolders:
         return address.has_left or claim.silent_ticks >= self._limits.inactivity_ticks
 
     def _is_unrelated(self, address: Address, holder: Machine, claim: _Claim) -> bool:
-        """Return whether nothing but its name makes a claimant the successor of a silent holder.
+        """Return whether a machine that wants a silent host's name seems to be a different machine.
 
-        The holder may only be unreachable, so an operator has to decide. In a mesh or a star, the
-        operator has done so by giving the claimant the address that `address_list` names. Directors
-        cannot wait for an operator, because the command needs a master.
+        That requires other hardware and another IP address. The name's owner may only be
+        unreachable, so an operator has to decide. In a mesh or a star the result is False, because
+        the operator has decided by giving the new machine the address in `address_list`. It is also
+        False for directors, because the operator's command needs a master.
         """
         if self._topology is not Topology.NATS or self._directors.includes(address.name):
             return False
@@ -283,11 +287,11 @@ class NameHolders:
 
 
 class OwnName:
-    """Whether this agent may use its name.
+    """Suspends this agent while its host name belongs to another machine, such as a clone.
 
     Attributes:
-        machine: this one, or None before the first tick.
-        objection: the response because of which this agent is suspended, otherwise None.
+        machine: the description of the local machine, or None before the first tick.
+        objection: the rejection of this machine's use of the name, or None if it is not suspended.
     """
 
     def __init__(
@@ -324,16 +328,19 @@ class OwnName:
 
     @property
     def is_suspended(self) -> bool:
-        """Whether this agent must neither send nor accept anything but claims and responses."""
+        """Whether this agent is excluded because its host name belongs to another machine.
+
+        A suspended agent exchanges only requests for the name and their responses.
+        """
         return self.objection is not None
 
     def admits(self, name: str, machine: Machine) -> bool:
-        """Return whether the heartbeats of a machine count as those of a peer."""
+        """Return whether to accept heartbeats that this machine sends under this host name."""
         peer = self._addresses.peer(name)
         return peer is None or self._holders.admits(peer, machine)
 
     def receive(self, peer: Address, message: NameClaim | NameResponse) -> None:
-        """Handle a claim of a peer, or the response of a director."""
+        """Handle a peer's request to use its host name, or a director's response to ours."""
         if isinstance(message, NameResponse):
             if self._directors.includes(peer.name):
                 self._handle_response(peer.name, message)
@@ -343,7 +350,7 @@ class OwnName:
                 self._outbox.emit(SendNameMessage(peer.name, response))
 
     def tick(self, machine: Machine | None) -> None:
-        """Store the current description of this machine, and send the claims that are due."""
+        """Store the local machine's description, and ask directors to confirm its name if due."""
         self.machine = machine
         self.review()
         self._holders.tick()
@@ -353,7 +360,10 @@ class OwnName:
                 self._outbox.emit(SendNameMessage(director.name, claim))
 
     def review(self) -> None:
-        """Suspend or resume this agent, according to the responses and the local table."""
+        """Suspend this agent if another machine owns its host name, and otherwise resume it.
+
+        The decision uses the directors' responses and the local copy of the assignment table.
+        """
         if self.machine is None:
             return
         before = self.objection
@@ -445,7 +455,7 @@ def _sent_last_heartbeat(address: Address, machine: Machine) -> bool:
 
 
 def explain(name: str, response: NameResponse) -> str:
-    """Return why a claimant may not use a name, and what an operator can do about it."""
+    """Return why a machine may not use a host name, and what an operator can do about it."""
     assert response.holder is not None, "a name without a holder is granted"
     holder = _describe(response.holder, response.claimant)
     claimant = _describe(response.claimant, response.holder)

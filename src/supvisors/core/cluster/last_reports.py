@@ -19,7 +19,7 @@ from supvisors.model import AddressState, ProcessInfo
 
 
 class LastReports:
-    """The process snapshots on this agent's disk."""
+    """Saves the last known process states of other hosts to disk, for use after a restart."""
 
     def __init__(self, shared: Shared, membership: Membership, losses: HostLosses) -> None:
         self._addresses = shared.addresses

@@ -93,7 +93,9 @@ class Leadership:
     def update_followed_epochs(
         self, changed: AddressSet, directors: AddressSet, usable: AddressSet
     ) -> None:
-        """Read the epochs that non-directors have followed, because they reject lower ones.
+        """Raise the minimum election epoch to the highest that any non-director has followed.
+
+        Those hosts reject a master with a lower epoch.
 
         These hosts may have outlived all directors. Each host's epoch is accepted only once, or it
         could force a new epoch with every heartbeat. It is accepted again after the usable
@@ -118,19 +120,21 @@ class Leadership:
         return max(self._epoch, self._floor, self._directors_epoch, self.highest_epoch_followed)
 
     def exceed(self, epoch: int) -> None:
-        """Use no epoch below this one. A master in a lower epoch continues in a new one."""
+        """Set the minimum election epoch. A master in a lower epoch continues in a new one."""
         self._floor = max(self._floor, epoch)
 
     def restore(self, epoch: int) -> None:
-        """Restore the highest epoch that a previous agent of this host has promised."""
+        """Restore the highest master epoch that this host had accepted before its restart."""
         self.highest_epoch_followed = epoch
 
     def follow(self, usable: AddressSet, held: Vote | None) -> bool:
-        """Follow the claim with the highest epoch, without voting. Return if the master changed.
+        """Follow the announced master with the highest epoch, without holding an election.
+
+        Return whether the master changed.
 
         Args:
-            usable: the usable directors.
-            held: this agent's own claim if it holds the lease, otherwise None.
+            usable: the directors with which heartbeats arrive in both directions.
+            held: this agent's vote for itself if it holds the master lease, otherwise None.
         """
         voters = self._ballots.all(usable)
         claims = [c for c in (held, *(voter.claim for voter in voters)) if c is not None]

@@ -99,10 +99,10 @@ class Lease:
 
     @property
     def excludes_us(self) -> bool:
-        """Whether the last holder did not count this host as a director.
+        """Whether this host may not take the lease, because the lease omits it as a director.
 
-        Its list is outdated if the directors have changed since, or if the cluster has had later
-        masters in another topology.
+        The lease's list of directors is ignored if the directors have changed since it was written,
+        or if the cluster has had later masters in another topology.
         """
         seen = self.seen
         if seen is None or self._directors is None or self._is_forced or not seen.directors:
@@ -111,15 +111,15 @@ class Lease:
         return self._own[0] not in seen.directors and not is_outdated
 
     def force(self) -> None:
-        """Take the key once it is free, even though its list of directors excludes this host."""
+        """Allow this host to take the free lease even if the lease omits it as a director."""
         self._is_forced = True
 
     def is_over(self, mastership: Vote) -> bool:
-        """Return whether this agent must no longer send commands under this claim."""
+        """Return whether this agent's term as master, identified by `mastership`, has ended."""
         return mastership != self.held or self.has_expired
 
     def advance(self, *, may_hold: bool, epoch: int) -> None:
-        """Step down, read the key or write it, whichever is due.
+        """Give up, read, acquire or renew the master lease, whichever is due.
 
         Args:
             may_hold: this agent is eligible to be master.
@@ -146,7 +146,7 @@ class Lease:
         self._set_due(may_hold)
 
     def handle_result(self, result: LeaseResult) -> None:
-        """Handle the result of an operation, unless the operation has already timed out."""
+        """Handle the result of reading or writing the lease, unless the request has timed out."""
         operation = self._in_flight
         if operation is None or operation.number != result.number:
             return
@@ -183,7 +183,10 @@ class Lease:
 
     @property
     def _free_s(self) -> float:
-        """When the key may be taken. If it was deleted, its holder may not know that yet."""
+        """The earliest time at which this host may take the lease.
+
+        A deleted lease must expire first, because its holder may not have noticed the deletion.
+        """
         is_free = self._highest == 0 if self.seen is None else not self.seen.holder
         return self.seen_s + self._rank_s + (0.0 if is_free else TTL_S)
 

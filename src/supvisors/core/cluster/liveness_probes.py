@@ -91,7 +91,7 @@ class LivenessProbes:
         )
 
     def update_targets(self, changed: AddressSet, *, is_due: bool) -> None:
-        """Update the probe targets, which cover either all peers or none.
+        """Update the list of supervisords to probe. It is empty unless this agent must probe.
 
         Args:
             changed: the peers that may have changed since the last call.

@@ -142,7 +142,7 @@ class Membership(Reachability):
 
     @property
     def is_held(self) -> bool:
-        """Whether timeouts are suspended, because silence currently proves nothing about a peer."""
+        """Whether peer timeouts are suspended, because a NATS outage may explain the silence."""
         return self._clock.now < self._held_s
 
     @property
@@ -209,13 +209,16 @@ class Membership(Reachability):
         self._merge(self._local, fences)
 
     def apply_fences(self, names: Collection[str]) -> None:
-        """Isolate those of these hosts that are fenced. A fence outlasts a removal."""
+        """Isolate each of the named hosts that is fenced, even if it was removed and re-added."""
         for fence in self.fences.all():
             if fence.fenced and fence.address in names:
                 self._apply_fence(fence)
 
     def compare_lists(self) -> None:
-        """Recompute `needs_long_form` after the local address list has changed."""
+        """Recompute which peers need host names instead of list indexes in our heartbeats.
+
+        Call this after the local address list has changed.
+        """
         for peer in self._addresses.of(self._addresses.others & self.observers):
             if peer.heartbeat is not None:
                 self.needs_long_form = self.needs_long_form.with_member(
@@ -226,7 +229,10 @@ class Membership(Reachability):
     # --- inputs ----------------------------------------------------------------------------
 
     def step(self, address: Address, trigger: AddressTrigger) -> bool:
-        """Apply a trigger to an address, publish any change, and return whether there was one."""
+        """Apply an event to a host's state machine. If its state changes, publish it.
+
+        Return whether the state changed.
+        """
         before = address.state
         if not self._addresses.fire(address, trigger):
             return False
@@ -252,7 +258,9 @@ class Membership(Reachability):
         self.dropped[name] = self.dropped.get(name, 0) + 1
 
     def handle_if_unchanged(self, peer: Address, received: HeartbeatReceived) -> bool:
-        """Handle a heartbeat that repeats the previous one. For any other, only return False.
+        """Handle a heartbeat with the same content as the previous one, and return True.
+
+        Return False without doing anything if the heartbeat needs full processing.
 
         This is the fast path: nearly all heartbeats are repeats, and every peer sends one per
         second.
@@ -306,7 +314,7 @@ class Membership(Reachability):
         self._review(peer)
 
     def await_list(self, peer: Address, *, is_asked: bool) -> None:
-        """Restart the CHECKING timeout, or suspend it while the snapshot request is queued."""
+        """Start the timeout for a peer's process snapshot, or suspend it if not `is_asked` yet."""
         peer.liveness.asked_s = self._clock.now if is_asked else float("inf")
         self._review(peer)
 
@@ -375,7 +383,10 @@ class Membership(Reachability):
             self._outbox.note(reason, ("hosts", count), level="warn")
 
     def _check_peer(self, peer: Address, now: float) -> None:
-        """Apply a peer's timeouts. The sums must match `_expiry_s` to avoid rounding errors."""
+        """Change a peer's state if one of its timeouts has expired.
+
+        Deadlines must be computed exactly as in `_expiry_s`, to avoid rounding differences.
+        """
         limits = self._limits
         live = peer.liveness
         match peer.state:
@@ -397,7 +408,7 @@ class Membership(Reachability):
                 self._abandon(peer)
 
     def _has_met_all(self) -> bool:
-        """Return whether no peer is awaited. A RUNNING peer is awaited until it is usable."""
+        """Return whether the wait at startup is over: all peers are usable, SILENT or ISOLATED."""
         gone = self._addresses.in_state(AddressState.SILENT, AddressState.ISOLATED)
         return self._local.state in SETTLED_STATES and self._addresses.others <= (
             self.usable | gone
@@ -493,7 +504,10 @@ class Membership(Reachability):
         # Otherwise its indexes refer to another roster. It sends names once it gets our heartbeat.
 
     def _differs(self, peer: Address, heartbeat: Heartbeat) -> bool:
-        """Return whether a peer needs the long form of this agent's heartbeats."""
+        """Return whether a peer needs our heartbeats in long form, with host names spelled out.
+
+        That is the case if its address list or its options differ from ours.
+        """
         ours = self._roster.digests
         if not self._are_observers(peer):
             return self._roles.is_member and heartbeat.digests.settings != ours.settings
@@ -541,9 +555,10 @@ class Membership(Reachability):
             self._apply_fence(fence)
 
     def _merge_ignored_fences(self) -> None:
-        """Merge the peers' fences again, because some are ignored for RUNNING hosts.
+        """Merge the peers' fence records again, after a host has gone from RUNNING to SILENT.
 
-        A later heartbeat would not apply them, because unchanged heartbeats are not processed.
+        An automatic fence is ignored while its host is RUNNING. A later heartbeat would not apply
+        it, because unchanged heartbeats are not processed.
         """
         for peer in self._addresses.of(self.usable & self._fencing):
             assert peer.heartbeat is not None, f"{peer.name} is usable but has sent no heartbeat"
@@ -614,7 +629,10 @@ class Membership(Reachability):
         return max(peer.liveness.received_s + self._limits.inactivity_s, peer.liveness.grace_s)
 
     def _abandon(self, peer: Address) -> None:
-        """Handle the timeout of an agent that outlived its supervisord, so its host can be lost."""
+        """Record that an agent that outlived its supervisord has now timed out too.
+
+        Its host can then be declared lost.
+        """
         assert peer.heartbeat is not None, "it said that it is orphaned"
         peer.heartbeat = replace(peer.heartbeat, orphaned=False)
         peer.liveness.is_abandoned = True

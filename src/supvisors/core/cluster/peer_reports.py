@@ -15,7 +15,7 @@ from supvisors.core.state.address_table import AddressTable
 
 
 def shares_indexes(heartbeat: Heartbeat, ours: Digests) -> bool:
-    """Return whether a heartbeat has index sets that refer to the local address list."""
+    """Return whether a heartbeat identifies hosts by their indexes in the same list as ours."""
     return heartbeat.peers is not None and heartbeat.digests.addresses == ours.addresses
 
 
@@ -49,7 +49,11 @@ def report_of(
 def member_report(
     sender: Address, heartbeat: Heartbeat, addresses: AddressTable, directors: AddressSet
 ) -> PeerReport:
-    """Return the report between a member and a director, which lists only unreachable directors."""
+    """Return which directors the sender of a heartbeat cannot reach, as a `PeerReport`.
+
+    This is used for heartbeats between a member and a director. A sending director is assumed to
+    reach no other director.
+    """
     if sender in directors:  # A director's heartbeat has no list of names.
         return PeerReport(directors - sender.as_set)
     return PeerReport(directors - addresses.set_of(heartbeat.reachable))

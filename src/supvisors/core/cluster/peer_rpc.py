@@ -53,7 +53,7 @@ Outcome = Callable[[CallResult], None]
 
 
 def ignore_result(_result: CallResult) -> None:
-    """Discard a result. Used for calls whose effect shows in the next record."""
+    """Discard a call's result. Used when the effect arrives as a state update anyway."""
 
 
 def _never() -> bool:
@@ -120,11 +120,14 @@ class PeerCalls:
         return self._clock.now + (SLOW_RETRY_S if len(self._pending) >= MANY_CALLS else RETRY_S)
 
     def heartbeat(self, number: int) -> None:
-        """Record when a heartbeat was sent. An incoming call's deadline is relative to one."""
+        """Record when this agent sent the heartbeat with this number.
+
+        Each incoming call refers to one of our heartbeats, and its deadline counts from that time.
+        """
         self._heartbeats.append((number, self._clock.now))
 
     def heartbeat_sent_s(self, number: int) -> float:
-        """Return when the heartbeat was sent that an accepted call names."""
+        """Return when this agent sent the heartbeat with this number, which must be recent."""
         return dict(self._heartbeats)[number]
 
     # --- outgoing calls --------------------------------------------------------------------
@@ -210,7 +213,10 @@ class PeerCalls:
         self._outbox.emit(SendCall(address.name, call))
 
     def renew(self, address: Address, leader: Vote, agent_boot: str, heartbeat: int) -> None:
-        """Renew a host's lease from one of its heartbeats. A repetition could name a later one."""
+        """Send a renewal of a host's self-fencing lease, counted from the given heartbeat of it.
+
+        The call is sent only once, because a retry could refer to a later heartbeat.
+        """
         call = Call(self.new_id(), "renew", "", "", leader, agent_boot, heartbeat, TIMEOUT_S)
         self._outbox.emit(SendCall(address.name, call))
 

@@ -81,7 +81,7 @@ class Reachability:
     # --- maintaining the sets --------------------------------------------------------------
 
     def advance(self) -> None:
-        """Update the sets for the current time, at the start of an iteration."""
+        """Update which peers are usable, late and so on, at the start of a loop iteration."""
         now = self._clock.now
         steady = self._steady
         while steady and now >= (first := next(iter(steady))).liveness.received_s + self._steady_s:
@@ -97,7 +97,10 @@ class Reachability:
         return changed
 
     def _review(self, peer: Address) -> None:
-        """Update a peer's membership in each set. Call this after every change to the peer."""
+        """Add a peer to or remove it from `usable`, `late` and the other sets of this class.
+
+        Call this after every change to the peer.
+        """
         now = self._clock.now
         live = peer.liveness
         late_s = live.received_s + self._late_s
@@ -177,7 +180,10 @@ class Reachability:
         return len(reporters) > 1 and reporters.intersects(self.directors)
 
     def trusted_until_s(self, peer: Address) -> float:
-        """Return until when peers' reports keep a host alive. There is no limit if `is_shared`."""
+        """Return until when a host that only peers can reach is still considered alive.
+
+        There is no limit if at least two peers, including a director, can reach it.
+        """
         if self.is_shared(peer):
             return float("inf")
         is_outvoted = self.usable.count_in(self.observers) > 1

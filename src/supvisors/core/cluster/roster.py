@@ -22,7 +22,7 @@ _PRIME: Final = 2**53 - 111
 
 
 class Roster:
-    """The roster entries that this agent knows.
+    """The replicated list of the cluster's current and former hosts, as this agent knows it.
 
     Args:
         digests: this agent's initial digests.
@@ -72,7 +72,7 @@ class Roster:
         return self._entries.get(name)
 
     def all(self) -> tuple[RosterEntry, ...]:
-        """Return all entries, sorted by slot."""
+        """Return the entries of all current and removed hosts, in host list order."""
         return tuple(sorted(self._entries.values(), key=lambda entry: (entry.slot, entry.name)))
 
     def is_changing(self, heartbeat: Heartbeat) -> bool:
@@ -88,7 +88,7 @@ class Roster:
         )
 
     def stamp(self, entries: Iterable[RosterEntry], wall_ns: int) -> list[RosterEntry]:
-        """Return these entries with a new stamp and their slots, for the master to merge.
+        """Return these entries with a new timestamp and a list position, for the master to merge.
 
         The first change also includes the entries that came from `address_list`.
 
@@ -113,7 +113,7 @@ class Roster:
         return list(written.values())
 
     def merge(self, entries: Iterable[RosterEntry]) -> list[RosterEntry]:
-        """Adopt the entries that are newer than the local ones, and return them sorted by slot.
+        """Adopt the entries that are newer than the local ones, and return them in list order.
 
         The first roster that is received replaces `address_list`, so hosts that it lacks are
         removed.
@@ -128,7 +128,7 @@ class Roster:
         return sorted(higher, key=lambda entry: (entry.slot, entry.name))
 
     def seal(self, order: Sequence[str]) -> None:
-        """Recompute `mark` and `digests` after a change.
+        """Recompute the checksums (`mark`, `digests`) with which peers detect a different roster.
 
         Args:
             order: the names in local index order, including removed hosts.
@@ -141,7 +141,7 @@ class Roster:
             self.digests = replace(self._changed_digests, addresses=f"{digest:x}")
 
     def stop_comparing_directors(self) -> None:
-        """Leave the option `directors` out of the digests, because a record overrides it."""
+        """Stop comparing the `directors` option with peers: a stored list now overrides it."""
         if self._without_directors is not None:
             self._changed_digests = self._without_directors
             self.digests = replace(self._without_directors, addresses=self.digests.addresses)

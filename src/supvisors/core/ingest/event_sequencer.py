@@ -107,7 +107,7 @@ class _Source:
     gone_until_s: float | None = None
 
     def wanted(self) -> _Incarnation | None:
-        """Return the oldest incarnation that may have missing events, or None."""
+        """Return the oldest run of the supervisord that may have missing events, or None."""
         for incarnation in self.incarnations:
             if incarnation.published < incarnation.known or incarnation is self.unsure:
                 return incarnation
@@ -297,7 +297,11 @@ class EventSequencer:
             self._catch_up(address, source)
 
     def _is_news(self, address: Address, boot: str, change: ProcessChanged) -> bool:
-        """Return whether a command or a stop caused a change after this agent started."""
+        """Return whether a process change from before a host's first snapshot must be published.
+
+        That is the case if it happened after this agent started, and is a stop or belongs to a run
+        that `autostart` did not start.
+        """
         if change.boot != boot or change.number < 1:
             return False
         ago_s = address.ago_s(change.wall_ns, self._clock.wall_ns)
@@ -336,7 +340,10 @@ class EventSequencer:
             self._skip_gap(address, source, incarnation)
 
     def _next_peer(self, address: Address, source: _Source) -> Address | None:
-        """Return the peer to ask: the last helper, the host itself, then others in list order."""
+        """Return the peer to ask for a host's missing events, or None if all have been tried.
+
+        The peer that last supplied events comes first, then the host itself, then the others.
+        """
         if address is self._local:  # No peer can have events that the local tap has lost.
             return None
         running = self._addresses.in_state(AddressState.RUNNING) & self._addresses.others
@@ -354,7 +361,7 @@ class EventSequencer:
         return best
 
     def _may_come(self, address: Address, source: _Source, incarnation: _Incarnation) -> bool:
-        """Return whether a host that may have the missing events is still expected."""
+        """Return whether to keep waiting for a host that may have the missing events."""
         if address is self._local:
             return False
         if self._addresses.in_state(*_EXPECTED) & (self._holders() | address.as_set):
@@ -388,7 +395,10 @@ class EventSequencer:
         source.begin_round()
 
     def _learn(self, source: _Source, incarnations: Sequence[tuple[str, int]]) -> None:
-        """Record where the `unsure` incarnation ended, and which incarnations followed it."""
+        """Use a peer's list of a supervisord's runs to find out which events are missing.
+
+        The list gives the last event number of the run `source.unsure`, and the runs that followed.
+        """
         boots = [boot for boot, _ in incarnations]
         if source.unsure is None or source.unsure.boot not in boots:
             return

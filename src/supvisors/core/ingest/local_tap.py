@@ -31,7 +31,7 @@ RECENT_MAX: Final = 200
 
 
 class LocalTap:
-    """The core's end of the tap of the local supervisord.
+    """Applies the process changes that the tap (our hook inside the local supervisord) reports.
 
     Attributes:
         leaving: why supervisord is stopping all its programs, or None if it is not.

@@ -30,7 +30,10 @@ _NO_TABLE: Final = SavedTable(is_lost=True)
 
 
 class MemberState:
-    """Fetches from the master what concerns this host's programs."""
+    """Fetches the rules and the desired state of this host's programs from the master.
+
+    It is used on members, the hosts that cannot become master and have no assignment table.
+    """
 
     def __init__(
         self, shared: Shared, coordinator: Coordinator, desired: DesiredStates, rules: ActiveRules
@@ -60,23 +63,26 @@ class MemberState:
             self._must_discard = saved != _NO_TABLE
 
     def finish_write(self, *, is_saved: bool) -> None:
-        """Handle the outcome of discarding the table. A failure is retried at the next tick."""
+        """Record whether the outdated table was erased from disk. If not, the next tick retries."""
         self._must_discard = not is_saved
 
     def mark_checked(self, director: Address) -> None:
-        """Mark a director as checked at its first heartbeat. A member loads no snapshots."""
+        """Move a director from CHECKING to RUNNING at its first heartbeat.
+
+        Other agents first load the host's process snapshot, but a member loads no snapshots.
+        """
         if director.is_followed:
             director.stream.loaded_incarnation = director.incarnation
             self._membership.step(director, AddressTrigger.CHECKED)
 
     def invalidate(self) -> None:
-        """Fetch again, because this host's programs have changed."""
+        """Mark the fetched desired state as outdated, because this host's programs changed."""
         self._received = _NOTHING
         self._requested = _NOTHING
         self._listed_seq = self._local.stream.seq
 
     def tick(self) -> None:
-        """Fetch, unless the state is up to date or a response is still expected."""
+        """Request the desired state from the master, unless it is current or already requested."""
         master = self._leadership.master
         if master is None or master.heartbeat is None:
             return

@@ -40,7 +40,7 @@ from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 
 
 class PeerStreams:
-    """The streams of all peers."""
+    """Fetches and applies each peer's process snapshot and the stream of updates that follows."""
 
     def __init__(
         self,
@@ -103,7 +103,6 @@ class PeerStreams:
                 assert_never(fact)
 
     def _on_gap(self, peer: Address, missed: StreamGap) -> None:
-        """Request the missing records."""
         if self._accepts_records(peer, missed.incarnation):
             peer.stream.has_gap = True
             self.fetch(peer)
@@ -125,7 +124,11 @@ class PeerStreams:
             self._lists.want(peer)
 
     def tick(self) -> None:
-        """Request what no heartbeat triggers: relayed streams, pages and pending snapshots."""
+        """Send the periodic requests for peer data that heartbeats do not trigger.
+
+        They fetch the updates of peers that are reachable only through another host, the remaining
+        pages of snapshots, and snapshots that have not arrived.
+        """
         self._paged = AddressSet.of(
             peer for peer in self._addresses.of(self._paged) if peer.is_followed
         )
@@ -155,10 +158,10 @@ class PeerStreams:
         self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole, via, had))
 
     def _unlisted(self, peer: Address) -> AddressSet:
-        """Return the hosts that a peer knows but whose agents exited before sending a snapshot.
+        """Return the hosts whose process states this agent lacks and should request from a peer.
 
-        A peer that also misses their heartbeats includes their processes in its own snapshot. Each
-        peer is asked only once per host.
+        Their agents exited before sending a snapshot here. A peer that also misses their heartbeats
+        includes their processes in its own snapshot. Each peer is asked only once per host.
         """
         known = peer.report.late - peer.report.unlisted
         if not known or not self._directors.includes(peer.name):

@@ -61,7 +61,10 @@ class ProcessChangeHandler:
         self._observer = observer
 
     def load(self, address: Address, infos: Iterable[ProcessInfo]) -> None:
-        """Apply a complete snapshot, which is valid at the position `address.stream`."""
+        """Replace all process states of a host with those of a snapshot, and publish the changes.
+
+        The snapshot must match the stream position in `address.stream`.
+        """
         listed = tuple(infos)
         touched = self._processes.replace(address, listed)
         self._outbox.note(

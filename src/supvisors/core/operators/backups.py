@@ -140,7 +140,7 @@ class Backups:
         )
 
     def _is_unrepeatable(self, outcome: Outcome) -> bool:
-        """Return whether restoring the start of a slot could repeat a job or drop its arguments."""
+        """Return whether restoring a program's start could rerun a job or lose its arguments."""
         slot = outcome.slot
         is_wanted = slot.desired.start > RULES and not slot.desired.is_stopped
         is_open_job = slot.rule.wait_exit and outcome.own_status.reason is not Reason.COMPLETED
@@ -272,7 +272,7 @@ class Backups:
                 plan.host_changes.append(f"mark {name} as absent")
 
     def _successor(self, entry: RosterEntry) -> str:
-        """Return the host that has reported with the ports or the key of a former one, or ''."""
+        """Return the current host that has the ports or the key of a backed-up host, or ''."""
         # Members in NATS mode open no port to directors, and containers may share an address.
         if entry.removed or self._coordinator.topology is Topology.NATS:
             return ""
@@ -331,7 +331,10 @@ class Backups:
         return False
 
     def _silent_hosts(self, plan: RestorePlan) -> list[str]:
-        """Return the hosts whose programs are unknown, unless an operator has given them up."""
+        """Return the hosts that a restore must wait for, because their programs are unknown.
+
+        Hosts that are fenced, switched off on purpose, or known to be down are left out.
+        """
         coordinator = self._coordinator
         silent = []
         for name in sorted(self._hosts_after(plan).difference(plan.absent, plan.fenced)):
@@ -376,7 +379,7 @@ class Backups:
                 )
 
     def _plan_completion(self, plan: RestorePlan, saved: Assignment) -> None:
-        """Restore the completion of a job of which the cluster knows no run and no later start."""
+        """Add to the plan that a job has completed, unless it has run or been started since."""
         namespec = saved.namespec
         if self._table.get(saved.key) is not None or self._runs(namespec, saved.replica):
             return
@@ -387,14 +390,14 @@ class Backups:
         plan.changes.append(f"record that {namespec} has completed on {run.address}")
 
     def _runs(self, namespec: str, replica: str) -> list[Run]:
-        """Return the last run that each host reports for a slot."""
+        """Return the last run that each host reports for a program or one of its replicas."""
         reports = self._reports.of(namespec)
         hosts = [replica] if replica else sorted(reports)
         accepted = (h for h in hosts if h in reports and self._slots.accepts_reports(namespec, h))
         return [run for host in accepted if (run := reports[host].run) is not None]
 
     def _protect(self, plan: RestorePlan, process: Process, replica: str, rules: RuleBook) -> None:
-        """Add the records that keep the plan from overriding what has happened to a slot since."""
+        """Add records to the plan so that the restore does not undo a newer start or stop."""
         namespec = process.namespec
         name = f"{namespec} on {replica}" if replica else namespec
         blank = DesiredState(namespec, replica)
@@ -430,7 +433,7 @@ class Backups:
     def _after(
         self, plan: RestorePlan, process: Process, replica: str, rules: RuleBook
     ) -> DesiredState:
-        """Return what `DesiredStates.of_slot` returns after the restore, under its rules."""
+        """Return the desired state that a program or replica would have after the restore."""
         is_sequenced = rules.process(process.group, process.name).start_sequence > 0
         start = RULES if is_automatic(rules, process.group, process.name) else NO_CAUSE
         result = DesiredState(process.namespec, replica, start=start)
@@ -449,7 +452,7 @@ def _scopes(namespec: str, replica: str) -> list[Key]:
 
 
 def _was_stopped(assignment: Assignment | None, runs: Sequence[Run]) -> bool:
-    """Return whether a slot is down because of a stop that the desired state does not have."""
+    """Return whether a program was stopped directly on its host, bypassing the desired state."""
     if assignment is not None:
         run = assignment.run
         return is_operator_stop(run) or (run.phase in _STOPPED_PHASES and not run.stop_requested)
@@ -458,7 +461,10 @@ def _was_stopped(assignment: Assignment | None, runs: Sequence[Run]) -> bool:
 
 
 def _local_stop(outcome: Outcome) -> DesiredState | None:
-    """Return a record for a stop with `supervisorctl`, which only the assignment knows about."""
+    """Return a stop record for a program that was stopped with `supervisorctl`, or None.
+
+    The desired state does not contain such a stop, so a backup would otherwise lose it.
+    """
     slot = outcome.slot
     if outcome.own_status.state is not State.STOPPED_BY_OPERATOR or slot.run is None:
         return None

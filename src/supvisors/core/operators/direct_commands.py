@@ -23,7 +23,7 @@ from supvisors.runs import Phase, Run
 
 @dataclass(slots=True)
 class _Part:
-    """One process on one host.
+    """One target of a direct start or stop: a process on one host.
 
     Attributes:
         before: its last run when the command was sent.
@@ -53,7 +53,7 @@ class _Command:
 
 
 class DirectCommands:
-    """The direct commands that were issued at this agent."""
+    """Sends starts and stops straight to supervisords, bypassing the master, and awaits results."""
 
     def __init__(self, shared: Shared, calls: PeerCalls, desired: DesiredStates) -> None:
         self._clock = shared.clock
@@ -147,7 +147,10 @@ class DirectCommands:
         return f"{part.address.name} became unreachable before {part.namespec} had stopped"
 
     def _store_arguments(self, command: _Command) -> None:
-        """Let later starts use the arguments too. This must follow the run's own timestamp."""
+        """Save a command's extra arguments as desired state, so that later starts use them too.
+
+        Call this only after the new run is reported, so that the record has the later timestamp.
+        """
         cause = Cause(self._desired.new_timestamp(), CauseKind.START, arguments=command.arguments)
         self._desired.write([DesiredState(p.namespec, arguments=cause) for p in command.parts])
         command.arguments = ""

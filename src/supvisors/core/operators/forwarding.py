@@ -66,7 +66,7 @@ class _Unconfirmed:
 
 
 class RequestForwarder:
-    """The requests that operators issue at this agent, and those that reach it as the master.
+    """Forwards operators' requests to the master, and executes them if this agent is the master.
 
     Args:
         execute: carries out a request as the master, and returns the records that it has written.
@@ -229,9 +229,10 @@ class RequestForwarder:
             self._respond(asked.request, CallResult(""))
 
     def _take_without_master(self, asked: MasterRequest, request: Request) -> None:
-        """Write a request here, so that it acts at once, and then have the master confirm it.
+        """Apply a request on this agent immediately, and then ask the master to confirm it.
 
-        The master writes it again with a timestamp above all that it knows, and commits it.
+        The master writes the request again with a timestamp above all that it knows, and commits
+        it.
         """
         timestamp = self._desired.new_timestamp()
         try:
@@ -295,7 +296,7 @@ class RequestForwarder:
     # --- calls of peers --------------------------------------------------------------------
 
     def serve(self, call: Call) -> None:
-        """Serve an accepted call of a peer, or pass it to the local supervisord."""
+        """Handle a peer's validated call: a request for the master, or an action for this host."""
         match call.action:
             case "start":
                 self._start(call)
@@ -327,7 +328,10 @@ class RequestForwarder:
         )
 
     def _start(self, call: Call) -> None:
-        """Start a program with the arguments that were given here, where others may add none."""
+        """Start a program for a peer, or reject the call if its extra arguments are not allowed.
+
+        Unless all hosts may add arguments, the arguments stored on this host are used.
+        """
         name = call.namespec
         allowed = self._desired.allowed(name)
         argument = call.argument

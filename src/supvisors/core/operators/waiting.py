@@ -1,4 +1,4 @@
-"""Responds to an operator's request when its slots have settled.
+"""Responds to an operator's request once its programs have finished starting or stopping.
 
 The condition depends on the result of `reconcile()` alone, so the wait survives elections and
 temporary disconnections.
@@ -57,7 +57,7 @@ class _Wait:
 
 
 class WaitingRequests:
-    """The operators who wait at this agent."""
+    """Tracks accepted requests, and responds when their programs have started or stopped."""
 
     def __init__(
         self,
@@ -142,7 +142,7 @@ class WaitingRequests:
         return CompleteRequest(wait.request_id, "ABNORMAL_TERMINATION", "; ".join(problems))
 
     def _outcomes(self, wait: _Wait) -> Iterator[Outcome]:
-        """Yield the slots that a request concerns."""
+        """Yield the `reconcile()` outcome of each program or replica that a request concerns."""
         request = wait.request
         if request.action == "drain":
             for name in wait.applications:
@@ -214,9 +214,9 @@ class WaitingRequests:
         return host is not None and host.state in (HostState.REPORTING, HostState.LATE)
 
     def _is_reported(self, outcome: Outcome, run: RunRecord) -> bool:
-        """Return whether this agent shows a run's state itself, and not only its copy of the table.
+        """Return whether the host's own report of a run has caught up with the master's table.
 
-        The operator's next command may ask this agent for that state.
+        The response waits for this, because the operator's next command may query that state.
         """
         host = self._slots.hosts.get(run.address)
         if host is None or host.state is not HostState.REPORTING:
@@ -226,7 +226,10 @@ class WaitingRequests:
         return host.incarnation != run.incarnation or not run.has_started
 
     def _sees_what_master_sees(self) -> bool:
-        """Return whether a failure that this agent derives is also one for the master."""
+        """Return whether this agent has the master's table and reaches the hosts that it reaches.
+
+        Only then is a failure that this agent computes also a failure for the master.
+        """
         master = self._leadership.master
         if master is None or not self._table.is_current:
             return False
@@ -234,7 +237,7 @@ class WaitingRequests:
         return master is self._addresses.local or missing <= master.report.silent
 
     def _problem(self, wait: _Wait, outcome: Outcome) -> str:
-        """Return why a settled slot is not as the request asks, or '' if it is."""
+        """Return why a program did not end up in the requested state, or '' if it did."""
         request = wait.request
         slot = outcome.slot
         status = outcome.status
@@ -298,7 +301,10 @@ def _is_ours(wait: _Wait, outcome: Outcome) -> bool:
 
 
 def _is_not_restarted(wait: _Wait, outcome: Outcome) -> bool:
-    """Return whether a run has outlasted a restart, which a later one may have taken over."""
+    """Return whether a run that the request should have restarted is still active.
+
+    This can happen when a later restart has taken over.
+    """
     run = outcome.slot.run
     is_old = run is not None and run.is_active and run.generation < wait.timestamp
     # A rolling restart leaves out the programs that were down when it was accepted.
@@ -312,7 +318,7 @@ def _is_ending(outcome: Outcome) -> bool:
 
 
 def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
-    """Return whether a settled slot is a success for a start, a restart, a move or a drain."""
+    """Return whether a program's state counts as success for a start, restart, move or drain."""
     action = wait.request.action
     slot = outcome.slot
     status = outcome.status

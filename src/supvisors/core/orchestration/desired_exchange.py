@@ -28,7 +28,7 @@ CALL_BYTES_MAX: Final = 40_000
 
 
 class DesiredExchange:
-    """Keeps `DesiredStates` up to date, and passes its records on."""
+    """Synchronises this agent's copy of the desired state with the table and with other agents."""
 
     def __init__(
         self, shared: Shared, coordinator: Coordinator, desired: DesiredStates, table: Table
@@ -46,7 +46,10 @@ class DesiredExchange:
         self._is_first_iteration = True
 
     def handle_table_changes(self, keys: Iterable[Key]) -> None:
-        """Take the records of the table that were committed, received or discarded."""
+        """Update the desired state and program locations from the table records that changed.
+
+        `keys` names the records that were committed, received or discarded.
+        """
         for key in keys:
             kind, name, replica = key
             record = self._table.stored.get(key)
@@ -105,7 +108,7 @@ class DesiredExchange:
             self._desired.merge([DesiredState(namespec, replica, start=cause, arguments=cause)])
 
     def handle_call(self, call: Call) -> bool:
-        """Serve a director's call that carries records; return False for any other call."""
+        """Merge the desired state that a director has sent; return False for any other call."""
         if call.action != "desired":
             return False
         self._desired.merge(call.desired)
@@ -113,7 +116,10 @@ class DesiredExchange:
         return True
 
     def advance(self, *, is_tick: bool) -> None:
-        """Store and send what is due. Call this before reconciling in every loop iteration."""
+        """Save new desired state records, and send them to the members and the master.
+
+        Call this before reconciling in every loop iteration.
+        """
         desired = self._desired
         news = desired.take_news()
         # The first iteration reads records from disk, which the history already has.

@@ -196,7 +196,7 @@ def describe(cause: Cause, name: str = "") -> str:
 
 
 def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
-    """Return the fact that decides the status of a slot, as a clause about "it".
+    """Return a clause that explains a program's status, and refers to the program as "it".
 
     Args:
         blocker: for a blocked slot, the result of `describe_blocker` if the caller has it.
@@ -229,7 +229,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
 
 
 def _caveat(cluster: Cluster, outcome: Outcome) -> str:
-    """Return what is wrong with a slot that is ready, as further sentences, or ''."""
+    """Return extra sentences if a ready program has duplicates or an unreachable host, or ''."""
     if duplicates := _duplicates(outcome):
         strategy = cluster.conciliation_strategy
         text = f". It also runs on {', '.join(duplicates)}, although its rule allows only one copy"
@@ -243,7 +243,7 @@ def _caveat(cluster: Cluster, outcome: Outcome) -> str:
 
 
 def _duplicates(outcome: Outcome) -> list[str]:
-    """Return the other hosts on which a ready slot runs, if nothing is stopping those copies."""
+    """Return the hosts of a ready program's extra copies, except copies that are being stopped."""
     runs = outcome.slot.live_runs if outcome.status.state is State.READY else []
     hosts = [run.address for run in runs if run.is_active]
     return hosts[1:]
@@ -260,7 +260,7 @@ def _outdated_self_fence(slot: Slot) -> str:
 
 
 def hint(cluster: Cluster, outcome: Outcome) -> str:
-    """Return what an operator can do about the status of a slot, or '' if nothing is needed."""
+    """Return what an operator can do about a program's status, or '' if nothing is needed."""
     slot = outcome.slot
     status = outcome.status
     text = _KEEP if _duplicates(outcome) else _texts(status)[1]
@@ -279,7 +279,7 @@ def hint(cluster: Cluster, outcome: Outcome) -> str:
 
 
 def left_running(slot: Slot, *, is_drain: bool) -> str:
-    """Return why a restart or a drain does not stop a running slot, or '' if it does."""
+    """Return why a restart or a drain leaves a program running, or '' if it stops the program."""
     name = slot.namespec
     hosts = ", ".join(run.address for run in slot.live_runs)
     if hosts and slot.desired.is_disabled:
@@ -299,7 +299,7 @@ def describe_blocker(state: str, rule: ProcessRule) -> str:
 
 
 def failed_hosts_of(outcome: Outcome) -> tuple[str, ...]:
-    """Return the hosts that have failed to start a slot for its present cause."""
+    """Return the hosts on which the current attempt to start a program has failed."""
     assignment = outcome.slot.assignment
     if assignment is None or assignment.run.cause != outcome.status.cause:
         return ()
@@ -310,7 +310,7 @@ def failed_hosts_of(outcome: Outcome) -> tuple[str, ...]:
 
 
 def no_host(cluster: Cluster, slot: Slot, failed_hosts: Collection[str] = ()) -> str:
-    """Return why no host can run a slot. In a large cluster, only some candidates are named."""
+    """Return why no host can run a program. In a large cluster, only some hosts are named."""
     names: tuple[str, ...] = slot.candidates
     if slot.replica:
         names = (slot.replica,)
@@ -328,7 +328,10 @@ def no_host(cluster: Cluster, slot: Slot, failed_hosts: Collection[str] = ()) ->
 
 
 def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[str] = ()) -> str:
-    """Return why a slot cannot start on a host, as words that follow its name; '' if it can."""
+    """Return why a program cannot start on a host, or '' if it can.
+
+    The text is a phrase that follows the host's name.
+    """
     if host not in cluster.hosts:
         return "is not a host of the cluster"
     if not is_allowed(cluster, slot, host):
@@ -349,7 +352,7 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
 
 
 def is_allowed(cluster: Cluster, slot: Slot, host: str) -> bool:
-    """Return whether the rule of a slot allows a host."""
+    """Return whether a program's rule allows it to run on a host."""
     is_by_index = slot.rule.addresses is AddressMarker.OWN_INDEX
     hosts = tuple(cluster.hosts) if is_by_index else (host,)
     return host in allowed(slot.rule, slot.namespec.partition(":")[2], hosts)

@@ -82,7 +82,10 @@ class HostLeases:
             self.elected_s = max(self.elected_s, renewed_s)
 
     def handle_call(self, call: Call) -> bool:
-        """Serve an accepted call of the master; return False if it is not about leases."""
+        """Handle the master's call to renew this host's lease, or to confirm the master's term.
+
+        Return False for any other call.
+        """
         if call.action == "renew":
             self._renew_locally(self._calls.heartbeat_sent_s(call.heartbeat))
             self._calls.done(CallResult(call.call_id))
@@ -95,7 +98,10 @@ class HostLeases:
         return True
 
     def advance(self, *, is_tick: bool) -> None:
-        """Begin a round if a renewal is due, and send the renewals of a confirmed round."""
+        """As the master, renew the hosts' leases once the voters have confirmed its term.
+
+        A new request for that confirmation is sent whenever a renewal is due.
+        """
         epoch = self._coordinator.leadership.vote if self._coordinator.table.is_writable else None
         is_new = epoch != self._epoch
         if is_new:

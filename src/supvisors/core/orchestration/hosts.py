@@ -28,14 +28,14 @@ _SHOWN_STATES: Final = {Phase.STARTING: ProcessState.STARTING, Phase.RUNNING: Pr
 
 
 class Hosts:
-    """The current `Host` of every address.
+    """Maintains the state and load of every host, in the form that `reconcile()` reads.
 
     Args:
         probe_secret: of the local supervisord, or '' if it answers no liveness probes.
 
     Attributes:
-        by_name: the values, which are replaced as the hosts change.
-        in_transition: the hosts whose value can change through the passing of time alone.
+        by_name: the `Host` objects, which are replaced as the hosts change.
+        in_transition: the hosts whose state can change through the passing of time alone.
         renewed_s: when this agent last renewed the lease of each host that has had one.
     """
 
@@ -56,7 +56,7 @@ class Hosts:
         self.renewed_s: dict[str, float] = {}
 
     def get(self, name: str) -> Host:
-        """Return the value of a host. One that has none yet counts as lost."""
+        """Return the state and load of a host. An unknown host is returned as lost."""
         return self.by_name.get(name, _NO_HOST)
 
     def refresh(self, address: Address) -> bool:
@@ -163,10 +163,10 @@ class Hosts:
         return not is_absent and self._record(address.name) is not None
 
     def introduce_from_table(self, among: AddressSet) -> None:
-        """Take the silent hosts that this agent has never met as they were last saved.
+        """Load the last saved processes of silent hosts that have never reported to this agent.
 
-        The failure detector can then probe them and declare them lost, and their programs are
-        shown until it does.
+        The failure detector can then probe these hosts and declare them lost. Until then, their
+        programs are shown as they were saved.
         """
         losses = self._coordinator.losses
         if not losses.unlisted.intersects(among):
@@ -190,7 +190,7 @@ class Hosts:
             losses.adopt((HostLost(name, "", 0, 0, tuple(processes.values()), witness=secret),))
 
     def _corrected(self, host: str, saved: ProcessInfo, live: ProcessInfo | None) -> ProcessInfo:
-        """Return a saved process, or the table's version if they differ: that may be newer."""
+        """Return a saved process state, corrected by the assignment table, which may be newer."""
         if live is not None:
             return saved if saved.state is live.state else live
         key = slot_key(saved.namespec, self._processes.replica_at(saved.namespec, host))
@@ -214,7 +214,10 @@ class Hosts:
                 self._table.write(record)
 
     def is_cold_start(self) -> bool | None:
-        """Return whether no director has outlived the last master, or None while that is open."""
+        """Return whether the supervisords of all directors have been down since the last master.
+
+        The result is None while a late director may still report.
+        """
         states = set()
         for name in self._coordinator.directors.names or self._addresses.names:
             record = self._record(name)

@@ -5,6 +5,8 @@ include one of a certain kind. Slots of the same kind form a *class*, and are in
 that question. So `reconcile()` is given the slots whose input has changed, and a sample of each
 class. If a sample changes, further members of its class follow. The simulator checks that the
 result equals that of a call with all slots.
+
+A slot is a single-instance program, or one replica of a program.
 """
 
 from __future__ import annotations
@@ -54,7 +56,7 @@ _Activity = tuple[str, int]
 
 @dataclass(slots=True)
 class _Group:
-    """The slots of one application.
+    """The cached outcomes of one application's slots (its programs and replicas).
 
     Attributes:
         classes: the keys in each class, in the order in which they joined it.
@@ -73,7 +75,10 @@ class _Group:
 
 
 class Reconciler:
-    """The latest outcome of every slot. On the master it also writes them to the table.
+    """Calls `reconcile()` for the programs whose input has changed, and caches the outcomes.
+
+    On the master it also writes the new assignments to the table. A slot is a single-instance
+    program, or one replica of a program.
 
     Attributes:
         may_act: see `Cluster`. The caller marks everything when it sets this.
@@ -109,30 +114,33 @@ class Reconciler:
     # --- the result ------------------------------------------------------------------------
 
     def get(self, key: Key) -> Outcome | None:
-        """Return the outcome of a slot, or None if there is no such slot."""
+        """Return the latest outcome for a program or replica, or None if the key is unknown."""
         return self.of_program(key[1]).get(key[2])
 
     def of_program(self, namespec: str) -> Mapping[str, Outcome]:
-        """Return the outcomes of a program by replica; '' stands for a single instance."""
+        """Return a program's outcomes by replica host. A single-instance program has the key ''."""
         return self._programs.get(namespec, {})
 
     def of_application(self, name: str) -> Iterator[Outcome]:
-        """Yield the outcome of each slot of an application."""
+        """Yield the outcome of each program and replica of an application."""
         if name in self._groups:
             yield from self._groups[name].outcomes.values()
 
     def of_host(self, name: str) -> Iterator[Outcome]:
-        """Yield the outcomes of the slots that have a run on a host, even an ended one."""
+        """Yield the outcomes of the programs that have a run on a host, even an ended one."""
         return filter(None, map(self.get, self._on_host.get(name, ())))
 
     def samples(self, name: str) -> Iterator[Outcome]:
-        """Yield one outcome of each class of an application."""
+        """Yield one representative outcome for each class of equivalent slots in an application."""
         if name in self._groups:
             group = self._groups[name]
             yield from (group.outcomes[next(iter(keys))] for keys in group.classes.values())
 
     def describe(self, namespec: str) -> list[Outcome]:
-        """Return the outcomes of a program, in which even the subject of a wait is up to date."""
+        """Recompute and return a program's outcomes, without storing them.
+
+        Unlike the cached outcomes, they always name the program that it is currently waiting for.
+        """
         keys = [outcome.slot.key for outcome in self.of_program(namespec).values()]
         name = application_of(namespec)
         sampled = [outcome.slot.key for outcome in self.samples(name)]
@@ -170,17 +178,17 @@ class Reconciler:
 
     @property
     def is_stopping(self) -> bool:
-        """Whether an application is still stopping for the end of the cluster."""
+        """Whether an application is still stopping for a cluster restart or shutdown."""
         return any(activity == _STOPPING for activity, _ in self._busy)
 
     @property
     def is_up_to_date(self) -> bool:
-        """Whether no marked slot is waiting to be evaluated."""
+        """Whether all changes have been evaluated, so that the cached outcomes are current."""
         return not self._queue
 
     @property
     def due_s(self) -> float | None:
-        """When `advance` is due, or None for never."""
+        """The monotonic time at which `advance` must next be called, or None if never."""
         if self._queue:
             return self._clock.now
         while self._deadlines:
@@ -194,25 +202,25 @@ class Reconciler:
     # --- changes of the input --------------------------------------------------------------
 
     def mark(self, key: Key) -> None:
-        """Have a slot evaluated again, or created or removed as necessary."""
+        """Mark a program or replica for re-evaluation, which may also create or remove its slot."""
         if self.get(key) is not None or self._slots.exists(key):
             name = application_of(key[1])
             self._groups[name].dirty[key] = None
             self._enqueue(name)
 
     def mark_program(self, namespec: str) -> None:
-        """Mark all slots of a program."""
+        """Mark a program and all its replicas for re-evaluation."""
         known = [outcome.slot.key for outcome in self.of_program(namespec).values()]
         for key in (*known, *self._slots.keys(namespec)):
             self.mark(key)
 
     def mark_application(self, name: str) -> None:
-        """Mark all slots of an application."""
+        """Mark all programs of an application for re-evaluation."""
         for outcome in list(self.of_application(name)):
             self.mark(outcome.slot.key)
 
     def mark_all(self) -> None:
-        """Mark every slot, including those that the rules have only just created."""
+        """Mark all programs for re-evaluation, including those that new rules have just added."""
         self._queue = []  # the order of the applications may have changed
         for name, group in list(self._groups.items()):
             group.is_queued = False
@@ -226,7 +234,7 @@ class Reconciler:
                 self.mark(record.key)
 
     def mark_host(self, name: str) -> None:
-        """Mark the slots that have a run on a host, or could have one."""
+        """Mark the programs that have a run on a host, or could have one, for re-evaluation."""
         address = self._addresses.get(name)
         for process in self._processes.known_to(address) if address is not None else ():
             self.mark(self._slots.key_at(process.namespec, name))
@@ -237,7 +245,7 @@ class Reconciler:
         self.update_load(name)
 
     def update_load(self, name: str) -> None:
-        """Recompute the load of a host, and mark the slots for which that can make a difference."""
+        """Recompute a host's load, and mark the programs that it may affect for re-evaluation."""
         address = self._addresses.get(name)
         if address is None:
             return
@@ -263,7 +271,7 @@ class Reconciler:
     # --- evaluation ------------------------------------------------------------------------
 
     def advance(self, conciliation: ConciliationStrategy | None = None) -> list[Outcome]:
-        """Evaluate what is marked or due; return the changed outcomes and the removed ones.
+        """Re-evaluate marked and timed-out programs; return the changed and removed outcomes.
 
         Args:
             conciliation: replaces the configured strategy during this call.
@@ -287,11 +295,14 @@ class Reconciler:
         )
 
     def _room_on(self, host: str) -> int:
-        """Return how many more runs the limit of a host lets be pending; '' stands for any host."""
+        """Return how many more starts may be pending on a host; for '', the cluster-wide limit."""
         return PENDING_PER_HOST_MAX - len(self._pending.get(host, ())) if host else PENDING_MAX
 
     def _release_throttled(self) -> bool:
-        """Enqueue one throttled application for which there is room, if there is one."""
+        """Requeue one application that waited for the limit on pending starts, if it can go on.
+
+        Return whether an application was requeued.
+        """
         if not self._throttled or not self.may_act or self._pending_count() >= PENDING_MAX:
             return False
         for host, names in self._throttled.items():
@@ -337,16 +348,17 @@ class Reconciler:
         return len(application.slots)
 
     def _write(self, group: _Group, before: Assignment | None, after: Assignment | None) -> None:
-        """Write an assignment if it has changed, and mark its slot if more can follow from that."""
+        """Write a changed assignment to the table, and mark it for re-evaluation if necessary."""
         if after is not None and after != before:
             self._table.write(after)
             if not _has_same_active_run(before, after):
                 group.dirty[after.key] = None
 
     def _sample(self, group: _Group, dirty: Mapping[Key, None], room: int) -> dict[Key, Hashable]:
-        """Return some unmarked slots of each class, with their classes.
+        """Return a few unchanged slots from each class of equivalent slots, with their classes.
 
-        They are enough to count up to a rolling limit, and to fill the `room` for pending runs.
+        The sample is large enough to reach the limit of a rolling restart, and to fill the `room`
+        for pending starts.
         """
         statuses = [group.outcomes[next(iter(keys))].status for keys in group.classes.values()]
         limit = max((status.cause.at_a_time for status in statuses), default=0)
@@ -486,7 +498,7 @@ _HOST_SHORTAGES: Final = (Reason.NO_HOST_FITS, Reason.START_FAILED, Reason.HOST_
 
 
 def _depends_on_order(group: _Group, outcomes: Sequence[Outcome]) -> bool:
-    """Return whether a part of a small application has begun to start or stop.
+    """Return whether a small application must be evaluated in full, because of a new command.
 
     Each start changes the loadings for the next one. With all slots in order, programs go where a
     dry run has predicted, and not where the choice of samples would put them.
@@ -521,7 +533,7 @@ def _runs(outcome: Outcome | None) -> tuple[RunRecord, ...]:
 
 
 def _class_of(outcome: Outcome) -> Hashable:
-    """Return everything about a slot on which its effect on the other slots can depend."""
+    """Return a key that is equal for programs that affect the rest of their application alike."""
     slot = outcome.slot
     status = outcome.status
     own = outcome.own_status

@@ -35,7 +35,7 @@ _APPLICATION_STRATEGIES: Final = frozenset(
 
 
 class HostInstructions:
-    """Computes the plugin's instructions, for the programs that have changed."""
+    """Sends the plugin the programs that may not start, and stops those that must not run."""
 
     def __init__(self, shared: Shared, coordinator: Coordinator, desired: DesiredStates) -> None:
         self._local = shared.addresses.local
@@ -150,7 +150,7 @@ class HostInstructions:
         return Instruction(f"{group}:*", stopped_at=desired.stop.timestamp, is_managed=True)
 
     def _of_program(self, namespec: str) -> Instruction | None:
-        """Return the instruction of a program, or None if it needs none of its own."""
+        """Return the plugin's settings for a program, or None if its group's defaults apply."""
         group, _, name = namespec.partition(":")
         rule = self._processes.rules.process(group, name)
         is_managed = self._processes.rules.is_managed(group)
@@ -188,7 +188,7 @@ class HostInstructions:
     # --- stopping without a master ---------------------------------------------------------
 
     def _run_to_stop(self, namespec: str) -> tuple[Run, Cause] | None:
-        """Return the active local run of a program that was stopped since, with that stop."""
+        """Return a local run and the later stop command that applies to it, or None."""
         instruction = self._instructions.get(namespec)
         if instruction is None or not instruction.stopped_at:
             return None
@@ -223,6 +223,9 @@ class HostInstructions:
             )
 
     def _take_response(self, namespec: str, _response: CallResult) -> None:
-        """Check the run again later; only its report shows whether the command had an effect."""
+        """Schedule another check of a program after supervisord has responded to its stop.
+
+        Only the program's report shows whether the stop had an effect.
+        """
         self._stop_calls.discard(namespec)
         self._retries.append((self._clock.now + RETRY_S, namespec))

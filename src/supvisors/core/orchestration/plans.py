@@ -1,4 +1,4 @@
-"""Groups the unsettled slots by cause. Operators know such a group as a plan."""
+"""Groups the starts and stops in progress by their cause. Operators see each group as a plan."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _LOCAL_CAUSES: Final = frozenset(
 
 @dataclass(slots=True, eq=False)
 class _Plan:
-    """The unsettled slots of one cause.
+    """The programs and replicas that are still starting or stopping for the same cause.
 
     Attributes:
         application: the one that it starts or stops as a whole, otherwise ''.
@@ -51,7 +51,7 @@ class _Plan:
 
 
 class Plans:
-    """Lists the plans, and logs when each begins and ends."""
+    """Tracks the plans (starts and stops with a common cause), and logs their beginning and end."""
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
@@ -60,7 +60,7 @@ class Plans:
         self._changed: dict[_Plan, None] = {}
 
     def update_slot(self, cluster: Cluster, outcome: Outcome, *, is_ordered: bool) -> None:
-        """Record an outcome.
+        """Update the plans with the new outcome of a program or replica.
 
         Args:
             is_ordered: its cause starts or stops the application as a whole.
@@ -80,7 +80,7 @@ class Plans:
         self._changed[plan] = None
 
     def forget(self, key: Key) -> _Plan | None:
-        """Remove a slot from its plan, and return that plan."""
+        """Remove a program or replica from its plan, and return that plan."""
         plan = self._plan_of.pop(key, None)
         if plan is not None:
             del plan.slots[key]
@@ -125,7 +125,7 @@ class Plans:
 
 
 def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
-    """Record what the new outcome of one of its slots means for the result of a plan."""
+    """Record in a plan that one of its programs has failed, or that a later command overrode it."""
     status = outcome.status
     is_command = status.cause.request != "" and status.cause.request != plan.cause.request
     if is_command and status.cause > plan.cause and status.state is not State.DISABLED:
@@ -161,7 +161,7 @@ def _status(plan: _Plan) -> PlanStatus:
 
 
 def _is_active(outcome: Outcome) -> bool:
-    """Return whether an unsettled slot is being started or stopped, as opposed to waiting."""
+    """Return whether a program is being started or stopped, as opposed to waiting for its turn."""
     state = outcome.status.state
     if state is State.STOPPING:
         return not any(run.is_active for run in outcome.slot.live_runs)

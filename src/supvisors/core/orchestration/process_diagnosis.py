@@ -26,7 +26,7 @@ NAMES_MAX: Final = 5
 
 
 class SlotViews(Protocol):
-    """The part of `Views` that the warnings use."""
+    """The interface of `Views` through which the warnings read the state of programs."""
 
     is_current: bool
 
@@ -40,7 +40,7 @@ class SlotViews(Protocol):
 
 
 class ProcessDiagnosis:
-    """Examines all processes when an operator asks."""
+    """Computes the warnings about processes on demand."""
 
     def __init__(self, shared: Shared, views: SlotViews) -> None:
         self._clock = shared.clock

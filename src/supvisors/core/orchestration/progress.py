@@ -30,7 +30,7 @@ _RECORDED_FAILURES: Final = frozenset({Reason.RESTART_LIMIT, Reason.START_FAILED
 
 
 class _Mark(Enum):
-    """A property of a slot that affects a published status."""
+    """A property of a program or replica that affects a published status."""
 
     ORDERED_START = auto()
     ORDERED_STOP = auto()
@@ -46,7 +46,7 @@ _Marked = dict[_Mark, dict[str, Outcome]]
 
 
 class ProgressTracker:
-    """Passes the progress of each program to the publisher."""
+    """Tracks each program's part in starts and stops, and passes it to the status publisher."""
 
     def __init__(self, shared: Shared) -> None:
         self._processes = shared.processes
@@ -59,7 +59,7 @@ class ProgressTracker:
         self._fatal: set[str] = set()
 
     def update_slot(self, outcome: Outcome, *, is_ordered: bool) -> None:
-        """Record an outcome.
+        """Update a program's progress from a new outcome of `reconcile()`.
 
         Args:
             is_ordered: its cause starts or stops the application as a whole.
@@ -71,7 +71,7 @@ class ProgressTracker:
             marked.setdefault(mark, {})[slot.replica] = outcome
 
     def forget(self, namespec: str, replica: str) -> None:
-        """Remove a slot."""
+        """Stop tracking a program or replica that no longer exists."""
         self._changed[namespec] = None
         marked = self._programs.pop(namespec, {})
         for outcomes in marked.values():
@@ -80,11 +80,11 @@ class ProgressTracker:
             self._programs[namespec] = remaining
 
     def invalidate(self) -> None:
-        """Have all programs published again."""
+        """Mark all programs to be published again."""
         self._changed.update(dict.fromkeys(self._programs))
 
     def tick(self) -> None:
-        """Have those programs published again whose status can change without a new outcome.
+        """Mark the programs whose status can change without a new outcome to be published again.
 
         A stopped replica is missing only while its host is up. FATAL gives way to any newer event,
         and applies again if that event has not changed the outcome.
@@ -97,7 +97,10 @@ class ProgressTracker:
         return bool(self._changed)
 
     def publish(self, cluster: Cluster, *, is_current: bool) -> None:
-        """Publish what has changed since the last call; see `Views.is_current`."""
+        """Publish the progress of the programs that have changed since the last call.
+
+        `is_current` means that this agent has a master and that master's table.
+        """
         names = list(self._changed)
         self._changed.clear()
         progress = {}

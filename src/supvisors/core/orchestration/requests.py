@@ -28,7 +28,7 @@ _Records = Iterator[DesiredState]
 
 
 class RequestRejectedError(Exception):
-    """A request that changes nothing.
+    """An operator's request was rejected, and nothing was changed.
 
     Attributes:
         fault: the name of one of Supervisor's `Faults`.
@@ -59,7 +59,7 @@ def cause_of(request: Request, timestamp: int) -> Cause:
 
 
 class Requests:
-    """The rules for the requests that change the desired state."""
+    """Validates operators' requests, and translates them into desired state records."""
 
     def __init__(
         self, shared: Shared, desired: DesiredStates, slots: Slots, reconciler: Reconciler
@@ -139,7 +139,10 @@ class Requests:
         yield DesiredState(name, start=cause, restart=cause)
 
     def _sequenced(self, name: str) -> list[Outcome]:
-        """Return the slots that the start of an application concerns, at least one enabled."""
+        """Return the outcomes of an application's programs that have a start sequence.
+
+        The request is rejected if none of them is enabled.
+        """
         outcomes = self._reconciler.of_application(name)
         sequenced = [outcome for outcome in outcomes if outcome.slot.rule.start_sequence > 0]
         if all(outcome.slot.desired.is_disabled for outcome in sequenced):
@@ -264,7 +267,7 @@ class Requests:
     # --- scopes ----------------------------------------------------------------------------
 
     def _targets(self, process: Process, host: str, cause: Cause) -> list[Slot]:
-        """Return the slots that a start or restart concerns, after checking that they fit."""
+        """Return the program or replicas to start or restart, after checking that a host fits."""
         name = process.namespec
         anywhere = self._slots.slot(slot_key(name))
         if host:
@@ -309,7 +312,7 @@ class Requests:
         return DesiredState(name, replica, arguments=replace(cause, arguments=request.argument))
 
     def _keep_stopped_replicas(self, process: Process, cause: Cause) -> _Records:
-        """Yield the stops that keep the restart of a running program from starting its replicas."""
+        """Yield stop records so that restarting a program does not start its stopped replicas."""
         if process.rule.single or not process.awake:
             return
         for replica, outcome in self._reconciler.of_program(process.namespec).items():
@@ -319,7 +322,10 @@ class Requests:
                 yield DesiredState(process.namespec, replica, stop=stop)
 
     def _reachable_replicas(self) -> list[str]:
-        """Return [''] for all replicas, or the hosts on this side of a fence if they are few."""
+        """Return the RUNNING hosts if a fence has left at most half of the cluster reachable.
+
+        Otherwise return [''], which stands for all replicas.
+        """
         near = self._addresses.of(self._addresses.in_state(AddressState.RUNNING))
         is_fenced = self._addresses.in_state(*ISOLATED_STATES) & self._addresses.all
         is_cut_off = is_fenced and 2 * len(near) <= len(self._addresses)
@@ -342,7 +348,7 @@ class Requests:
         return enabled
 
     def _runs(self, process: Process, host: str) -> bool:
-        """Return whether a start would change nothing."""
+        """Return whether a process is already running or starting, so that a start is pointless."""
         if not process.managed:
             return any(host in ("", address.name) for address in process.awake)
         outcomes = self._reconciler.of_program(process.namespec)
@@ -404,7 +410,7 @@ class Requests:
             raise RequestRejectedError("NOT_RUNNING", text)
 
     def _check_fits(self, slot: Slot) -> None:
-        """Reject the start of a slot that fits on no host."""
+        """Reject the start of a program that no host can run."""
         cluster = self._slots.cluster(may_act=False)
         obstacles = (obstacle(cluster, slot, each) for each in slot.candidates)
         if slot.desired.is_disabled or any(each in (None, Obstacle.LATE) for each in obstacles):
@@ -441,7 +447,7 @@ class Requests:
 
 
 def _forget_arguments(outcomes: Sequence[Outcome], cause: Cause) -> _Records:
-    """Yield the records by which `supervisorctl stop` ends extra arguments, as other stops do."""
+    """Yield records that clear the extra arguments of programs stopped with `supervisorctl`."""
     for outcome in outcomes:
         slot = outcome.slot
         if outcome.status.state is State.STOPPED_BY_OPERATOR and slot.desired.arguments.timestamp:

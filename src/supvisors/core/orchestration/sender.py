@@ -26,7 +26,7 @@ _Identity = tuple[Key, str, str, str, int]
 
 
 class CommandSender:
-    """The master's commands that the reports do not reflect yet."""
+    """Sends the master's starts and stops, and repeats them until the hosts' reports show them."""
 
     def __init__(self, shared: Shared, coordinator: Coordinator, desired: DesiredStates) -> None:
         self._clock = shared.clock
@@ -42,7 +42,7 @@ class CommandSender:
 
     @property
     def due_s(self) -> float | None:
-        """When `send` is due, or None for never."""
+        """The monotonic time at which `send` must next be called, or None if never."""
         if self._due and self._calls.load < CALLS_MAX:
             return self._clock.now
         while self._repeats and self._command(self._repeats[0][1]) is None:
@@ -50,7 +50,7 @@ class CommandSender:
         return self._repeats[0][0] if self._repeats else None
 
     def update(self, outcomes: Iterable[Outcome]) -> None:
-        """Replace the commands of some slots."""
+        """Replace the pending commands of programs with the commands in their new outcomes."""
         for outcome in outcomes:
             key = outcome.slot.key
             self._commands.pop(key, None)
@@ -59,7 +59,7 @@ class CommandSender:
                 self.release(key)
 
     def release(self, key: Key) -> None:
-        """Queue the unsent commands of a slot, if its assignment is committed."""
+        """Queue a program's unsent commands for sending, if its assignment is committed."""
         if self._table.is_committed(key):
             for identity in self._commands.get(key, ()):
                 if identity not in self._sent:

@@ -35,7 +35,7 @@ def application_of(namespec: str) -> str:
 
 
 class Slots:
-    """Finds the slots of programs, and describes them.
+    """Builds the slots (single-instance programs and replicas) that `reconcile()` works on.
 
     A managed program has one slot, or one for each replica. An unmanaged program has a slot only
     on the hosts on which an operator has asked the master to start or restart it.
@@ -70,7 +70,7 @@ class Slots:
         self.elected_s: float | None = None
 
     def cluster(self, *, may_act: bool, pending: int = 0) -> Cluster:
-        """Return the input that all applications share."""
+        """Return the cluster-wide input of `reconcile()`, such as the hosts and the time."""
         record = self._table.get(ClusterRecord().key)
         return Cluster(
             self.hosts,
@@ -92,7 +92,7 @@ class Slots:
         return record if isinstance(record, ApplicationRecord) else initial
 
     def assignment(self, key: Key) -> Assignment | None:
-        """Return the stored assignment of a slot."""
+        """Return the stored record of where a program or replica runs, or None."""
         record = self._table.get(key)
         return record if isinstance(record, Assignment) else None
 
@@ -105,11 +105,11 @@ class Slots:
         return self._processes.rule_of(application)
 
     def key_at(self, namespec: str, host: str) -> Key:
-        """Return the key of the slot, if there is one, to which a program on a host belongs."""
+        """Return the table key for a program on a host: that of its replica or single instance."""
         return slot_key(namespec, self._processes.replica_at(namespec, host))
 
     def keys(self, namespec: str) -> list[Key]:
-        """Return the keys of the slots of a program on the hosts that have it."""
+        """Return the table keys of a program's single instance, or of its replicas."""
         process = self._processes.find(namespec)
         if process is None:
             return []
@@ -120,7 +120,7 @@ class Slots:
         return list(filter(self.exists, (slot_key(namespec, host) for host in sorted(set(hosts)))))
 
     def exists(self, key: Key, extra: Sequence[DesiredState] = ()) -> bool:
-        """Return whether a slot exists under the current rules."""
+        """Return whether the program or replica with this key exists under the current rules."""
         _, namespec, replica = key
         if not self.is_managed(application_of(namespec)):
             return replica != "" and self._desired.of_slot(namespec, replica, extra).generation > 0
@@ -133,7 +133,10 @@ class Slots:
         return bool(self._replica_candidates(namespec, replica) or self._reports_of(key))
 
     def slot(self, key: Key, extra: Sequence[DesiredState] = (), changed_s: float = 0.0) -> Slot:
-        """Return a slot, as if the records in `extra` had been written too."""
+        """Return the input of `reconcile()` for one program or replica.
+
+        The desired state records in `extra` are treated as if they had been written.
+        """
         _, namespec, replica = key
         process = self._processes.find(namespec)
         assignment = self.assignment(key)
@@ -164,7 +167,7 @@ class Slots:
         return max((info.timing.stopwaitsecs for info in infos), default=default_s)
 
     def forget_candidates(self, namespec: str) -> None:
-        """Take note that a program's rule, or the set of hosts that have it, may have changed."""
+        """Drop the cached hosts that can run a program, after its rule or its hosts changed."""
         self._candidates.pop(namespec, None)
 
     def _all(self, namespec: str) -> tuple[str, ...]:
@@ -193,7 +196,10 @@ class Slots:
         return is_any or host in allowed(rule, name, self._addresses.names)
 
     def accepts_reports(self, namespec: str, host: str) -> bool:
-        """Return whether a host's reports count. A member's count only where a rule allows it."""
+        """Return whether a host's reports on a program are used.
+
+        A member's reports are used only if a rule allows the program on that member.
+        """
         return self._directors.is_trusted(host) or self._is_allowed(namespec, host)
 
     def _reports_of(self, key: Key) -> dict[str, ProgramReport]:

@@ -32,7 +32,7 @@ class Phase(Enum):
 
 
 class SystemStop:
-    """The master's part in a cluster restart or shutdown.
+    """Restarts or shuts down all supervisords, as the master's last step of a cluster stop.
 
     Args:
         leader: returns the epoch in which the commands are sent.
@@ -58,7 +58,7 @@ class SystemStop:
         self._follow_by_s = 0.0
 
     def advance(self, ending: ClusterStop, *, has_stopped: bool) -> None:
-        """Continue until a step has to wait.
+        """Run the next steps of the cluster restart or shutdown, until one of them has to wait.
 
         Args:
             ending: the operator's request.

@@ -41,7 +41,7 @@ _NO_MASTER: Final = (
 
 
 class Views:
-    """`why`, `plans`, warnings, and the part of the event interface that depends on slots.
+    """Turns the outcomes of `reconcile()` into explanations, plans, warnings and client statuses.
 
     Attributes:
         is_current: this agent has a master and that master's table. Otherwise the outcomes do not
@@ -73,7 +73,7 @@ class Views:
     # --- changes ---------------------------------------------------------------------------
 
     def update(self, changed: Sequence[Outcome]) -> None:
-        """Publish what follows from new outcomes, and from the last ones of removed slots."""
+        """Update the plans and published statuses for changed or removed programs."""
         for outcome in changed:
             slot = outcome.slot
             if self._reconciler.get(slot.key) is None:
@@ -87,9 +87,10 @@ class Views:
         self._publish()
 
     def _show_fenced_runs(self, slot: Slot) -> None:
-        """Show the runs as ended that a host without an agent has fenced, and cannot report.
+        """Show a `self_fence` program as FATAL once the lease of its silent host has expired.
 
-        Such a run and its replacement would otherwise appear to be in conflict.
+        The host has stopped the run but cannot report that. The run and its replacement would
+        otherwise appear to be in conflict.
         """
         assignment = slot.assignment
         for run in (assignment.run, *assignment.others) if assignment is not None else ():
@@ -227,7 +228,7 @@ class Views:
         )
 
     def status(self, cluster: Cluster, outcome: Outcome) -> SlotStatus:
-        """Return the state of a slot with its explanation."""
+        """Return the state of a program or replica, with its explanation."""
         status = outcome.status
         replica = outcome.slot.replica
         if status.state in _NEED_MASTER and not self.is_current:

@@ -40,7 +40,7 @@ class HostState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """One host.
+    """The state and load of one host, as `reconcile()` sees it.
 
     Attributes:
         incarnation: of its supervisord.
@@ -67,7 +67,7 @@ _REMOVED_HOST: Final = Host()
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """The input that all applications share.
+    """The input of `reconcile()` that all applications share, such as the hosts and the time.
 
     Attributes:
         timestamp: the highest known one, which dates the ends of runs.
@@ -97,7 +97,7 @@ class Cluster:
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """A single-instance program, or one replica.
+    """The unit that `reconcile()` starts and stops: a single-instance program, or one replica.
 
     Attributes:
         replica: the host of a replica, otherwise ''.
@@ -150,7 +150,7 @@ class Slot:
 
 @dataclass(frozen=True, slots=True)
 class Application:
-    """One Supervisor group.
+    """The input of `reconcile()` for one application, which is a Supervisor group.
 
     Attributes:
         is_managed: the rules name it. Otherwise it has slots only for requested starts.
@@ -168,7 +168,7 @@ class Application:
 
 
 class State(StrEnum):
-    """The current state of a slot."""
+    """The current state of a slot (a single-instance program, or one replica)."""
 
     STOPPED = "stopped"
     STOPPED_BY_OPERATOR = "stopped_by_operator"
@@ -199,7 +199,7 @@ FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED})
 
 
 class Reason(StrEnum):
-    """The fact that decides the state of a slot."""
+    """Why a program or replica is in its current state."""
 
     NONE = ""
     NOT_REQUESTED = "not_requested"
@@ -236,7 +236,7 @@ class Reason(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """The state of a slot, with everything that explains it.
+    """The state of a program or replica, with everything that explains it.
 
     Attributes:
         cause: why the slot is to start or to stop, or why it did.
@@ -260,7 +260,7 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The result for one slot.
+    """The result of `reconcile()` for one program or replica: its status and its commands.
 
     Attributes:
         slot: the input with its new assignment, which must be written if it differs.

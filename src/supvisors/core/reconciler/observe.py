@@ -1,4 +1,8 @@
-"""Steps 1 and 2 of `reconcile()`: brings the assignment of a slot up to date with the reports."""
+"""Steps 1 and 2 of `reconcile()`: updates the record of where a program runs from host reports.
+
+A slot is a single-instance program, or one replica of a program. A round is a restart of the whole
+application that the master begins by itself.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ _ENDING: Final = 3
 
 
 def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
-    """Return a slot with the assignment that follows from the reports."""
+    """Return a program or replica with its assignment updated from the hosts' reports."""
     previous = slot.assignment
     records = [previous.run, *previous.others] if previous is not None else []
     updated = [_rejoin(application, each, _update(cluster, slot, each)) for each in records]
@@ -59,7 +63,7 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
 
 
 def is_superseded(application: Application, slot: Slot, run: RunRecord) -> bool:
-    """Return whether a restart of the slot, or a new round, came after the start of a run."""
+    """Return whether a run predates a restart of its program or of its whole application."""
     return run.generation < slot.desired.restart.timestamp or run.round < application.record.round
 
 
@@ -69,7 +73,7 @@ def is_final(slot: Slot, run: RunRecord) -> bool:
 
 
 def is_stopped_by_operator(slot: Slot, run: RunRecord) -> bool:
-    """Return whether a run's end keeps its slot down until the next start."""
+    """Return whether an operator stopped a run, so that it stays down until the next start."""
     return is_operator_stop(run) and is_final(slot, run)
 
 
@@ -127,7 +131,7 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
 
 
 def _rejoin(application: Application, before: RunRecord, run: RunRecord) -> RunRecord:
-    """Count a run that has survived the loss of its host as part of the failover's round.
+    """Mark a run that survived the loss of its host as current, so a failover does not stop it.
 
     A failover asks for no restart. If it has replaced the run, the two copies are a conflict.
     """
@@ -219,7 +223,7 @@ def _new_record(
 
 
 def with_self_fence(slot: Slot, run: RunRecord, self_fence_s: int) -> RunRecord:
-    """Return a new run with all that `fenced_s` needs, if it is self-fenced."""
+    """Return a new run with its `self_fence` and stop timeouts set, if it has `self_fence`."""
     if not self_fence_s:
         return run
     return replace(run, self_fence_s=self_fence_s, stop_wait_s=slot.stop_wait_s)
@@ -232,7 +236,7 @@ def _adopt(
     updated: list[RunRecord],
     found: list[RunRecord],
 ) -> Assignment:
-    """Return an assignment with the run that represents the slot from now on."""
+    """Choose which of a program's runs is the assigned one, and return the updated assignment."""
     assigned, *others = updated
     candidates = [run for run in (*others, *found) if run.is_active]
     if is_stopped_by_operator(slot, assignment.run):
@@ -268,9 +272,10 @@ def _is_replaced_by_local_stop(slot: Slot, previous: Assignment, run: RunRecord)
 
 
 def _satisfy_commands(application: Application, slot: Slot, run: RunRecord) -> RunRecord:
-    """Raise the generation of a run that has to change nothing for the latest commands.
+    """Mark an active run as up to date if the latest commands do not require replacing it.
 
-    A disabled program satisfies even a restart, because it could not be started again.
+    This raises its generation and round. A disabled program satisfies even a restart, because it
+    could not be started again.
     """
     desired = slot.desired
     if not run.is_active or desired.is_stopped:

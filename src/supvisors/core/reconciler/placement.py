@@ -1,4 +1,4 @@
-"""Chooses the host on which a slot starts."""
+"""Chooses the host on which a program or replica starts."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LOADING_MAX: Final = 100
 
 
 class Obstacle(StrEnum):
-    """Why a slot cannot start on a host that has the program and that its rule allows."""
+    """Why a program cannot start on a host, although the host has it and its rule allows it."""
 
     FAILED = "failed"
     DRAINED = "drained"
@@ -38,7 +38,7 @@ def allowed(rule: ProcessRule, process_name: str, hosts: Sequence[str]) -> tuple
 def obstacle(
     cluster: Cluster, slot: Slot, name: str, failed_hosts: Collection[str] = ()
 ) -> Obstacle | None:
-    """Return why a new run cannot start on one of the slot's candidates, or None if it can."""
+    """Return why a program cannot start on one of its candidate hosts, or None if it can."""
     host = cluster.host(name)
     if not host.accepts_starts and host.state is not HostState.LATE:
         return Obstacle.UNAVAILABLE
@@ -53,7 +53,7 @@ def obstacle(
 
 
 def _stays_when_drained(cluster: Cluster, slot: Slot) -> bool:
-    """Return whether a slot is a replica that the drain left running, so that it may restart."""
+    """Return whether a replica may restart on a drained host, because the drain left it running."""
     run = slot.run
     if not slot.replica or run is None or run.generation < slot.desired.stop.timestamp:
         return False
@@ -63,7 +63,7 @@ def _stays_when_drained(cluster: Cluster, slot: Slot) -> bool:
 
 
 def unreported_start(slot: Slot) -> str | None:
-    """Return the host of a manual start that is desired state already, but has no run yet."""
+    """Return the host of a `supervisorctl start` whose run has not been reported yet, or None."""
     start = slot.desired.start
     is_known = slot.run is not None and slot.run.generation >= start.timestamp
     return start.address if start.kind is CauseKind.MANUAL_START and not is_known else None

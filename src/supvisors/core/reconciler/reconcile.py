@@ -3,6 +3,9 @@
 The result depends on the input alone. A new master therefore continues whatever the previous one
 had begun, and any director can explain it. Commands are derived from the assignments on every
 call, so the response to a command decides nothing.
+
+A slot is a single-instance program, or one replica of a program. A round is a restart of the whole
+application that the master begins by itself.
 """
 
 from __future__ import annotations
@@ -126,7 +129,7 @@ def _update_halts(
 
 
 def _apply_halt(cluster: Cluster, outcomes: list[Outcome]) -> list[Outcome]:
-    """Stop the slots that have not been started since a failure stopped their application."""
+    """Stop the programs that have not been started since a failure stopped their application."""
     cause = rounds.latest_halt(outcomes)
     if cause is None:
         return outcomes
@@ -149,7 +152,7 @@ def _start_order(outcome: Outcome) -> float:
 
 @dataclass(slots=True)
 class _Others:
-    """The slots that hold up later ones. Each is the first of its kind in start order.
+    """The programs that can delay or block later starts. Each is the first such in start order.
 
     Attributes:
         failed: a required one that is down.
@@ -165,7 +168,7 @@ class _Others:
 
 
 def _apply_start_order(application: Application, outcomes: list[Outcome]) -> list[Outcome]:
-    """Hold back the slots whose turn to start has not come."""
+    """Make programs wait while earlier programs in the start sequence are not ready."""
     result = list(outcomes)
     others = _Others(
         stopping=next(filter(_is_stopping, outcomes), None),
@@ -192,7 +195,7 @@ def _is_stopping(outcome: Outcome) -> bool:
 
 
 def _held_back(application: Application, outcome: Outcome, others: _Others) -> Status | None:
-    """Return the status of a slot that is due to start but must wait, otherwise None."""
+    """Return the status of a program that must wait before it starts, or None if it can start."""
     status = outcome.status
     is_first = status.cause.kind in rounds.APPLICATION_STARTS
     if status.state is not State.STARTABLE and not (
@@ -219,7 +222,7 @@ def _held_back(application: Application, outcome: Outcome, others: _Others) -> S
 
 
 def _is_due_to_round(application: Application, outcome: Outcome) -> bool:
-    """Return whether a slot's next run is part of the current round, and not of a command."""
+    """Return whether a program starts for an automatic application restart, not for a command."""
     slot = outcome.slot
     run = slot.run
     if outcome.status.cause == application.record.cause:
@@ -244,7 +247,10 @@ def _is_in_service(outcome: Outcome) -> bool:
 
 
 def _is_late_replica(outcome: Outcome) -> bool:
-    """Return whether a slot is an init job's replica that is due only as part of an old start."""
+    """Return whether an init job's replica is due without an explicit start or restart of it.
+
+    This happens when its host joins after the application has started.
+    """
     slot = outcome.slot
     is_named = outcome.status.cause.kind in (CauseKind.START, CauseKind.RESTART)
     return slot.replica != "" and slot.rule.wait_exit and not is_named
@@ -271,7 +277,7 @@ def _is_switched_off_job(outcome: Outcome) -> bool:
 
 
 def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
-    """Let a rolling restart stop no further slot while one that it has stopped cannot start."""
+    """Pause a rolling restart while a program that it has stopped cannot start again."""
     failed = {outcome.status.cause: outcome for outcome in filter(_fails_rolling_restart, outcomes)}
     return [
         replace(
@@ -304,7 +310,7 @@ def _fails_rolling_restart(outcome: Outcome) -> bool:
 def _request_stop(
     cluster: Cluster, outcome: Outcome, runs: Sequence[RunRecord], cause: Cause
 ) -> Outcome:
-    """Return an outcome in which the active ones of some runs are to stop."""
+    """Return the outcome with a stop requested for each of `runs` that is still active."""
     assignment = outcome.slot.assignment
     if assignment is None or not any(run.is_active for run in runs):
         return outcome
@@ -318,7 +324,7 @@ def _request_stop(
 
 
 def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outcome) -> Outcome:
-    """Stop the duplicates of a slot, as required by a command or the conciliation strategy."""
+    """Stop a program's extra copies, as required by a command or the conciliation strategy."""
     slot = outcome.slot
     if slot.assignment is None or not slot.assignment.others:
         return outcome
@@ -353,7 +359,10 @@ def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outco
 def _duplicate_stop_cause(
     cluster: Cluster, application: Application, outcome: Outcome, run: RunRecord
 ) -> Cause | None:
-    """Return the command or the round that stops a duplicate whatever the strategy, if any."""
+    """Return the move, restart or drain that stops an extra copy of a program, or None.
+
+    Such a stop does not depend on the conciliation strategy.
+    """
     slot = outcome.slot
     if is_moved_away(slot, run):
         return slot.desired.move
@@ -371,7 +380,7 @@ def _duplicate_stop_cause(
 def _stop_in_order(
     cluster: Cluster, application: Application, outcomes: list[Outcome]
 ) -> list[Outcome]:
-    """Stop the stopping slots that have the highest stop sequence."""
+    """Among the programs that must stop, stop those with the highest stop sequence."""
     if cluster.ending is not None and application.earlier_application:
         return outcomes
     ranks = [each.slot.rule.stop_rank for each in outcomes if each.status.state is State.STOPPING]
@@ -387,7 +396,7 @@ def _stop_in_order(
 def _stop_outdated(
     cluster: Cluster, application: Application, outcomes: list[Outcome]
 ) -> list[Outcome]:
-    """Stop outdated slots, as long as fewer slots are in progress than their cause allows."""
+    """Stop the next programs of a rolling restart, drain or move, up to its concurrency limit."""
     result = list(outcomes)
     in_progress = sum(outcome.status.state in IN_PROGRESS for outcome in outcomes)
     outdated = [i for i, outcome in enumerate(outcomes) if outcome.status.state is State.OUTDATED]
@@ -411,7 +420,7 @@ def _stop_outdated(
 
 
 def _start(cluster: Cluster, application: Application, outcomes: list[Outcome]) -> list[Outcome]:
-    """Assign a new run to each startable slot."""
+    """Choose a host and assign a new run to each program or replica that can start now."""
     result = list(outcomes)
     loaded: dict[str, Host] = {}
     pending = cluster.pending

@@ -1,4 +1,8 @@
-"""Step 3 of `reconcile()`: decides when the master stops or restarts a whole application."""
+"""Step 3 of `reconcile()`: decides when the master stops or restarts a whole application.
+
+A round is a restart of the whole application that the master begins by itself. A slot is a
+single-instance program, or one replica of a program.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +51,7 @@ _AWAITING_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREAC
 
 
 def update_halt(cluster: Cluster, application: Application, outcome: Outcome) -> Slot:
-    """Return a slot whose `halted_at` shows whether its failure keeps the application stopped."""
+    """Return the slot with `halted_at` set if its failure stops the application, else cleared."""
     slot = outcome.slot
     assignment = slot.assignment
     if assignment is None:
@@ -89,7 +93,7 @@ def _stops_application(application: Application, outcome: Outcome, run: RunRecor
 
 
 def halt_cause(slot: Slot) -> Cause | None:
-    """Return the cause with which the failure of a slot stops its application, if it does."""
+    """Return the cause for stopping an application after this program has failed, or None."""
     assignment = slot.assignment
     if assignment is None or not assignment.halted_at:
         return None
@@ -107,7 +111,7 @@ def latest_halt(outcomes: Sequence[Outcome]) -> Cause | None:
 def next_record(
     cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
 ) -> ApplicationRecord:
-    """Return the record of an application, with a new round if one of the conditions holds.
+    """Return an application's record, with a new round (automatic restart) if one is needed.
 
     Args:
         application: with the slots as they were before this call of `reconcile()` observed them.
@@ -127,7 +131,10 @@ def next_record(
 def _rounds(
     cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
 ) -> Iterator[tuple[Cause, bool]]:
-    """Yield the causes for a new round, the strongest first, and whether it retries failures."""
+    """Yield the reasons to restart a whole application, the most important first.
+
+    Each comes with whether that restart also retries the programs that had failed.
+    """
     record = application.record
     runs = [(outcome, run) for outcome in outcomes if (run := outcome.slot.run) is not None]
     if cluster.ending is not None:
@@ -162,7 +169,7 @@ def _rounds(
 
 
 def _has_just_completed(before: Slot, outcome: Outcome) -> bool:
-    """Return whether an init job was the last live process, so that a round would repeat it."""
+    """Return whether an init job has just completed, which must not restart its application."""
     is_complete = outcome.own_status.reason is Reason.COMPLETED
     return is_complete and before.rule.wait_exit and bool(before.live_runs)
 
@@ -170,7 +177,7 @@ def _has_just_completed(before: Slot, outcome: Outcome) -> bool:
 def _interruptions(
     cluster: Cluster, runs: Sequence[tuple[Outcome, RunRecord]]
 ) -> Iterator[tuple[Cause, bool]]:
-    """Yield the rounds for an application whose last process an update or a host has ended."""
+    """Yield reasons to restart an application that a configuration update or a host took down."""
     for outcome, run in runs:
         # Until the update is over, the init jobs would start on other hosts, or for nothing.
         is_over = outcome.own_status.reason not in _AWAITING_HOST
@@ -201,10 +208,10 @@ def _restarts_in_place(cluster: Cluster, outcome: Outcome, run: RunRecord) -> bo
 
 
 def is_autostarted(before: Slot, observed: Slot) -> bool:
-    """Return whether the only run of a slot is an `autostart` that has just been adopted.
+    """Return whether a program's only run is a newly reported Supervisor `autostart`.
 
-    Such a run belongs to the start that follows a reboot, so it neither prevents a new round nor
-    is superseded by it.
+    Such a run belongs to the start that follows a reboot, so it neither prevents an automatic
+    restart of the application nor is replaced by that restart.
     """
     run = observed.run
     if run is None or run.cause.kind is not CauseKind.AUTOSTART or observed.live_runs != [run]:
@@ -213,9 +220,11 @@ def is_autostarted(before: Slot, observed: Slot) -> bool:
 
 
 def _may_repeat(application: Application, runs: Sequence[tuple[Outcome, RunRecord]]) -> bool:
-    """Return whether a round would do more than repeat jobs that were only started on request.
+    """Return whether an application may be restarted automatically.
 
-    A run counts only once it has ended, because a job may still complete before it is stopped.
+    It may not if the restart would only repeat jobs that were started on request. For such an
+    application a run counts only once it has ended, because a job may still complete before it is
+    stopped.
     """
     if application.rule.start_sequence > 0:
         return bool(runs)
@@ -236,7 +245,11 @@ def _is_stopped_with_cluster(run: RunRecord) -> bool:
 def _evacuation(
     cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
 ) -> Cause | None:
-    """Return why an application moves as a whole: all of it leaves its host, and all of it fits."""
+    """Return the cause for moving a whole application to other hosts, or None.
+
+    It moves as a whole only if all its running programs must leave their hosts, and all of them fit
+    elsewhere.
+    """
     live = [outcome.own_status for outcome in outcomes if outcome.slot.live_runs]
     if (
         application.moving_application

@@ -1,4 +1,7 @@
-"""Step 4 of `reconcile()`, first half: the status of a slot without regard to the other slots."""
+"""Step 4 of `reconcile()`, first half: the status of each program or replica taken by itself.
+
+A slot is a single-instance program, or one replica of a program.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +51,7 @@ _GONE: Final = frozenset({HostState.UNREACHABLE, HostState.LOST, HostState.SHUT_
 
 
 def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
-    """Return the status of a slot. The first condition that matches decides."""
+    """Return a program's status, ignoring the other programs. The first matching case decides."""
     stopped = _stopped_status(cluster, slot)
     if stopped is not None:
         return while_stopping(cluster, slot, stopped) if application.is_managed else stopped
@@ -76,9 +79,9 @@ def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status
 
 
 def _doubtful_status(cluster: Cluster, application: Application, slot: Slot) -> Status | None:
-    """Return the status of a slot whose application must wait to learn whether its run has ended.
+    """Return a WAITING status if it is not known yet whether a program's run has ended, or None.
 
-    These are the only slots that are waiting although they have a live run.
+    This is the only case in which a program is waiting although it has a live run.
     """
     is_cold_start = application.is_managed and application.record.cold_starts != cluster.cold_starts
     for run in slot.live_runs:
@@ -94,12 +97,12 @@ def _doubtful_status(cluster: Cluster, application: Application, slot: Slot) -> 
 
 
 def _was_stopped_directly(run: RunRecord) -> bool:
-    """Return whether an agent stopped a run without the master, as before rules managed it."""
+    """Return whether an agent stopped a run without the master, as for an unmanaged program."""
     return run.phase is Phase.STOPPED_BY_COMMAND and run.stop_requested is None and not run.is_alive
 
 
 def while_stopping(cluster: Cluster, slot: Slot, stopped: Status) -> Status:
-    """Return the status of a slot that must not run: `stopped`, once its runs have ended."""
+    """Return a stopping status while a program has live runs, and `stopped` after they end."""
     if not slot.live_runs:
         return stopped
     return _until_overdue(cluster, slot, State.STOPPING, stopped.cause)
@@ -205,7 +208,7 @@ def _is_complete(application: Application, slot: Slot, run: RunRecord) -> bool:
 
 
 def failure(cluster: Cluster, application: Application, slot: Slot) -> Reason | None:
-    """Return how the run of a slot has failed, unless a start or a restart has followed.
+    """Return how a program's run has failed, unless a start or a restart has followed.
 
     The loss of a host is a failure only until that host is back, and only if the run was ready.
     """
@@ -265,13 +268,13 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
 
 
 def _is_repaired(slot: Slot, failed: Reason) -> bool:
-    """Return whether the running failure strategy starts a failed slot again."""
+    """Return whether the running failure strategy starts a failed program again."""
     is_restarting = slot.rule.running_failure_strategy in RESTARTING_STRATEGIES
     return is_restarting and not slot.rule.wait_exit and failed in _REPAIRED
 
 
 def _awaiting_report(cluster: Cluster, name: str | None) -> Status | None:
-    """Return the status of a slot that may be running on a host, if that host is silent."""
+    """Return the status of a program that may still run on a host, if that host is silent."""
     if name is None or cluster.host(name).state not in (HostState.LATE, HostState.UNREACHABLE):
         return None
     is_late = cluster.host(name).state is HostState.LATE
@@ -279,7 +282,7 @@ def _awaiting_report(cluster: Cluster, name: str | None) -> Status | None:
 
 
 def _previous_run_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status | None:
-    """Return the status of a slot whose previous run delays or forbids the next one."""
+    """Return a waiting or failed status if a program's last run delays or forbids a new start."""
     assert slot.assignment is not None, "the caller has checked that there was a run"
     run = slot.assignment.run
     host = cluster.host(run.address)
@@ -329,7 +332,7 @@ def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status:
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """The next run of a slot that is down; see `Assignment` for the shared fields.
+    """The planned next start of a program that is down; see `Assignment` for the shared fields.
 
     Attributes:
         host: where it would start, or None if no host fits.
@@ -344,7 +347,7 @@ class Attempt:
 
 
 def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Attempt:
-    """Return why and where a slot that is down would start."""
+    """Return why and on which host a program that is down would start."""
     cause = _start_cause(cluster, application, slot)
     failed_hosts = _failed_hosts(slot, cause)
     attempts = 0
@@ -389,7 +392,7 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
 
 
 def _failed_hosts(slot: Slot, cause: Cause) -> tuple[str, ...]:
-    """Return the hosts that have failed to start a slot for a cause."""
+    """Return the hosts on which a program has failed to start for the given command or event."""
     assignment = slot.assignment
     if assignment is None or assignment.run.cause != cause:
         return ()

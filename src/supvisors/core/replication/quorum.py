@@ -21,18 +21,20 @@ ANY_DISK: Final = ""
 
 
 class Quorum:
-    """The voters according to this agent's latest table. Without a record, all directors vote.
+    """Determines which directors vote, and how many votes an election or a commit needs.
+
+    The voters come from the latest assignment table. If it lists none, all directors vote.
 
     Args:
-        directors: the option; empty if all hosts are directors.
+        directors: the option `directors`; empty if all hosts are directors.
         option: the option `quorum`, or None for its default.
 
     Attributes:
-        directors: the hosts that may vote.
-        voters: the directors that count now.
-        size: how many of them are a quorum.
-        is_low: two quorums need not overlap, so a committed record can be lost.
-        is_forced: an operator has ordered a recovery, and the voters have not been replaced yet.
+        directors: the hosts that may become voters.
+        voters: the directors whose votes currently count.
+        size: the number of voters that form a quorum.
+        is_low: the quorum is not a majority, so a committed record can be lost in a partition.
+        is_forced: an operator has requested a recovery, and the voters have not been replaced yet.
     """
 
     def __init__(
@@ -51,13 +53,13 @@ class Quorum:
         self._recount()
 
     def update(self, record: VoterRecord | None) -> None:
-        """Take the voters of the latest table, and any change of the roster."""
+        """Recompute the voters and the quorum size if the stored voters or the hosts changed."""
         if record is not self.record or self._roster != self._addresses.all:
             self.record = record
             self._recount()
 
     def set_directors(self, names: Sequence[str]) -> None:
-        """Take the directors after a promotion or a demotion."""
+        """Set the directors after a promotion or a demotion, and recompute the quorum."""
         if names is not self._names:
             self._names = names
             self._recount()
@@ -97,48 +99,57 @@ class Quorum:
         return hosts.count_in(self.voters) >= self.size
 
     def may_elect(self, hosts: AddressSet) -> bool:
-        """Return whether these hosts include a quorum, or may replace the voters."""
+        """Return whether these hosts may elect a master.
+
+        They may if they include a quorum or all directors, or if an operator has forced a recovery.
+        """
         return self.is_reached(hosts) or self.is_forced or self.directors <= hosts
 
     def survives_without(self, host: Address, reachable: AddressSet) -> bool:
-        """Return whether these hosts would still include a quorum after one is demoted."""
+        """Return whether the reachable hosts would still form a quorum if `host` were demoted."""
         voter_count = len(self._disks) - (host.name in self._disks)
         remaining = (reachable & self.voters) - host.as_set
         return len(remaining) >= max(1, self._size_for(voter_count))
 
     def without_demoted(self, directors: Sequence[str]) -> VoterRecord | None:
-        """Return the voters without one that is not among these directors, or None if all are."""
+        """Return the list of voters with one demoted host (not in `directors`) removed.
+
+        Return None if no voter was demoted, or if only one voter is left.
+        """
         demoted = next((name for name in self._disks if name not in directors), None)
         if demoted is None or len(self._disks) == 1:
             return None
         return VoterRecord.of({name: disk for name, disk in self._disks.items() if name != demoted})
 
     def counts(self, host: Address, disk: str) -> bool:
-        """Return whether a host votes with this disk. A new disk lacks the old one's promises."""
+        """Return whether a host is a voter and still has the disk that it was registered with.
+
+        A voter with a new disk does not count, because it has lost the data that it had accepted.
+        """
         is_known = self.is_low or self._disks.get(host.name) in (ANY_DISK, disk)
         return is_known and host in self.voters
 
     def lacks(self, host: Address, disk: str) -> bool:
-        """Return whether there is a record of the voters, and it lacks this host with this disk."""
+        """Return whether a list of voters is stored and does not have this host with this disk."""
         return self.record is not None and self._disks.get(host.name) != disk
 
     def replaced(self, applicants: Mapping[Address, str]) -> AddressSet:
-        """Return the voters among these hosts that have lost the disk with which they voted."""
+        """Return the voters in `applicants` whose disk ID differs from the registered ID."""
         hosts = (host for host, disk in applicants.items() if not self.counts(host, disk))
         return AddressSet.of(hosts) & self.voters
 
     def with_disks(self, disks: Mapping[Address, str]) -> VoterRecord:
-        """Return the same voters, with these disks for those that had reported none."""
+        """Return the list of voters, with missing disk IDs filled in from `disks`."""
         known = {host.name: disk for host, disk in disks.items()}
         return VoterRecord.of(
             {name: disk or known.get(name, ANY_DISK) for name, disk in self._disks.items()}
         )
 
     def should_shrink(self, away: AddressSet) -> bool:
-        """Return whether removing the absent voters lowers the quorum.
+        """Return whether removing the absent voters would lower the number of votes needed.
 
-        One absent voter of an odd number stays: the quorum is the same without it, and it counts
-        at once when it returns.
+        If the number of voters is odd and only one is absent, it stays a voter. The quorum would be
+        the same without it, and its vote counts as soon as it returns.
         """
         absent_count = away.count_in(self._listed)
         if self._option is not None or self.record is None or self._listed <= away:

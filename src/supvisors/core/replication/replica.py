@@ -1,4 +1,4 @@
-"""This agent's copy of the table as the replication sees it, and the writing of it to disk."""
+"""Holds this agent's versioned copy of the assignment table, and writes it to disk."""
 
 from __future__ import annotations
 
@@ -19,13 +19,14 @@ RETRY_S: Final = 1.0
 
 
 class Replica:
-    """The latest table that this agent has accepted, committed or not, and its promise.
+    """This agent's copy of the assignment table, including changes that are not committed yet.
 
-    One write to the disk is in progress at a time, and the next takes all changes made meanwhile.
+    Only one disk write is in progress at a time. The next write includes all changes made
+    meanwhile.
 
     Attributes:
-        promise: the highest epoch that was accepted. Batches of lower epochs are rejected.
-        saved: what is on the disk, and therefore all that may be reported to a master.
+        promise: the highest master epoch accepted so far. Changes from lower epochs are rejected.
+        saved: the version and the epoch on the disk. Only these may be reported to a master.
         due_s: when `save` must be called again after a failed write, otherwise None.
     """
 
@@ -45,7 +46,10 @@ class Replica:
         self._appended: int | None = None
 
     def load(self, saved: SavedTable | None, incarnation: str) -> None:
-        """Take what the disk holds. Without a disk (None), everything counts as saved at once."""
+        """Load the table and the accepted epoch that were read from disk.
+
+        `saved` is None if the agent has no disk storage. All changes then count as saved at once.
+        """
         if saved is None:
             return
         self._has_disk = True
@@ -55,17 +59,20 @@ class Replica:
         self.saved = TableState(disk=saved.disk or incarnation, is_lost=saved.is_lost)
 
     def accept(self, epoch: Vote) -> bool:
-        """Promise an epoch; return False if its number or a higher one is promised to another."""
+        """Accept a master's epoch, and thereby promise to reject changes from lower epochs.
+
+        Return False if a higher epoch, or another master with the same epoch, was already accepted.
+        """
         if self.promise is None or epoch.epoch > self.promise.epoch:
             self.promise = epoch
         return epoch == self.promise
 
     def fits(self, batch: Batch) -> bool:
-        """Return whether a batch can be appended."""
+        """Return whether a batch of changes builds on the current version, or is a whole table."""
         return batch.base in (None, self.version)
 
     def append(self, batch: Batch) -> None:
-        """Apply a batch that fits."""
+        """Apply a batch of changes to this copy. The caller must have checked it with `fits`."""
         if batch.base is None:
             self.records = {}
             self._history.clear()
@@ -113,7 +120,7 @@ class Replica:
         self._outbox.emit(SaveTable(SavedTable(saved.disk, self.promise, batch, is_lost)))
 
     def finish_write(self, *, is_saved: bool) -> None:
-        """Take the outcome of the write in progress."""
+        """Record that the disk write has finished, and schedule a retry if it failed."""
         assert self._writing is not None, "no write of the table is in progress"
         if is_saved:
             self.saved = self._writing

@@ -21,7 +21,10 @@ NAMES_MAX: Final = 10
 
 
 class ReplicatedStore(Store):
-    """Commits a batch when a quorum of the voters has synced it."""
+    """Stores the assignment table by replicating it to the voting directors.
+
+    A batch of changes is committed when a quorum of the voters has written it to disk.
+    """
 
     #: Our table was committed by this agent, which has been the master ever since.
     _is_incumbent = False
@@ -108,7 +111,10 @@ class ReplicatedStore(Store):
             self._give_up(epoch.epoch)  # only a new epoch can replace the voters
 
     def _prepare(self, epoch: Vote) -> None:
-        """Adopt the newest table of a quorum that has promised our epoch, and propose it."""
+        """As a new master, fetch the newest assignment table and start to commit it in our epoch.
+
+        This waits until a quorum has accepted our epoch, so that no committed change is missed.
+        """
         quorum = self._quorum
         # Unless quorums overlap, any reachable director may have the newest table.
         needs_all = quorum.is_low or quorum.is_forced or quorum.record is None
@@ -141,7 +147,7 @@ class ReplicatedStore(Store):
         return self._is_from_nats
 
     def _promised(self) -> AddressSet:
-        """Return the voters whose promise counts."""
+        """Return the voters that have accepted our epoch and have not lost their saved table."""
         is_blank = self._replica.version == NO_VERSION and not self._quorum.is_low
         return AddressSet.of(
             host

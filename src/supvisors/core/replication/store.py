@@ -1,7 +1,8 @@
-"""The interface of the two stores, and what they share: epochs, and following the master's table.
+"""The base class for storing the assignment table, on a quorum of hosts or in JetStream.
 
-A store loads the latest committed table for a new master, and commits batches that are fenced by
-the master's epoch. See docs/internals/storage.md.
+A store loads the latest committed table for a new master, and commits the master's changes in
+batches. Each batch carries the master's epoch, so that the writes of a former master are rejected.
+See docs/internals/storage.md.
 """
 
 from __future__ import annotations
@@ -46,18 +47,18 @@ MOVE_EPOCH_STEP: Final = 1000
 
 
 class Election(Protocol):
-    """The result of the election; see `Leadership`."""
+    """The part of `Leadership` that a store needs: this agent's vote and the current master."""
 
     vote: Vote | None
     leads: bool
     master: Address | None
 
     def exceed(self, epoch: int) -> None:
-        """Use no epoch below this one from now on."""
+        """Set the minimum epoch (the number of a master's term) for future elections."""
 
 
 class Store(ABC):
-    """Keeps `table` up to date, as the master or as a follower.
+    """Keeps this agent's assignment table up to date, as the master or as a follower.
 
     Attributes:
         is_departing: this host is shutting down, and the rest of the cluster is not.
@@ -83,7 +84,7 @@ class Store(ABC):
         self._reset()
 
     def _reset(self) -> None:
-        """Forget all that belongs to one epoch as master."""
+        """Clear the state of this agent's term as master, such as the uncommitted batch."""
         #: our epoch, or None if this agent is not the master or a higher epoch exists
         self._epoch: Vote | None = None
         self._batch: Batch | None = None
@@ -96,7 +97,7 @@ class Store(ABC):
     # --- for the core ----------------------------------------------------------------------
 
     def load(self, saved: SavedTable | None, incarnation: str) -> None:
-        """Take the table from the local disk; `saved` is None without a disk."""
+        """Load the table that was read from disk. `saved` is None without disk storage."""
         self._replica.load(saved, incarnation)
         self.table.load(self._replica.records.values())
         self._waiting_s = self._clock.now
@@ -123,14 +124,18 @@ class Store(ABC):
 
     @property
     def may_exit(self) -> bool:
-        """Whether the cluster would keep its quorum as well as it can if this agent exited now."""
+        """Whether this agent can exit now without needlessly weakening the cluster's quorum.
+
+        A host that shuts down waits for its pending commit, and for its removal from the voters if
+        that lowers the quorum.
+        """
         if not self.is_departing or self._election.master is None:
             return True
         is_voter = self._local in self._quorum.voters
         return self._batch is None and not (is_voter and self._quorum.should_shrink(self._away))
 
     def disk_of_promise(self, epoch: Vote | None) -> str | None:
-        """Return the ID of the local disk, or None unless this is the highest accepted epoch."""
+        """Return the local disk's ID if `epoch` is the highest accepted epoch, otherwise None."""
         return self._replica.saved.disk if epoch == self._replica.promise else None
 
     def count_voters(self) -> None:
@@ -139,7 +144,9 @@ class Store(ABC):
         self._quorum.update(record if isinstance(record, VoterRecord) else None)
 
     def advance(self, present: AddressSet, away: AddressSet, *, is_tick: bool) -> None:
-        """Act on the result of the election, before the orchestration acts.
+        """Load and commit the table as the master, or fetch its latest changes as a follower.
+
+        Call this after the election and before the orchestration.
 
         Args:
             present: the reachable hosts, including this one.
@@ -161,16 +168,16 @@ class Store(ABC):
 
     @abstractmethod
     def flush(self, *, may_change_voters: bool) -> None:
-        """Begin a batch with the queued writes, unless a batch is in flight."""
+        """Start to commit the queued writes as one batch, unless a commit is in progress."""
 
     def finish_write(self, *, is_saved: bool) -> None:
-        """Take the outcome of `SaveTable`."""
+        """Handle the end of a write of the table to disk, and report the result to the master."""
         self._replica.finish_write(is_saved=is_saved)
         self._report()
         self._save()
 
     def receive(self, peer: Address, message: TableMessage) -> None:
-        """Handle a message of a peer that may send it."""
+        """Handle a peer's table replication message. The sender must already be authorized."""
         match message:
             case TableState():
                 self._take_state(peer, message)
@@ -199,11 +206,14 @@ class Store(ABC):
 
     @property
     def _has_batch(self) -> bool:
-        """Whether this agent is the master and its copy has a batch of its own epoch."""
+        """Whether this agent is the master and has written to the table in its current epoch."""
         return self._epoch is not None and self._replica.version.is_of(self._epoch)
 
     def _accept(self, peer: Address, epoch: Vote) -> bool:
-        """Promise the epoch of a master, or send it the promise that prevents this."""
+        """Return whether a master's epoch is accepted, so that its changes may be applied.
+
+        If a conflicting epoch was accepted earlier, send that epoch to the master.
+        """
         vote = self._election.vote
         if epoch.address != peer.name or (vote is not None and vote.address != peer.name):
             return False
@@ -275,7 +285,7 @@ class Store(ABC):
         self._report()
 
     def _report(self) -> None:
-        """Send the master the state of the local disk, if that has changed."""
+        """Send the master the table version and epoch on the local disk, if they changed."""
         saved = self._replica.saved
         if saved is self._reported or saved.promise is None:
             return
@@ -297,11 +307,11 @@ class Store(ABC):
 
     @abstractmethod
     def _lead(self, epoch: Vote) -> None:
-        """Load the table, or repeat what has had no response."""
+        """As the master, load the latest table if needed, and retry unanswered requests."""
 
     @abstractmethod
     def _take_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
-        """Handle the state of a director that has promised our epoch."""
+        """Handle a director's report of its saved table version, after it accepted our epoch."""
 
     def _begin_epoch(self, epoch: Vote) -> None:
         self._epoch = epoch
@@ -361,7 +371,7 @@ class Store(ABC):
         return True
 
     def _fetch_newest(self, epoch: Vote, hosts: AddressSet) -> bool:
-        """Fetch the newest table of these hosts; return False if ours is as new."""
+        """Request the newest table that these hosts have; return False if ours is as new."""
         found = [(s.version, host) for host, s in self._answers.items() if host in hosts]
         version, host = max(found, default=(NO_VERSION, self._local))
         if version <= self._replica.version:
@@ -381,7 +391,11 @@ class Store(ABC):
         """Whether the cluster has moved to or from NATS mode since this copy was committed."""
 
     def _skip_epochs(self, epoch: Vote) -> bool:
-        """Give up an epoch that is too low after a move; return whether this one was."""
+        """Move to a much higher epoch if the cluster has just switched to or from NATS mode.
+
+        Return whether the current epoch was given up. The jump keeps table copies from the previous
+        mode from looking newer.
+        """
         least = self._replica.version.epoch + MOVE_EPOCH_STEP
         is_too_low = self._is_from_other_store and epoch.epoch < least
         if is_too_low:
@@ -393,7 +407,7 @@ class Store(ABC):
         return Version(epoch.epoch, self._batch_count, epoch.address, epoch.boot)
 
     def _commit(self) -> None:
-        """Record that the batch in flight is durable."""
+        """Mark the pending batch of changes as committed, now that it is stored durably."""
         assert self._batch is not None, "no batch is in flight"
         if self.table.is_writable:
             self.table.commit_batch()

@@ -30,7 +30,10 @@ STREAM_LENGTH_MAX: Final = 1000
 
 
 class StreamStore(Store):
-    """Commits a batch when JetStream has acknowledged it. One operation runs at a time."""
+    """Stores the assignment table in a NATS JetStream stream, one read or write at a time.
+
+    A batch of changes is committed when JetStream has acknowledged it.
+    """
 
     _operation_count = 0
 
@@ -45,11 +48,11 @@ class StreamStore(Store):
         self._recorded_directors = NO_ADDRESSES
 
     def count_voters(self) -> None:
-        """Let all directors count, whichever voters the table lists."""
+        """Treat all directors as voters, ignoring the list of voters in the table."""
         self._quorum.update(None)
 
     def _changed_voters(self) -> tuple[VoterRecord, ...]:
-        """Return the record of the directors, if the table lacks it."""
+        """Return a record that lists all directors as voters, or () if the table has it already."""
         self._recorded_directors = self._quorum.directors
         names = sorted(host.name for host in self._addresses.of(self._recorded_directors))
         record = VoterRecord(tuple((name, ANY_DISK) for name in names), is_from_nats=True)
@@ -69,7 +72,7 @@ class StreamStore(Store):
             self._operate()
 
     def handle_result(self, result: TableStreamRead | TableStreamWritten | TableStreamLost) -> None:
-        """Handle the outcome of an operation, or the news that the stream was deleted."""
+        """Handle the result of a JetStream read or write, or the deletion of the stream."""
         epoch = self._epoch
         if isinstance(result, TableStreamLost):
             if self.table.is_writable and self._batch is None:
@@ -119,7 +122,7 @@ class StreamStore(Store):
         self._send(None, TableUpdate(epoch, batch))
 
     def _take_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
-        """Ignore it, because the directors' copies are only needed to restore the stream."""
+        """Do nothing: in NATS mode, JetStream acknowledges commits instead of the directors."""
 
     def _lead(self, epoch: Vote) -> None:
         if self._batch is None and self.table.is_writable:
@@ -147,7 +150,10 @@ class StreamStore(Store):
             self._operate()
 
     def _prepare(self, epoch: Vote, is_due: bool) -> None:
-        """Propose the stream's table, or the newest copy if the stream has lost it."""
+        """As a new master, start to commit the table that was read from JetStream in our epoch.
+
+        If JetStream's table is missing or outdated, use the newest copy that a director has.
+        """
         has_been_elsewhere = epoch.epoch >= self._stored.epoch + MOVE_EPOCH_STEP
         if self._is_outdated(self._stored) or has_been_elsewhere:
             if is_due:
@@ -166,7 +172,10 @@ class StreamStore(Store):
 
     @property
     def _missing_directors(self) -> AddressSet:
-        """The directors whose copies cannot be fetched yet. A response can precede heartbeats."""
+        """The other directors that have not reported their table version or are not reachable.
+
+        Both are checked because a report can arrive before the director's heartbeats.
+        """
         return self._quorum.directors - (self._answered & self._present) - self._local.as_set
 
     @property

@@ -12,7 +12,9 @@ from supvisors.core.records import Key, TableRecord
 
 
 class Table:
-    """Records by key. Records are replaced, but never deleted.
+    """The assignment table: the master's replicated records, such as where each program runs.
+
+    Records are looked up by key. They are replaced, but never deleted.
 
     Attributes:
         stored: on the master, the committed records. Elsewhere, the latest received ones.
@@ -57,7 +59,7 @@ class Table:
 
     @property
     def has_changes(self) -> bool:
-        """Whether `take_changes` would return anything."""
+        """Whether any record has changed since the last call of `take_changes`."""
         return bool(self._changed)
 
     def take_changes(self) -> list[Key]:
@@ -69,7 +71,7 @@ class Table:
     # --- for stores ------------------------------------------------------------------------
 
     def begin_batch(self) -> tuple[TableRecord, ...]:
-        """Return all queued writes as one batch, or nothing while a batch is in flight."""
+        """Return the queued writes as the next batch to commit, or () during another commit."""
         if self._in_flight:
             return ()
         self._in_flight = self._queued
@@ -77,12 +79,12 @@ class Table:
         return tuple(self._in_flight.values())
 
     def commit_batch(self) -> None:
-        """Record that the batch in flight is durable."""
+        """Move the writes of the pending batch to `stored`, now that they are committed."""
         self.apply(self._in_flight.values())
         self._in_flight = {}
 
     def apply(self, records: Iterable[TableRecord]) -> None:
-        """Take the records of a batch."""
+        """Add these records to `stored`, replacing older values, and mark them as changed."""
         for record in records:
             self.stored[record.key] = record
             self._changed[record.key] = None

@@ -120,7 +120,7 @@ class Liveness:
     is_isolated_mutually: bool = False
 
     def postpone(self, pause_s: float) -> None:
-        """Move the timeouts back by the length of a pause of this agent."""
+        """Extend the host's timeouts by `pause_s`, the time for which this agent was paused."""
         self.received_s += pause_s
         self.shared_s += pause_s
         self.reaches_us_s += pause_s
@@ -174,7 +174,7 @@ class StreamPosition:
 
 @dataclass(slots=True)
 class Claims:
-    """The decisions that a peer has announced. They apply only while it is the master.
+    """The host losses that a peer has declared. They apply only while that peer is the master.
 
     Attributes:
         lost: the hosts that it has declared lost, by name. `HostLosses` updates it.
@@ -229,7 +229,7 @@ class Address:
 
     @property
     def is_orphaned(self) -> bool:
-        """Whether its agent last reported that it has outlived its supervisord."""
+        """Whether the host's agent last reported that its supervisord has died."""
         heartbeat = self.heartbeat
         return heartbeat is not None and heartbeat.orphaned and heartbeat.leaving != "supervisord"
 
@@ -240,7 +240,7 @@ class Address:
 
     @property
     def is_followed(self) -> bool:
-        """Whether its snapshots and records are applied."""
+        """Whether this agent currently applies the host's process snapshots and updates."""
         return self.state in _FOLLOWED or (self.state is _SILENT and self.is_orphaned)
 
     @property
@@ -254,20 +254,23 @@ class Address:
         return self.remote_time_ms - self.local_time_ms
 
     def to_local_ms(self, remote_ns: int) -> int:
-        """Convert a time by its clock, in POSIX ns, to a time by the local clock, in POSIX ms."""
+        """Convert a POSIX time from this host's clock (in ns) to the local clock (in ms)."""
         return remote_ns // 1_000_000 - self.ahead_ms
 
     def ago_s(self, remote_ns: int, wall_ns: int) -> float:
-        """Return the age of a time by its clock, given the local time. Both are in POSIX ns."""
+        """Return how many seconds ago `remote_ns`, a time on this host's clock, was.
+
+        `wall_ns` is the current local time. Both are in POSIX ns.
+        """
         return (wall_ns // 1_000_000 - self.to_local_ms(remote_ns)) / 1000
 
     def set_times(self, remote_ms: int, local_ms: int) -> None:
-        """Record the time of its last heartbeat by its own and the local clock, in POSIX ms."""
+        """Record the time of the last heartbeat on the sender's and the local clock (POSIX ms)."""
         self.remote_time_ms = remote_ms
         self.local_time_ms = local_ms
 
     def forget(self) -> None:
-        """Discard all data about its agent, because another host may use the name next."""
+        """Discard all data about the host's agent, because another machine may reuse the name."""
         self.remote_time_ms = 0
         self.local_time_ms = 0
         self.status = None
@@ -279,7 +282,7 @@ class Address:
         self.claims = Claims()
 
     def introduce(self, incarnation: str, secret: str) -> None:
-        """Set the identity of its agent from another peer's report instead of a heartbeat."""
+        """Set the run ID and probe secret of the host's agent, as reported by another peer."""
         self.incarnation = incarnation
         self.secret = secret
         if self.heartbeat is not None:
@@ -319,7 +322,7 @@ class Address:
         self.stream.seq = record.seq
 
     def body(self, loading: int) -> AddressStatus:
-        """Return its status, with the times of its last heartbeat.
+        """Return the host's status for clients, with the times of its last heartbeat.
 
         Args:
             loading: a percentage from 0 to 100.

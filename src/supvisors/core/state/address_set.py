@@ -49,7 +49,7 @@ class AddressSet:
 
     @staticmethod
     def parse(text: str) -> AddressSet:
-        """Return the set for a result of `format` that `bus/validation.py` has accepted."""
+        """Parse a set from the text that `format` produces. The text must already be validated."""
         if not text:
             return NO_ADDRESSES
         if text[0] == "x":

@@ -108,7 +108,7 @@ class AddressTable:
         return [self._by_index[index] for index in addresses.indexes()]
 
     def each(self, addresses: AddressSet) -> Iterator[Address]:
-        """Like `of`, but lazy, for callers that may need only the first addresses."""
+        """Yield the addresses of a set lazily in list order, for callers that may stop early."""
         return map(self._by_index.__getitem__, addresses.indexes())
 
     def set_of(self, names: Iterable[str]) -> AddressSet:

@@ -34,10 +34,10 @@ _NOT_STARTED: Final = frozenset({ProcessState.STOPPED, ProcessState.FATAL, Proce
 
 
 def is_missing(status: ProcessStatus, rule: ProcessRule) -> bool:
-    """Return whether a process makes its application fail (semantics, section 6).
+    """Return whether a process counts as a failure of its application (semantics, section 6).
 
-    A required process does when it is not started; an optional one when it is FATAL or exited
-    unexpectedly, or when it is in the start sequence and not started.
+    Any process counts if it is FATAL or has exited unexpectedly. A process that is required or in
+    the start sequence also counts if it is STOPPED or UNKNOWN.
     """
     crashed = status.state is ProcessState.EXITED and not status.expected_exit
     if rule.required or rule.start_sequence > 0:
@@ -46,7 +46,7 @@ def is_missing(status: ProcessStatus, rule: ProcessRule) -> bool:
 
 
 class Progress(NamedTuple):
-    """The part of a program's status that is derived from its slots.
+    """The facts about a program, beyond its process state, that affect its application's status.
 
     Attributes:
         ordered: STARTING or STOPPING while a start or stop of the whole application is waiting for
@@ -88,7 +88,7 @@ def share_of(status: ProcessStatus, rule: ProcessRule, progress: Progress = NO_P
 
 @dataclass(slots=True, eq=False)
 class Tally:
-    """The sums of the shares of an application's processes, and its last published status."""
+    """Counts an application's processes by state and failure, to derive its status."""
 
     by_state: list[int] = field(default_factory=lambda: [0] * len(ApplicationState))
     ordered: list[int] = field(default_factory=lambda: [0] * len(ApplicationState))
@@ -109,7 +109,7 @@ class Tally:
         self.minor_failures += number * share.is_minor_failure
 
     def _state(self) -> ApplicationState:
-        """Return the state (semantics, section 6)."""
+        """Derive the application's state from the counters (semantics, section 6)."""
         if self.by_state[ApplicationState.STARTING]:
             return ApplicationState.STARTING
         # In a restart, the programs that have stopped are already waiting to start.
@@ -145,7 +145,11 @@ class ApplicationTable:
         self._tallies: dict[str, Tally] = {}
 
     def count(self, name: str, before: Share | None, after: Share | None) -> None:
-        """Replace the share of a process. `before` is None if it is new, `after` if it is gone."""
+        """Update an application's counters after one of its processes has changed.
+
+        `before` and `after` are the old and new contribution of the process. `before` is None for a
+        new process, and `after` is None for a removed one.
+        """
         tally = self._tallies.get(name)
         if tally is None:
             tally = Tally()

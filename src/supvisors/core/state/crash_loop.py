@@ -30,7 +30,7 @@ _STOPPED_STATES: Final = frozenset(
 
 
 def after_change(crashes: Crashes, info: ProcessInfo) -> Crashes:
-    """Return the record of a process after a state change."""
+    """Return the run times of a process's consecutive crashes, updated for a state change."""
     if info.exit is not None and (info.name, info.exit.code) == _AGENT_CANNOT_START:
         return ()
     if info.state is ProcessState.BACKOFF:
@@ -46,7 +46,9 @@ def after_change(crashes: Crashes, info: ProcessInfo) -> Crashes:
 
 
 def after_snapshot(crashes: Crashes, info: ProcessInfo) -> Crashes:
-    """Return the record of a process whose state changes were missed, as after an agent restart.
+    """Estimate the run times of a process's consecutive crashes from a snapshot.
+
+    This is needed when state changes were missed, such as after an agent restart.
 
     A snapshot has only the last exit and the number of automatic restarts. If the last exit looks
     like a crash, the earlier ones are assumed to be the same.

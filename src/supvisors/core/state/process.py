@@ -160,7 +160,7 @@ class Process:
         return sorted([*self.present, *self.returning]) if self.returning else self.present
 
     def is_alive_at(self, address: Address) -> bool:
-        """Return whether an address is in `alive`."""
+        """Return whether the process is present or about to be restarted on this address."""
         return _is_present(self.infos.get(address)) or address in self.returning
 
     @property
@@ -173,7 +173,7 @@ class Process:
 
     @property
     def decision(self) -> str:
-        """The reason of the override that applies, or ''."""
+        """The reason why Supvisors overrides the process's state with FATAL, or ''."""
         decided = self.decided
         if decided is None or self.present or self.newest_ns > decided.after_ns:
             return ""
@@ -240,7 +240,7 @@ class Process:
         return (info.event_ns, address.index) >= (self.newest_ns, newest)
 
     def body(self) -> ProcessStatus:
-        """Return its status. It is UNKNOWN if no address has the process any more."""
+        """Return the process's status for clients. It is UNKNOWN if no address has the process."""
         if not self.infos:
             assert self.status is not None, f"no host ever had {self.group}:{self.name}"
             last_s = self.status.last_event_time_s

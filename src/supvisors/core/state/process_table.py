@@ -79,7 +79,7 @@ class ProcessTable:
                 yield process
 
     def follow(self) -> ChangeFeed:
-        """Return a feed of all changes from now on."""
+        """Return a new `ChangeFeed` that collects the managed processes that change from now on."""
         self._feeds.append(ChangeFeed())
         return self._feeds[-1]
 
@@ -203,7 +203,10 @@ class ProcessTable:
         return touched
 
     def take_listed(self) -> Iterable[tuple[Address, str]]:
-        """Return the host and namespec of each change made by `replace` since the last call."""
+        """Return the host and namespec of each process changed in bulk since the last call.
+
+        Bulk changes come from snapshots and group updates, which go through `replace`.
+        """
         listed = self._listed
         self._listed = {}
         return listed

@@ -1,8 +1,8 @@
-"""The latest report of each host about the runs of each of its programs.
+"""Stores each host's latest report on how its programs were started and how they ended.
 
-Reports never go back in time. A process list carries the current ones, although the processes in
-it may be rewound so that missed events can be replayed. `StreamPosition.reports_seq` therefore
-holds the last record that the reports include, and earlier records do not change them.
+A report is never replaced by an older one. A process snapshot carries the current reports, although
+its process states may be older so that missed events can be replayed. `StreamPosition.reports_seq`
+therefore holds the last record that the reports include, and earlier records do not change them.
 
 A host's reports stay when it is lost, until it reports again or is removed from the cluster.
 """
@@ -30,7 +30,10 @@ _NONE: Final[Mapping[str, ProgramReport]] = MappingProxyType({})
 
 
 class Reports:
-    """The reports of all hosts, by program and by host. Returned mappings are live views."""
+    """Each host's latest report on the runs of each program, indexed by program and by host.
+
+    Returned mappings are live views.
+    """
 
     def __init__(self) -> None:
         self._by_program: dict[str, dict[str, ProgramReport]] = {}
@@ -68,7 +71,7 @@ class Reports:
         self._replace(host.name, listed.reports)
 
     def apply(self, host: Address, record: TapRecord) -> None:
-        """Apply a host's next record, unless the reports include it already."""
+        """Update a host's program reports from its next stream record, unless already applied."""
         stream = host.stream
         if record.seq <= stream.reports_seq:
             return

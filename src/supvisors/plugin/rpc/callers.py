@@ -49,7 +49,10 @@ _own_callers: list[int] = []
 
 @contextmanager
 def own_caller(number: int) -> Iterator[None]:
-    """Use `number` as the caller ID within the block. It must not be that of a connection."""
+    """Attribute the calls within the block to the caller ID `number`.
+
+    The number must differ from every connection number.
+    """
     _own_callers.append(number)
     try:
         yield

@@ -40,7 +40,7 @@ class Takeover:
     Args:
         guard: logs the adopted processes.
         table: lists the running processes for the next supervisord.
-        tracker: takes over their runs.
+        tracker: records the adopted processes as running.
     """
 
     def __init__(self, guard: Guard, table: PidTable, tracker: RunTracker) -> None:
@@ -61,7 +61,10 @@ class Takeover:
     # --- startup and shutdown --------------------------------------------------------------
 
     def adopt(self, supervisord: Any) -> None:
-        """Adopt or replace the processes in the PID table, before the tap reads any state."""
+        """Adopt the processes that a killed supervisord left, or stop those that cannot be kept.
+
+        Call this before the tap reads any process state.
+        """
         self._supervisord = supervisord
         self._adopted = []
         survivors = self._table.open(own_instance(supervisord.options))
@@ -108,14 +111,14 @@ class Takeover:
     # --- while supervisord runs ------------------------------------------------------------
 
     def admit_spawn(self, process: Any) -> bool:
-        """Return False while the process's predecessor is still exiting."""
+        """Return False while a copy of the process from the killed supervisord is still exiting."""
         name = f"{process.group.config.name}:{process.config.name}" if process.group else ""
         if name in self._replacing:
             self._check_replaced()
         return name not in self._replacing
 
     def _check_replaced(self) -> None:
-        """Notice when a process that is being replaced has ended, and kill it if it is late."""
+        """Check whether the old processes being stopped have exited; kill them on timeout."""
         for name, (entry, deadline_s) in list(self._replacing.items()):
             if not entry.is_running():
                 del self._replacing[name]
@@ -159,7 +162,10 @@ class Takeover:
         )
 
     def _replace(self, entry: PidEntry) -> None:
-        """Stop a process that depends on the old supervisord, or that it was already stopping."""
+        """Stop a process that the killed supervisord left, instead of adopting it.
+
+        This applies if the process cannot work without that supervisord, or was already stopping.
+        """
         timeout_s = TIED_TIMEOUT_S if entry.is_tied else entry.stopwaitsecs
         self._replacing[entry.namespec] = entry, time.monotonic() + timeout_s
         if (run := entry.run) is not None:
@@ -275,7 +281,10 @@ def _entry(hooks: ProcessHooks, started: int, stopping: str, run: Run | None) ->
 
 
 def _stray_config(supervisord: Any, entry: PidEntry) -> Any:
-    """Return a configuration for a stray process: a copy of the agent's, without a command."""
+    """Return a configuration for an adopted process whose program is no longer configured.
+
+    It is a copy of the agent's configuration, without a command.
+    """
     groups = supervisord.process_groups.values()
     agents = (p for group in groups for p in group.processes.values() if is_agent(p))
     config = copy.copy(next(agents).config)

@@ -37,7 +37,11 @@ UNKNOWN_STATUS = 0x7F
 
 @dataclass(slots=True)
 class ReportedState:
-    """The state of a process in its latest record. `again` means that `autorestart` follows."""
+    """The state of a process as last recorded for the agent.
+
+    Attributes:
+        again: the process has exited, and Supervisor's `autorestart` will start it again.
+    """
 
     state: int
     expected: bool = True
@@ -56,7 +60,8 @@ class ProcessHooks:
         process: Supervisor's `Subprocess`.
         admit_spawn: called before each spawn; returns False to prevent it.
         flush: records the STARTING event that was deferred until the PID is known.
-        defers_exit: see `RunControl.defers_exit`.
+        defers_exit: returns whether to hide an exit from Supervisor until the process group is
+            empty; see `RunControl.defers_exit`.
 
     Attributes:
         spawns: how often Supervisor has tried to spawn the process.
@@ -238,7 +243,7 @@ class ProcessHooks:
         exit_facts: dict[str, Any] | None,
         again: bool,
     ) -> ReportedState:
-        """Update `reported` and `health` for a state change; return the previous `reported`."""
+        """Record a state change of the process, and return the previous `ReportedState`."""
         before = self.reported
         causes = self.causes
         leaving = shutdown_cause(self.process.config.options.mood)
@@ -264,7 +269,7 @@ class ProcessHooks:
         return before
 
     def autorestarts(self, expected: bool) -> bool:
-        """Return whether its `autorestart` option asks for a restart after such an exit."""
+        """Return whether the `autorestart` option applies to an expected or an unexpected exit."""
         autorestart = self.process.config.autorestart
         if not autorestart:
             return False

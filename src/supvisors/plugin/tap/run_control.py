@@ -1,6 +1,7 @@
-"""Connects Supervisor's processes to the `RunTracker`, which has the rules.
+"""Passes Supervisor's starts, stops and exits to `RunTracker`, and enforces its decisions.
 
-The agent's own process has no runs, so that nothing here can keep it from starting.
+A *run* is one execution of a program. The agent's own process is not tracked, so that nothing here
+can keep it from starting.
 """
 
 from __future__ import annotations
@@ -74,14 +75,19 @@ class _Remainder:
 
 
 def _is_crash(status: int, expected_codes: Container[int]) -> bool:
-    """Return whether a wait status proves a crash. That of an adopted process proves nothing."""
+    """Return whether a wait status shows an unexpected exit code or a death by signal.
+
+    The result is False for an adopted process, whose real status is unknown.
+    """
     if os.WIFEXITED(status):
         return os.WEXITSTATUS(status) not in expected_codes
     return os.WIFSIGNALED(status)
 
 
 class RunControl:
-    """The runs of one supervisord, across its reloads.
+    """Allows or rejects the starts in one supervisord, and tracks how each program's run ends.
+
+    The same instance is used across reloads.
 
     Args:
         is_connected: returns whether the agent is connected.
@@ -123,7 +129,11 @@ class RunControl:
             self.tracker.restore(self.files.take_ended_runs(), stops)
 
     def end(self, *, is_last: bool) -> None:
-        """Finish when supervisord has stopped all programs, to exit (`is_last`) or to reload."""
+        """Kill leftover process groups after supervisord has stopped all its programs.
+
+        Args:
+            is_last: supervisord is exiting and not reloading, so the run state is also saved.
+        """
         self._wakeups = None
         for remainder in self._remainders:
             remainder.group.send(signal.SIGKILL)
@@ -131,12 +141,15 @@ class RunControl:
             self.files.close(self.tracker.local_stops(), self.tracker.ended_runs())
 
     def instruct(self, instructions: Instructions) -> None:
-        """Apply the agent's instructions, which outlive the agent and reloads."""
+        """Store the desired state from the agent, such as which programs are stopped or disabled.
+
+        It stays valid if the agent exits or supervisord reloads.
+        """
         self._is_instructed = True
         self.tracker.instruct(instructions)
 
     def poll(self) -> None:
-        """Do the background work of one iteration of supervisord's loop."""
+        """Enforce `self_fence`, check leftover process groups and save the local stops."""
         self.follow_mood()
         self._fence()
         if self._remainders and time.monotonic() >= self._next_poll_s:
@@ -144,7 +157,10 @@ class RunControl:
         self.files.save_stops(self.tracker.local_stops())
 
     def _fence(self) -> None:
-        """Stop the programs whose lease has expired, and wake the loop for the next ones."""
+        """Stop the `self_fence` programs whose permission from the master (lease) has expired.
+
+        Also schedule a wake-up of the loop for the next expiry.
+        """
         for namespec in self.tracker.take_fenced():
             self._guard.wrap(self._stop_fenced, None)(namespec)
         due_s = self.tracker.fence_due_s
@@ -170,7 +186,10 @@ class RunControl:
         )
 
     def follow_mood(self) -> None:
-        """Notice a shutdown or reload. Supervisor's event for it comes one iteration later."""
+        """Check whether supervisord has begun a shutdown or reload, and pass that to the tracker.
+
+        Supervisor's own event for this comes one loop iteration later.
+        """
         mood = self._supervisord.options.mood
         if mood < SupervisorStates.RUNNING:
             is_reload = mood == SupervisorStates.RESTARTING
@@ -185,10 +204,11 @@ class RunControl:
             self._check_gone(namespec)
 
     def _caller(self) -> Hashable:
-        """Identify who is calling Supervisor, to recognise the stops that belong to an update.
+        """Return an ID for Supervisor's current caller, to recognise the stops of an update.
 
-        Another plugin has no connection. Its update begins by rereading the configuration, which
-        separates the update's stops from that plugin's earlier ones.
+        The ID is normally the caller's connection. Another Supervisor plugin has none, so its ID
+        changes with each reread of the configuration. An update begins with a reread, which
+        separates the update's stops from that plugin's earlier stops.
         """
         is_main = threading.current_thread() is threading.main_thread()
         if is_main and (connection := caller()) is not None:
@@ -203,10 +223,12 @@ class RunControl:
 
     @contextmanager
     def starting(self, hooks: ProcessHooks, command: RunCommand | None = None) -> Iterator[None]:
-        """Begin a run for the start that the block performs. Without a spawn, the run has failed.
+        """Check that a start is allowed and record it, around the block that starts the process.
+
+        If the block does not spawn the process, the start is recorded as failed.
 
         Args:
-            command: the master's, or None for a manual start.
+            command: the master's start command, or None for a manual start.
 
         Raises:
             RPCError: the start is rejected.
@@ -245,7 +267,10 @@ class RunControl:
         return fault(Faults.SPAWN_ERROR, text)  # supervisorctl crashes on most other faults
 
     def is_skipped_by_start_all(self, process: Any) -> bool:
-        """Return whether the program belongs on other hosts, and log that if it is down."""
+        """Return whether `start all` must skip a stopped program that belongs on other hosts.
+
+        A skipped program is logged.
+        """
         hooks = hooks_of(process)
         if hooks is None or is_agent(process) or process.state in RUNNING_STATES:
             return False
@@ -315,7 +340,7 @@ class RunControl:
         return restarts
 
     def _check_gone(self, namespec: str) -> None:
-        """Record that a program's main process is gone, unless its process group is not."""
+        """Record that a program has no process left, unless its process group still has members."""
         if all(remainder.namespec != namespec for remainder in self._remainders):
             self.tracker.gone(namespec)
 

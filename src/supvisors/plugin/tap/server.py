@@ -50,10 +50,10 @@ class RecordSource(Protocol):
 
 
 class StreamOrigin(NamedTuple):
-    """The incarnation of supervisord that a stream reports on.
+    """The ID and the data sources of the running supervisord, which an event stream needs.
 
     Attributes:
-        boot: the ID of the incarnation.
+        boot: the ID of this incarnation (lifetime) of supervisord.
         hello: returns the first frame of a stream.
         source: provides the records.
         resume_cursor: returns the previous agent's position, for an agent that has lost it.

@@ -20,7 +20,11 @@ from supvisors.plugin.tap.run_control import RunControl
 
 
 def check_start_commands(guard: Guard, runs: RunControl) -> None:
-    """Make `startProcess` begin a run or explain why not, and `start all` skip standby copies."""
+    """Patch Supervisor's start commands to follow the cluster's rules.
+
+    `startProcess` records the start or rejects it with a reason. `start all` skips the programs
+    that belong on other hosts.
+    """
     interface = SupervisorNamespaceRPCInterface
     start_one: Callable[..., Any] = interface.startProcess
     start_all: Callable[..., Any] = interface.startAllProcesses

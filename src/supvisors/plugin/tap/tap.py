@@ -35,10 +35,10 @@ class Tap:
 
     Args:
         guard: keeps exceptions from reaching Supervisor.
-        runs: admits starts, and provides the run reports.
+        runs: allows or rejects starts, and reports each program's last run.
         admit_spawn: called before each spawn; returns False to prevent it.
         changed: called with each new state of a process.
-        recorded: called after a process event or a report has been added to the ring.
+        recorded: called after a process event or a run report has been added to the ring.
     """
 
     def __init__(
@@ -89,7 +89,7 @@ class Tap:
         self._hook_loop()
 
     def _hook_loop(self) -> None:
-        """At the end of each iteration, record the reports that no other record has carried."""
+        """Make each loop iteration poll `RunControl` and record any unpublished run changes."""
         tick = self._supervisord.tick
         poll = self._guard.wrap(self._runs.poll, None)
         record_reports = self._guard.wrap(self._record_reports, None)
@@ -110,7 +110,7 @@ class Tap:
         return [report_to_json(report) for report in self._tracker.take_changes()]
 
     def run_state(self) -> dict[str, Any]:
-        """Return the current reports, and whether supervisord is leaving, for a snapshot."""
+        """Return each program's last run, and any ongoing shutdown or reload, for a snapshot."""
         reports = [report_to_json(report) for report in self._tracker.reports()]
         return {"reports": reports, "leaving": self._tracker.leaving}
 

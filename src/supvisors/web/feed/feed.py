@@ -121,7 +121,11 @@ class Feed:
 
     @contextlib.asynccontextmanager
     async def replay_link(self, synchroniser: Synchroniser, owner: str) -> AsyncIterator[EventLink]:
-        """Provide a separate connection for a replay, or raise `HttpError` if unavailable."""
+        """Yield a new connection to the event port, for reading past events from the journal.
+
+        Raises:
+            HttpError: the agent is unavailable, or the caller `owner` has too many replays running.
+        """
         try:
             async with asyncio.timeout(limits.REPLAY_WAIT_S):
                 await self._replays[owner].acquire()

@@ -29,7 +29,10 @@ _ID: Final = re.compile(r"([\w-]{1,32})-([0-9]{1,15})~([\w-]{1,32})-([0-9]{1,15}
 
 
 class StreamId(NamedTuple):
-    """The position after a message, both in this process's ring buffer and in the journal."""
+    """The ID of a stream message, which a client sends back to resume after that message.
+
+    It holds a position in the HTTP server's ring buffer and one in the agent's event journal.
+    """
 
     stream: str
     number: int
@@ -86,7 +89,7 @@ class StreamMessage(NamedTuple):
 
 
 def subject_of(body: Body) -> Subject:
-    """Return the fields of a body that filters test."""
+    """Return the fields of a status or an event that a client's filters are matched against."""
     header = dialect1.header_of(body)
     state = body.state.name
     match body:
@@ -102,7 +105,7 @@ def subject_of(body: Body) -> Subject:
 
 
 def raw_body(body: Body) -> msgspec.Raw:
-    """Return the JSON of a body."""
+    """Return a status or an event as encoded JSON."""
     return msgspec.Raw(dialect1.encode(body)[1])
 
 

@@ -56,7 +56,10 @@ async def deliver(
 
 
 class _Child(asyncio.SubprocessProtocol):
-    """Waits for the process to exit, not for its pipes, which a mailer's child may keep open."""
+    """Collects the output of a hook's subprocess, and signals when the subprocess exits.
+
+    It does not wait for the pipes to close, because a child of the subprocess may keep them open.
+    """
 
     def __init__(self, output: bytearray | None) -> None:
         self._output = output

@@ -29,7 +29,10 @@ class _NoRedirect(HTTPRedirectHandler):
 
 
 def _report_rejection(response: HTTPError) -> None:
-    """Write each piece at once, so that a body that never ends does not hide the status."""
+    """Print the status, the retry headers and the start of the body of an HTTP error response.
+
+    Each piece is written immediately, so that a body that never ends does not hide the status.
+    """
     headers = [response.headers.get(name, "")[:100] for name in ("Retry-After", "Date")]
     _write(json.dumps([response.code, *headers]).encode() + b"\n")
     left = BODY_BYTES_MAX

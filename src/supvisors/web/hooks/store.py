@@ -31,8 +31,9 @@ class HookState(msgspec.Struct):
 
     Attributes:
         after: the position of the last process event that was passed to the queues.
-        known: see `ClusterWatch`.
-        speaker_pid: the PID of supervisord while this host is the notifier, otherwise 0.
+        known: the last notification text for each object, to detect changes after a restart.
+        speaker_pid: the PID of supervisord if this host is the one that sends the cluster-wide
+            notifications, otherwise 0.
     """
 
     after: StreamId | None = None

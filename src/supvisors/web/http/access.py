@@ -117,7 +117,11 @@ class AccessControl:
         self.refusals: Counter[str] = Counter()
 
     async def identify(self, request: HTTPConnection, secret: str | None) -> HttpCaller:
-        """Return the caller for a token, or for None if anonymous. Raise `HttpError` if denied."""
+        """Authenticate a request by its token (None if it has none), and return the caller.
+
+        Raises:
+            HttpError: the token is invalid, or is missing and anonymous access is not allowed.
+        """
         due_s = time.monotonic() + AUTH_FAILURE_DELAY_S
         address = self._address_of(request)
         if secret is None:

@@ -83,7 +83,11 @@ class EventRoutes:
     async def _events(
         self, replay: JournalReplay, wanted: ReaderRequest, since_ms: int, until_ms: int, limit: int
     ) -> tuple[list[_Entry], tuple[StreamId, int] | None]:
-        """Return events and gaps, plus the ID and time of the last one if more may follow."""
+        """Read one page of past process events and gaps (lost events) from the journal.
+
+        Returns:
+            The entries, and the ID and time to continue from, or None if this is the last page.
+        """
         entries: list[_Entry] = []
         if not wanted.filter.wants("event"):
             return entries, None

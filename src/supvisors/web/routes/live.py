@@ -242,7 +242,7 @@ def conflated(batch: list[StreamMessage]) -> list[StreamMessage]:
 
 
 def _is_stream(task: asyncio.Task[None]) -> bool:
-    """Return False for a command, which cannot be cancelled and counts until the agent responds."""
+    """Return whether a task serves a stream, as opposed to a command, which is not cancellable."""
     return task.get_name() != "do"
 
 

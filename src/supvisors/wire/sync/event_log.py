@@ -76,7 +76,10 @@ class EventLog:
         return *self.position, None
 
     def pop_advanced_sources(self) -> list[tuple[str, str, int]]:
-        """Return and clear the source IDs whose marks advanced without a delivered event."""
+        """Return and clear the IDs of the events that were marked as seen without being delivered.
+
+        Each ID is (address, boot ID, event number), and covers the earlier events of that boot.
+        """
         sources = self._advanced_sources
         self._advanced_sources = []
         return sources
@@ -108,7 +111,10 @@ class EventLog:
         return [] if self.is_replaying else self._drain(now)
 
     def compare(self, now: float, positions: Positions) -> list[Output]:
-        """Compare with the publisher's positions to detect lost events or advance the cursor."""
+        """Check the publisher's latest sequence numbers for events that this client has missed.
+
+        If no event is missing, advance the position to resume from.
+        """
         seq = positions.seqs[PROCESS_EVENT_HEADER]
         if self._last_seq is None:
             return self._begin(now, positions, seq)
@@ -205,7 +211,7 @@ class EventLog:
         return outputs
 
     def _leave_journal(self) -> list[Output]:
-        """Forget the position and report a gap, because the publisher has no journal."""
+        """Forget the journal position and report lost events, as the publisher has no journal."""
         delivered = self._journal_position.delivered
         self._journal_position.move(None)
         self._since_ms = None
@@ -237,7 +243,11 @@ class EventLog:
         return [*missed, event] if self._watermarks.advance(event.id) else []
 
     def _check_sources(self, sources: Sources | msgspec.UnsetType) -> list[Output]:
-        """Report events in `sources` that were never published. Call this only when caught up."""
+        """Report the events that occurred on a host but were never published.
+
+        `sources` has the latest event number of each host. Call this only after all published
+        events have been delivered.
+        """
         outputs: list[Output] = []
         for address, (boot, last) in sorted((sources or {}).items()):
             missed = self._missed_before((address, boot, last + 1))

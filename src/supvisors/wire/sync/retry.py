@@ -17,7 +17,7 @@ RETRY_LAST_S: Final = 16.0
 
 
 class Slots:
-    """Allocates a client's request slots in round-robin order."""
+    """Numbers a client's requests from 0 to `SLOTS - 1` in rotation, to match their responses."""
 
     def __init__(self) -> None:
         self._last = -1
@@ -74,7 +74,7 @@ class RetryingRequest:
         return previous
 
     def answered(self) -> None:
-        """Stop retrying."""
+        """Stop retrying, because the response has arrived."""
         self.due = None
 
     def schedule_next(self, now: float) -> None:

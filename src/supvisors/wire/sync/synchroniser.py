@@ -133,9 +133,10 @@ class Synchroniser:
         return self._events.beginning
 
     def pop_advanced_sources(self) -> list[tuple[str, str, int]]:
-        """Return and clear the source IDs whose marks advanced without a delivered event.
+        """Return and clear the IDs of the events that were marked as seen without being delivered.
 
-        A client that keeps a `DeliveredCursor` must add them to it.
+        Each ID is (address, boot ID, event number). A client that keeps a `DeliveredCursor` must
+        add these IDs to the cursor.
         """
         return self._events.pop_advanced_sources()
 

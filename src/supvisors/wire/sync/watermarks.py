@@ -56,7 +56,7 @@ class HighWatermarks:
         return True
 
     def incarnations(self) -> dict[str, list[tuple[str, int]]]:
-        """Return all marks, in the form that the constructor accepts."""
+        """Return the (boot ID, highest event number) pairs of each address, for the constructor."""
         return {
             name: list(incarnations.items()) for name, incarnations in self._incarnations.items()
         }
@@ -162,6 +162,6 @@ class DeliveredCursor:
         self._journal_position.mark_delivered(record)
 
     def move_to(self, position: tuple[str, int] | None, delivered: int) -> None:
-        """Record that everything up to this position of the synchroniser was delivered."""
+        """Record that all events up to a (journal ID, record number) position were delivered."""
         self._journal_position.move(position)
         self._journal_position.mark_delivered(delivered)
