@@ -63,7 +63,7 @@ def test_every_route_enforces_its_role_and_matches_its_schema(fresh: Host) -> No
         schema["additionalProperties"] = False
     routes = [(m, path, op) for path, ops in document["paths"].items() for m, op in ops.items()]
     assert len(routes) > 50
-    routes.sort(key=lambda route: ("/site/" in route[1], route[0]))  # queries first, shutdown last
+    routes.sort(key=lambda route: (route[1].endswith("/shutdown"), "/site/" in route[1], route[0]))
     for method, path, operation in routes:
         least = needed(method, operation["operationId"])
         pid = fresh.pid()

@@ -73,6 +73,7 @@ def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scen
     wait_replaced(scenario, host)
     assert host in [run.host for run in scenario.recorded("stopping", DB)]
     assert scenario.recorded("duplicate", DB) == []
+    scenario.wait(lambda: not scenario.hosts.by_name[host].processes(), "the agent exits too")
 
 
 @pytest.mark.long("live-long")
