@@ -16,7 +16,7 @@ USUAL: Final = st.one_of(
     CHANGE,
     CHANGE,
     st.tuples(st.just("remove"), st.integers(0, 3)),
-    st.tuples(st.just("beat")),
+    st.tuples(st.just("heartbeat")),
     st.tuples(st.just("deliver"), st.integers(1, 30)),
     st.tuples(st.just("wait"), st.sampled_from([0.1, 1.0, 5.0])),
     st.tuples(st.just("noise"), st.sampled_from([0.0, 0.3]), st.sampled_from([0.0, 0.3])),

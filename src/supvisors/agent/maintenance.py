@@ -129,14 +129,17 @@ async def _check(conf: str) -> DoneFrame:
         return _failed(f"the configuration check could not be started ({error}). Hint: {hint}")
     try:
         report = json.loads(out)
-        findings = [
-            FindingBody(severity=each["severity"], text=str(msgspec.convert(each, ConfigProblem)))
-            for each in report["findings"]
-        ]
+        findings = [_finding(each) for each in report["findings"]]
         return _result(CheckBody(file=conf, ok=report["ok"], findings=findings))
     except (ValueError, LookupError, TypeError, msgspec.ValidationError):
         stderr_tail = " ".join(errors.decode(errors="replace").split())[-_STDERR_LENGTH_MAX:]
         return _failed(f"the configuration check failed ({stderr_tail}). Hint: {hint}")
+
+
+def _finding(reported: dict[str, Any]) -> FindingBody:
+    """Convert one finding of `supvisors check --json`, which has the hint under the key `cure`."""
+    problem = msgspec.convert({**reported, "hint": reported["cure"]}, ConfigProblem)
+    return FindingBody(severity=reported["severity"], text=str(problem))
 
 
 async def _run(*command: str) -> tuple[bytes, bytes]:
