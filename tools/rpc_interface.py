@@ -40,6 +40,8 @@ class SupvisorsRPCInterface(ForwardingNamespace):
 #: Commands that have no `wait` parameter, but may take longer than the normal call timeout.
 SLOW_COMMANDS = {
     "apply_rules",
+    "promote",
+    "demote",
     "check_configuration",
     "reload_rules",
     "restore_backup",

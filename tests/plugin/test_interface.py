@@ -19,6 +19,7 @@ import pytest
 from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults, RPCError, xmlrpc_marshal
 
+from supvisors.core.operators import role_changes
 from supvisors.plugin.rpc.access import CLUSTER, LOCAL, OFF, RpcAccess
 from supvisors.plugin.rpc.forwarding import (
     CALL_TIMEOUT_S,
@@ -314,6 +315,14 @@ def test_call_with_wait_gets_the_long_timeout(name: str, wait: bool) -> None:
     [call] = calls._calls.values()
     timeout_s = WAIT_TIMEOUT_S if wait else CALL_TIMEOUT_S
     assert timeout_s <= call.deadline_s - before_s < timeout_s + 5
+
+
+@pytest.mark.parametrize("name", ["promote", "demote"])
+def test_role_change_may_take_as_long_as_the_agent_waits_for_it(name: str) -> None:
+    calls = calls_to(Agent(), CALL_TIMEOUT_S)
+    getattr(SupvisorsRPCInterface(calls, RpcAccess(is_unix=True)), name)("beta")
+    [call] = calls._calls.values()
+    assert call.deadline_s > time.monotonic() + role_changes.TIMEOUT_S
 
 
 #: The read-only methods, which a server without a password allows.

@@ -255,7 +255,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         @param string address_name  The name of the host.
         @return boolean result  Always true unless there is a fault.
         """
-        return self._forward("promote", (address_name,), required_role="admin")
+        return self._forward("promote", (address_name,), required_role="admin", wait=True)
 
     def demote(self, address_name: Any) -> Any:
         """Make a director a member, in a star or in NATS mode.
@@ -263,7 +263,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         @param string address_name  The name of the host.
         @return boolean result  Always true unless there is a fault.
         """
-        return self._forward("demote", (address_name,), required_role="admin")
+        return self._forward("demote", (address_name,), required_role="admin", wait=True)
 
     def add_address(self, address_name: Any, host: Any, port: Any = 0, key: Any = "") -> Any:
         """Add a host to the cluster, or replace its key.
