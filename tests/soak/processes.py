@@ -17,7 +17,7 @@ from tests.live.harness import wait_for
 from tests.ports import free_port
 from tests.soak import reader, source
 
-#: Set by `make soak`: the long forms.
+#: `make soak` runs the long form of these tests.
 IS_LONG = bool(os.environ.get("SUPVISORS_SOAK"))
 #: How long a step may take; far above what is needed, since the machine is shared.
 TIMEOUT_S = 240.0 if IS_LONG else 120.0
@@ -28,22 +28,22 @@ Id = tuple[str, str, int]
 class Child:
     """A program with pipes to its stdin and stdout."""
 
-    def __init__(self, *words: object) -> None:
+    def __init__(self, *arguments: object) -> None:
         self._process = subprocess.Popen(
-            [sys.executable, *map(str, words)],
+            [sys.executable, *map(str, arguments)],
             env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[2])},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
         )
 
-    def say(self, line: str) -> None:
+    def send(self, line: str) -> None:
         assert self._process.stdin is not None
         self._process.stdin.write(line + "\n")
         self._process.stdin.flush()
 
-    def hear(self) -> str:
-        """The next line; '' at the end."""
+    def receive(self) -> str:
+        """Return the next line, or '' if the program has exited."""
         assert self._process.stdout is not None
         return self._process.stdout.readline()
 
@@ -78,7 +78,7 @@ class Saved:
         """The highest number that is held or reported."""
         return max([0, *(n for *_, n in self.ids[-1:]), *(n for _, n in self.gaps[-1:])])
 
-    def take(self, line: Mapping[str, Any]) -> None:
+    def add(self, line: Mapping[str, Any]) -> None:
         if "id" in line:
             address, boot, number = line["id"]
             self.ids.append((address, boot, number))
@@ -93,28 +93,35 @@ class Saved:
 
 
 class Reader:
-    """A client that can be killed; what it saved stays."""
+    """A client process that can be killed and restarted with its saved events."""
 
     def __init__(self, kind: str, port: int, path: Path, buffers: int = 0) -> None:
-        self._words = (reader.__file__, kind, port, path, buffers)
+        self._arguments = (reader.__file__, kind, port, path, buffers)
         self._path = path
         self._position = 0
-        self.told = Saved()
+        self.saved = Saved()
         self._child: Child | None = None
 
     def start(self) -> None:
-        joined = self.told.joined
-        self._child = Child(*self._words)
-        self.wait(lambda: self.told.joined > joined, "it joins")
+        joined = self.saved.joined
+        self._child = Child(*self._arguments)
+        self.wait(lambda: self.saved.joined > joined, "the client has synchronised")
 
-    def say(self, word: str) -> None:
+    def _request(self, command: str) -> str:
         assert self._child is not None
-        self._child.say(word)
+        self._child.send(command)
+        return self._child.receive()
+
+    def pause(self) -> None:
+        """Return once the client has stopped reading events."""
+        assert self._request("sleep") == "asleep\n"
+
+    def resume(self) -> None:
+        assert self._child is not None
+        self._child.send("wake")
 
     def states(self) -> dict[str, str]:
-        self.say("state")
-        assert self._child is not None
-        found: dict[str, str] = json.loads(self._child.hear())
+        found: dict[str, str] = json.loads(self._request("state"))
         return found
 
     def kill(self) -> None:
@@ -124,34 +131,34 @@ class Reader:
             self.read()
 
     def read(self) -> None:
-        """Take what was saved since the last time."""
+        """Read the lines that the client has saved since the last call."""
         with self._path.open("rb") as file:
             file.seek(self._position)
             data = file.read()
         whole = data[: data.rfind(b"\n") + 1]
         self._position += len(whole)
         for line in whole.splitlines():
-            self.told.take(json.loads(line))
+            self.saved.add(json.loads(line))
 
     def wait(self, condition: Callable[[], object], what: str) -> None:
-        """Read until something is so."""
+        """Read the saved lines until a condition holds."""
 
-        def is_so() -> object:
+        def holds() -> object:
             if self._path.exists():
                 self.read()
             return condition()
 
-        told = self.told
+        saved = self.saved
         wait_for(
-            is_so,
-            lambda: f"{what}: {len(told.ids)} held, last {told.ids[-1:]}, gaps {told.gaps[-5:]}",
+            holds,
+            lambda: f"{what}: {len(saved.ids)} held, last {saved.ids[-1:]}, gaps {saved.gaps[-5:]}",
             TIMEOUT_S,
             every_s=0.02,
         )
 
 
 class Source:
-    """A publisher that can be killed; its tap and its journal stay."""
+    """A publisher process that can be killed and restarted with its position and journal."""
 
     def __init__(
         self, directory: Path, journal_bytes: int, buffers: int = 0, processes: int = 500
@@ -160,12 +167,12 @@ class Source:
         self._processes = processes
         directory.mkdir()
         self._directory = directory
-        self._words = (source.__file__, self.port, directory, journal_bytes, buffers, processes)
+        self._arguments = (source.__file__, self.port, directory, journal_bytes, buffers, processes)
         self._child: Child | None = None
 
     def start(self) -> None:
-        self._child = Child(*self._words)
-        assert self._child.hear(), "it serves"
+        self._child = Child(*self._arguments)
+        assert self._child.receive(), "the publisher exited at startup"
 
     def change(self, count: int, per_s: int = 0) -> None:
         """Publish changes, and return when the last of them was published."""
@@ -174,14 +181,14 @@ class Source:
 
     def begin(self, count: int, per_s: int = 0) -> None:
         assert self._child is not None
-        self._child.say(f"change {count} {per_s}")
+        self._child.send(f"change {count} {per_s}")
 
     def end(self) -> None:
         assert self._child is not None
-        assert self._child.hear(), "it publishes all"
+        assert self._child.receive(), "the publisher exited during the changes"
 
     def number(self) -> int:
-        """How many changes it has published; once it is killed, maybe one less."""
+        """Return the number of published changes. After a kill it can be too low by one."""
         cursor = MappedPosition(str(self._directory / source.CURSOR))
         try:
             return (cursor.read() or ("", 0))[1]

@@ -1,9 +1,13 @@
 """A synchronised client that saves each event together with its cursor, in one write.
 
 Usage: reader.py KIND PORT FILE BUFFERS
-    KIND     `stream` is the client of asyncio, `thread` the one with methods
-    BUFFERS  messages that its socket holds, 0 for as many as the client likes
-Lines on stdin: `sleep`, `wake`, `state` (which is answered on stdout). It ends with stdin.
+
+    KIND     `stream` for the asyncio client, or `thread` for the client with callbacks
+    BUFFERS  the queue length of its socket, or 0 for the default. Any other value also limits the
+             kernel's receive buffer.
+
+It reads the commands `sleep`, `wake` and `state` from stdin, and exits when stdin is closed. It
+responds to `sleep` and `state` with a line on stdout.
 """
 
 from __future__ import annotations
@@ -27,10 +31,11 @@ from supvisors.model import ProcessStatus
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Missed
 from supvisors.wire.sync.watermarks import Cursor
+from tests.soak.source import SOCKET_BYTES
 
 
 class File:
-    """The lines that were saved; one that a kill tore is taken away."""
+    """The file of saved events. Opening it removes a line that a kill has left incomplete."""
 
     def __init__(self, path: str) -> None:
         self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
@@ -45,11 +50,11 @@ class File:
 
 
 def state_of(processes: Mapping[str, ProcessStatus]) -> str:
-    """What is answered to `state`: a line."""
+    """Return the response to the command `state`."""
     return json.dumps({name: status.state.name for name, status in processes.items()})
 
 
-def say(line: str) -> None:
+def respond(line: str) -> None:
     print(line, flush=True)
 
 
@@ -59,29 +64,30 @@ def say(line: str) -> None:
 async def follow(port: int, file: File) -> None:
     async with connect(port=port, cursor=file.cursor) as stream:
         file.save(stream.cursor, joined=True)
-        story = asyncio.create_task(save_all(stream, file))
+        saving = asyncio.create_task(save_all(stream, file))
         with contextlib.closing(commands()) as words:
 
-            def obey() -> None:
+            def run_command() -> None:
                 match next(words, "end"):
-                    case "sleep":  # with the whole loop, as a user who computes does
+                    case "sleep":  # blocks the event loop, as a slow consumer would
+                        respond("asleep")
                         while next(words, "wake") != "wake":
                             pass
                     case "state":
-                        say(state_of(stream.cluster.processes))
+                        respond(state_of(stream.cluster.processes))
                     case _:
-                        story.cancel()
+                        saving.cancel()
 
             loop = asyncio.get_running_loop()
-            loop.add_reader(sys.stdin.fileno(), obey)
+            loop.add_reader(sys.stdin.fileno(), run_command)
             with contextlib.suppress(asyncio.CancelledError):
-                await story
+                await saving
             loop.remove_reader(sys.stdin.fileno())
 
 
 async def save_all(stream: EventStream, file: File) -> None:
-    async for told in stream:
-        match told:
+    async for output in stream:
+        match output:
             case Event(_, source):
                 file.save(stream.cursor, id=source)
             case Gap(header, first, last):
@@ -91,7 +97,7 @@ async def save_all(stream: EventStream, file: File) -> None:
 
 
 def commands() -> Generator[str, None, None]:
-    """Each line of stdin; one read takes no more than one line, so that the next is readable."""
+    """Yield the lines of stdin without reading ahead, so that stdin stays readable for the next."""
     line = b""
     while character := os.read(sys.stdin.fileno(), 1):
         if character == b"\n":
@@ -105,18 +111,18 @@ def commands() -> Generator[str, None, None]:
 
 
 class Saver(SupvisorsEventInterface):
-    """Its methods are not given the id of an event: the cursor tells which one was added."""
+    """Saves events. The callbacks receive no event ID, so it derives the ID from the cursor."""
 
     def __init__(self, context: zmq.Context[Any], port: int, file: File) -> None:
         self.awake = threading.Event()
         self.awake.set()
         self._file = file
-        self._had = lives_of(file.cursor)
+        self._had = highest_numbers(file.cursor)
         logger = logging.Logger("reader")
         super().__init__(context, port, logger, synchronised=True, cursor=file.cursor)
 
     def on_snapshot(self, cluster: Cluster) -> None:
-        self._had = lives_of(self.cursor)
+        self._had = highest_numbers(self.cursor)
         self._file.save(self.cursor, joined=True)
 
     def on_supvisors_status(self, data: dict[str, Any]) -> None:
@@ -138,8 +144,8 @@ class Saver(SupvisorsEventInterface):
         self.awake.wait()
         cursor = self.cursor
         had = self._had
-        self._had = lives_of(cursor)
-        ((address, boot),) = (life for life in self._had if had.get(life) != self._had[life])
+        self._had = highest_numbers(cursor)
+        ((address, boot),) = (key for key in self._had if had.get(key) != self._had[key])
         source = address, boot, self._had[address, boot]
         self._file.save(cursor, id=source)
 
@@ -149,14 +155,14 @@ class Saver(SupvisorsEventInterface):
 
     def on_missed(self, address: str, boot: str, first: int, last: int) -> None:
         self.awake.wait()
-        self._had = lives_of(self.cursor)
+        self._had = highest_numbers(self.cursor)
         self._file.save(self.cursor, missed=[address, boot, first, last])
 
 
-def lives_of(cursor: str | None) -> dict[tuple[str, str], int]:
-    """The highest number of each life of each address that a cursor knows."""
+def highest_numbers(cursor: str | None) -> dict[tuple[str, str], int]:
+    """Return a cursor's highest event number for each host and incarnation."""
     high = Cursor.decode(cursor).high if cursor is not None else {}
-    return {(name, boot): seq for name, lives in high.items() for boot, seq in lives}
+    return {(name, boot): seq for name, boots in high.items() for boot, seq in boots}
 
 
 def listen(port: int, file: File) -> None:
@@ -167,10 +173,11 @@ def listen(port: int, file: File) -> None:
         match word:
             case "sleep":
                 saver.awake.clear()
+                respond("asleep")
             case "wake":
                 saver.awake.set()
             case "state":
-                say(state_of(dict(saver.cluster.processes)))
+                respond(state_of(dict(saver.cluster.processes)))
     saver.awake.set()
     saver.stop()
     context.term()
@@ -178,8 +185,8 @@ def listen(port: int, file: File) -> None:
 
 def main(kind: str, port: str, path: str, buffers: str) -> None:
     if int(buffers):
-        # TCP's own stay as they are: a window below a segment lets through one each 0.2 s
         eventsocket.SOCKET_OPTIONS[zmq.RCVHWM] = int(buffers)
+        eventsocket.SOCKET_OPTIONS[zmq.RCVBUF] = SOCKET_BYTES
     file = File(path)
     if kind == "stream":
         asyncio.run(follow(int(port), file))

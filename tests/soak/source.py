@@ -3,7 +3,8 @@
 Usage: source.py PORT DIRECTORY JOURNAL_BYTES BUFFERS PROCESSES
 
     JOURNAL_BYTES  the size of the journal, or 0 for none
-    BUFFERS        the queue length per client, or 0 for the default
+    BUFFERS        the queue length per client, or 0 for the default. Any other value also
+                   limits the kernel's send buffer to `SOCKET_BYTES`.
 
 It reads `change COUNT [PER_S]` from stdin and responds with the number of the last change.
 """
@@ -12,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
 import sys
 import time
 from collections.abc import Mapping
@@ -26,29 +28,32 @@ from supvisors.publisher.service import EventService
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 
-#: Identity of the supervisord that there is not.
+#: The incarnation of the simulated supervisord.
 BOOT: Final = "00000000000000b1"
 ADDRESS: Final = "alpha"
 CURSOR: Final = "tap.cursor"
 LIVES: Final = "lives"
-#: Changes in one turn of the loop.
+#: The number of changes in one iteration of the event loop.
 BATCH: Final = 100
+#: The size of a limited socket buffer. By default Linux grows these buffers to many megabytes, and
+#: they could hold a whole flood. A buffer below one segment (64 KiB on loopback) would stall TCP.
+SOCKET_BYTES: Final = 200_000
 _STATES: Final = (ProcessState.RUNNING, ProcessState.FATAL, ProcessState.STOPPED)
 
 
 def state_of(number: int, process: int, processes: int) -> ProcessState:
-    """What a process is after change `number`, which is one of process `number % processes`."""
+    """Return a process's state after change `number`, which affects `number % processes`."""
     last = number - (number - process) % processes
     return _STATES[last * 7 // 3 % len(_STATES)] if last > 0 else ProcessState.STOPPED
 
 
 def states_at(number: int, processes: int) -> Mapping[str, str]:
-    """What all processes are after change `number`."""
+    """Return the state names of all processes after change `number`."""
     return {f"g:p{n}": state_of(number, n, processes).name for n in range(processes)}
 
 
 class Source:
-    """The synthetic tap, and what an agent makes of it."""
+    """Generates process changes, and publishes the event and status that an agent would."""
 
     def __init__(self, events: EventService, directory: Path, processes: int) -> None:
         self._events = events
@@ -58,14 +63,14 @@ class Source:
         with (directory / LIVES).open("a") as lives:
             lives.write(f"{self.number}\n")
         for process in range(processes):
-            self._tell(process, None)
+            self._publish(process, None)
 
     def change(self) -> None:
         self.number += 1
-        self._tell(self.number % self._processes, (ADDRESS, BOOT, self.number))
+        self._publish(self.number % self._processes, (ADDRESS, BOOT, self.number))
         self._cursor.write(BOOT, self.number)
 
-    def _tell(self, process: int, source: tuple[str, str, int] | None) -> None:
+    def _publish(self, process: int, source: tuple[str, str, int] | None) -> None:
         name = f"p{process}"
         state = state_of(self.number, process, self._processes)
         facts = ProcessFacts(exit_code=1)
@@ -77,7 +82,7 @@ class Source:
 
 
 async def flow(source: Source, count: int, per_s: float) -> None:
-    """Change so many times, no more than so often."""
+    """Generate `count` changes, at most `per_s` per second unless that is 0."""
     began = time.monotonic()
     for done in range(1, count + 1):
         source.change()
@@ -95,21 +100,33 @@ async def serve(port_number: int, directory: Path, bytes_max: int, processes: in
         journal = Journal(str(directory), JournalLimits(bytes_max, 7), log, deliver)
     events = EventService([Port(HOST, port_number)], journal, None, log)
     source = Source(events, directory, processes)
-    say(source.number)
+    respond(source.number)
     while words := (await asyncio.to_thread(sys.stdin.readline)).split():
         await flow(source, int(words[1]), float(words[2]) if words[2:] else 0.0)
-        say(source.number)
+        respond(source.number)
     events.close()
 
 
-def say(line: object) -> None:
+def respond(line: object) -> None:
     print(line, file=sys.__stdout__, flush=True)
 
 
+def limit_queues(messages_max: int) -> None:
+    """Make the publisher drop messages soon after a client has stopped reading."""
+    listen = vars(port)["_listen"]
+
+    def listen_with_small_buffer(host: str, port_number: int) -> socket.socket:
+        listener: socket.socket = listen(host, port_number)
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SOCKET_BYTES)
+        return listener
+
+    vars(port).update(MESSAGES_MAX=messages_max, _listen=listen_with_small_buffer)
+
+
 def main(port_number: str, directory: str, bytes_max: str, buffers: str, processes: str) -> None:
-    sys.stdout = sys.stderr  # the log's: its lines are no answers, and are seen when a test fails
+    sys.stdout = sys.stderr  # log lines must not be read as responses
     if int(buffers):
-        vars(port)["MESSAGES_MAX"] = int(buffers)
+        limit_queues(int(buffers))
     asyncio.run(serve(int(port_number), Path(directory), int(bytes_max), int(processes)))
 
 

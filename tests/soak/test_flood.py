@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600 if IS_LONG else 600)]
 
 UPDATES = 200_000 if IS_LONG else 20_000
 PROCESSES = 500
-#: Messages that wait for a client here and there.
+#: The length of the publisher's and the client's message queues.
 BUFFERS = 100
 LARGE = 500_000_000
 SMALL = 1_000_000
@@ -75,11 +75,11 @@ def check_state(source: Source, reader: Reader) -> None:
 def check_events(source: Source, reader: Reader) -> None:
     """With a journal the numbers of gaps are those of the journal: here, those of the changes."""
     last = source.number()
-    told = reader.told
-    reader.wait(lambda: told.last == last, f"{last} is held or reported")
-    held = [number for _, _, number in told.ids]
+    saved = reader.saved
+    reader.wait(lambda: saved.last == last, f"{last} is held or reported")
+    held = [number for _, _, number in saved.ids]
     assert held == sorted(set(held)), "each once, in order"
-    reported = [number for first, end in told.gaps for number in range(first, end + 1)]
+    reported = [number for first, end in saved.gaps for number in range(first, end + 1)]
     assert sorted(held + reported) == list(range(1, last + 1)), "each once, and nothing else"
     print(f"{last} published, {len(held)} held, {len(reported)} reported")
 
@@ -101,48 +101,50 @@ def test_paused_reader_accounts_for_every_event_after_both_sides_are_killed(
     reader = make_reader(kind, source)
     reader.start()
     source.change(10)
-    reader.wait(lambda: reader.told.count == 10, "it hears")
-    reader.say("sleep")
+    reader.wait(lambda: reader.saved.count == 10, "events arrive")
+    reader.pause()
     kill_in_a_burst(source, UPDATES // 2)
-    reader.say("wake")
-    had = reader.told.count
-    reader.wait(lambda: reader.told.count > had + 100, "it catches up")
+    reader.resume()
+    had = reader.saved.count
+    reader.wait(lambda: reader.saved.count > had + 100, "it catches up")
     reader.kill()
     source.change(UPDATES // 4)
     reader.start()
-    reader.say("sleep")
+    reader.pause()
     source.change(UPDATES - source.number())
-    reader.say("wake")
+    reader.resume()
     check_events(source, reader)
     check_state(source, reader)
-    assert reader.told.other_gaps, "the flood is larger than all queues on its way"
-    assert bool(reader.told.gaps) is (journal_bytes == SMALL), "it lets go of what is asked for"
+    assert reader.saved.other_gaps, "the flood is larger than all queues on its way"
+    assert bool(reader.saved.gaps) is (journal_bytes == SMALL), "only a small journal loses events"
 
 
 def test_missed_events_are_reported_as_gaps_without_a_journal(
     make_source: MakeSource, make_reader: MakeReader
 ) -> None:
-    """With a kill of the publisher, whose last number nobody knows then."""
+    """The publisher is killed too, so the number of its last event is unknown."""
     source = make_source(NONE)
     source.start()
     reader = make_reader("stream", source)
     reader.start()
-    reader.say("sleep")
+    reader.pause()
     kill_in_a_burst(source, UPDATES // 2)
     source.change(UPDATES - source.number())
-    reader.say("wake")
+    reader.resume()
     check_state(source, reader)
     last = source.number()
-    reader.wait(lambda: missed(source, reader) <= reported(source, reader), "all is told")
-    held = {number for _, _, number in reader.told.ids}
+    reader.wait(
+        lambda: missed(source, reader) <= reported(source, reader), "all missed events are reported"
+    )
+    held = {number for _, _, number in reader.saved.ids}
     twice = held & reported(source, reader)
-    assert twice <= {source.lives()[1] + 1}, "but what the second life may have told again"
+    assert twice <= {source.lives()[1] + 1}, "only the first event after the restart may repeat"
     assert len(held) < last, "something was missed"
-    assert len(reader.told.ids) == len(held)
+    assert len(reader.saved.ids) == len(held)
 
 
 def missed(source: Source, reader: Reader) -> set[int]:
-    return set(range(1, source.number() + 1)) - {number for _, _, number in reader.told.ids}
+    return set(range(1, source.number() + 1)) - {number for _, _, number in reader.saved.ids}
 
 
 def reported(source: Source, reader: Reader) -> set[int]:
@@ -150,7 +152,7 @@ def reported(source: Source, reader: Reader) -> set[int]:
     lives = [*source.lives(), source.number()]
     found: set[int] = set()
     life = 0
-    for first, last in reader.told.gaps:
+    for first, last in reader.saved.gaps:
         if last:
             found.update(range(lives[life] + first, lives[life] + last + 1))
         else:
@@ -174,8 +176,8 @@ def test_every_event_is_received_or_reported_after_random_kills(
                 kill_in_a_burst(source, chance.randrange(100, 1500))
             case "reader":
                 source.begin(count := chance.randrange(10, 1000))
-                had = reader.told.count + chance.randrange(count // 2)
-                reader.wait(lambda had=had: reader.told.count > had, "it hears")  # type: ignore[misc]
+                had = reader.saved.count + chance.randrange(count // 2)
+                reader.wait(lambda had=had: reader.saved.count > had, "events arrive")  # type: ignore[misc]
                 reader.kill()
                 source.end()
                 reader.start()
@@ -186,9 +188,9 @@ def test_every_event_is_received_or_reported_after_random_kills(
                 source.start()
                 reader.start()
             case "sleep":
-                reader.say("sleep")
+                reader.pause()
                 source.change(chance.randrange(1500))
-                reader.say("wake")
-    source.change(1)  # again, if a life was killed before it took note of it
+                reader.resume()
+    source.change(1)  # repeats the last change if a kill came before its position was saved
     check_events(source, reader)
     check_state(source, reader)
