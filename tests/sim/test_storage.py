@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.bus.nats.connection import NatsConnection, NatsIdentity, NatsOptions
-from supvisors.bus.nats.jetstream import ask
+from supvisors.bus.nats.jetstream import api_request
 from supvisors.bus.nats.member_connection import Subscriber
 from supvisors.bus.nats.subjects import Subjects, api
 from supvisors.bus.nats.table_stream import TableStream
@@ -63,7 +63,7 @@ class RealStream(Stream):
 
     def purge(self) -> None:
         subject = api("DELETE", self._subjects.table_stream)
-        self.loop.run_until_complete(ask(self.connection, subject, b""))
+        self.loop.run_until_complete(api_request(self.connection, subject, b""))
 
 
 class Cluster(StarWorld):
@@ -127,7 +127,7 @@ class Cluster(StarWorld):
         master = at or self.master
         for record in records:
             master.core.table.write(record)
-        master.turn(Wake())
+        master.handle_input(Wake())
         return master
 
     def commit(self, *records: ApplicationRecord, at: Agent | None = None) -> None:
@@ -239,13 +239,26 @@ def test_deleted_stream_is_restored_by_the_master(stream: RealStream) -> None:
     assert not stream.loop.run_until_complete(stream.client.is_lost())
     stream.purge()
     assert stream.loop.run_until_complete(stream.client.is_lost())
-    cluster.master.turn(TableStreamLost())
+    cluster.master.handle_input(TableStreamLost())
     cluster.pass_time(2.0)
     assert all("was restored" in cluster.warnings(name) for name in cluster.hosts)
     cluster.cut_power(*cluster.hosts)
     cluster.hosts["gamma"].disk.erase(is_noticed=False)
     cluster.start("gamma")
     assert has(cluster.master, FIRST), "one director is enough"
+
+
+def test_nats_master_commits_again_after_every_copy_of_the_table_is_lost() -> None:
+    cluster = Cluster(stream=Stream())
+    cluster.commit(FIRST)
+    cluster.pass_time(1.0)
+    cluster.cut_power(*cluster.hosts)
+    cluster.nats.table = Stream()
+    for host in cluster.hosts.values():
+        host.disk.erase(is_noticed=True)
+    cluster.start(*cluster.hosts)
+    cluster.commit(SECOND)
+    assert has(cluster.master, SECOND)
 
 
 @pytest.mark.slow
@@ -272,7 +285,7 @@ def test_long_stream_is_replaced_by_a_snapshot(
     for record in records:
         cluster.commit(record)
     info = stream.loop.run_until_complete(
-        ask(stream.connection, api("INFO", "sv_supvisors_table"), b"")
+        api_request(stream.connection, api("INFO", "sv_supvisors_table"), b"")
     )
     assert info.state.messages <= 3
     cluster.cut_power(*cluster.hosts)
@@ -385,7 +398,7 @@ def test_recovery_restores_service_and_outranks_a_lost_host_that_returns() -> No
     cluster.pass_time(20.0)
     assert cluster.masters() == []
     assert cluster.agent("omega").view.needs_recovery
-    cluster.agent("omega").turn(RecoverQuorum())
+    cluster.agent("omega").handle_input(RecoverQuorum())
     assert has(cluster.master, FIRST)
     cluster.commit(SECOND)
     cluster.start("alpha")

@@ -185,7 +185,8 @@ class StreamStore(Store):
         missing = self._missing_directors
         if self._is_from_other_store:
             return 2 * len(missing) >= len(directors)
-        return self._replica.version == NO_VERSION and self._replica.saved.is_lost and missing != 0
+        has_lost_table = self._replica.version == NO_VERSION and self._replica.saved.is_lost
+        return has_lost_table and bool(missing)
 
     def _is_outdated(self, stored: Version) -> bool:
         return stored == NO_VERSION or stored < self._replica.version

@@ -10,14 +10,14 @@ They therefore return an existing set where they can, instead of allocating an e
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 #: The largest set that is written as a list of indexes. Larger sets are written in hexadecimal.
 INDEXES_MAX: Final = 8
 
 
 class _Member(Protocol):
-    """The part of `Address` that a set needs."""
+    """Any object that can be in an `AddressSet`, because it has its own one-element set."""
 
     as_set: AddressSet
 
@@ -44,7 +44,7 @@ class AddressSet:
 
     @staticmethod
     def below(index: int) -> AddressSet:
-        """Return the set of all addresses with a lower index."""
+        """Return the set of all hosts that come before position `index` in the address list."""
         return AddressSet((1 << index) - 1)
 
     @staticmethod
@@ -57,9 +57,9 @@ class AddressSet:
         return AddressSet(sum({1 << int(index) for index in text.split(",")}))
 
     def format(self) -> str:
-        """Return the form used in messages: '', `3,17` or `x1ff0`.
+        """Encode the set for a message, as indexes (`3,17`) or as a hexadecimal mask (`x1ff0`).
 
-        It has at most `INDEXES_MAX` numbers, or one character for every four addresses of the list.
+        The mask is used for more than `INDEXES_MAX` members. The empty set is ''.
         """
         if self._bits.bit_count() > INDEXES_MAX:
             return f"x{self._bits:x}"
@@ -132,8 +132,11 @@ class AddressSet:
     def __le__(self, other: AddressSet) -> bool:
         return self._bits & other._bits == self._bits
 
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, AddressSet) and self._bits == other._bits
+    # mypy rejects a comparison such as `hosts != 0` only if it does not see a custom `__eq__`.
+    if not TYPE_CHECKING:
+
+        def __eq__(self, other: object) -> bool:
+            return isinstance(other, AddressSet) and self._bits == other._bits
 
     def __hash__(self) -> int:
         return hash(self._bits)
