@@ -38,13 +38,13 @@ def report(directory: Path, rounds: int) -> None:
     ours = supvisors_host(directory / "ours-burst", PROGRAM)
     stock = stock_host(directory / "stock-burst", PROGRAM)
     try:
-        with listen(ours.event_port) as heard:
+        with listen(ours.event_port) as received:
             ours.start()
             stock.start(ready=False)
             wait_for(lambda: rpc(stock).getProcessInfo("stock")["statename"] == "RUNNING")
             figures: dict[str, list[tuple[float, ...]]] = {"ours": [], "stock": []}
             for _ in range(rounds):
-                figures["ours"].append(_round(ours, lambda: _of(heard), "supvisors"))
+                figures["ours"].append(_round(ours, lambda: _of(received), "supvisors"))
                 figures["stock"].append(_round(stock, lambda: listener_events(stock), "stock"))
     finally:
         ours.clean()
@@ -57,8 +57,8 @@ def report(directory: Path, rounds: int) -> None:
     row("", "Supvisors", "stock with a listener", "ratio")
     row("---", "---", "---", "---")
     labels = (
-        "start to last RUNNING heard, s",
-        "stop to last STOPPED heard, s",
+        "start to last RUNNING received, s",
+        "stop to last STOPPED received, s",
         "CPU of supervisord, s",
         "CPU of agent or listener, s",
         "PSS of supervisord, MiB",
@@ -69,37 +69,37 @@ def report(directory: Path, rounds: int) -> None:
     print()
 
 
-def _of(heard: ReceivedEvents) -> TimedEvents:
+def _of(received: ReceivedEvents) -> TimedEvents:
     return [
         (int(at * 1e9), ProcessState(body["state"]).name, body["name"])
-        for at, (header, body) in zip(list(heard.times), list(heard.messages), strict=False)
+        for at, (header, body) in zip(list(received.times), list(received.messages), strict=False)
         if header == "event"
     ]
 
 
 def _round(
-    site: LiveHost, events_seen: Callable[[], TimedEvents], program: str
+    host: LiveHost, events_seen: Callable[[], TimedEvents], program: str
 ) -> tuple[float, ...]:
-    helper_pid = rpc(site).getProcessInfo(program)["pid"]
-    cpu = cpu_s(site.pid), cpu_s(helper_pid)
-    start_s = _phase(events_seen, "RUNNING", lambda: rpc(site).startProcessGroup("burst"))
-    stop_s = _phase(events_seen, "STOPPED", lambda: rpc(site).stopProcessGroup("burst"))
+    helper_pid = rpc(host).getProcessInfo(program)["pid"]
+    cpu = cpu_s(host.pid), cpu_s(helper_pid)
+    start_s = _phase(events_seen, "RUNNING", lambda: rpc(host).startProcessGroup("burst"))
+    stop_s = _phase(events_seen, "STOPPED", lambda: rpc(host).stopProcessGroup("burst"))
     return (
         start_s,
         stop_s,
-        cpu_s(site.pid) - cpu[0],
+        cpu_s(host.pid) - cpu[0],
         cpu_s(helper_pid) - cpu[1],
-        pss_mib(site.pid),
+        pss_mib(host.pid),
         pss_mib(helper_pid),
     )
 
 
 def _phase(events_seen: Callable[[], TimedEvents], state: str, call: Callable[[], object]) -> float:
-    def heard() -> list[int]:
+    def arrival_times() -> list[int]:
         return [at for at, s, name in events_seen() if s == state and name.startswith("p")]
 
-    before = len(heard())
+    before = len(arrival_times())
     began = time.monotonic_ns()
     call()
-    wait_for(lambda: len(heard()) >= before + PROCESSES, timeout_s=120)
-    return (heard()[-1] - began) / 1e9
+    wait_for(lambda: len(arrival_times()) >= before + PROCESSES, timeout_s=120)
+    return (arrival_times()[-1] - began) / 1e9

@@ -32,17 +32,17 @@ from supvisors import __version__
 
 ROOT: Final = Path(__file__).parents[1]
 MODES: Final = ("raw", "plain", "sync")
-#: Messages whose latency is taken, one every `PAUSE_S`.
+#: The number of latency samples. One message is sent every `PAUSE_S`.
 SAMPLES: Final = 1_000
 PAUSE_S: Final = 0.001
-#: How long the last messages may take to the memory of the client, per message.
+#: The time to allow per message until the last messages are in the client's memory.
 ARRIVAL_S: Final = 5e-6
-#: Time limits: far above what is needed. Maven may have to fetch what it builds with.
+#: Generous timeouts. Maven may have to download its dependencies.
 BUILD_TIMEOUT_S: Final = 900.0
 START_TIMEOUT_S: Final = 30.0
 RUN_TIMEOUT_S: Final = 60.0
-#: From look to look whether a program that starts has ended.
-LOOK_MS: Final = 100
+#: The interval for checking whether a starting program has exited.
+POLL_MS: Final = 100
 
 #: Goals by language and mode.
 RATIO_GOALS: Final = {
@@ -56,23 +56,23 @@ LATENCY_GOALS: Final = {
 }
 
 
-Words = tuple[str, ...]
+CommandLine = tuple[str, ...]
 
 
 class ClientProgramError(Exception):
-    """A program did not do its step."""
+    """A client program timed out or exited while it was built, subscribed or measured."""
 
 
-def _hung(program: Words, step: str, timeout_s: float) -> ClientProgramError:
-    words = " ".join(program)
-    return ClientProgramError(f"hung while {step}, killed after {timeout_s:g} s; run it: {words}")
+def _hung(program: CommandLine, step: str, timeout_s: float) -> ClientProgramError:
+    line = " ".join(program)
+    return ClientProgramError(f"hung while {step}, killed after {timeout_s:g} s; run it: {line}")
 
 
-def _ended(program: Words, step: str, status: int) -> ClientProgramError:
+def _ended(program: CommandLine, step: str, status: int) -> ClientProgramError:
     return ClientProgramError(f"ended with {status} while {step}; run it: {' '.join(program)}")
 
 
-def build_java() -> Words:
+def build_java() -> CommandLine:
     """Build the program of the Java client; return its command."""
     java = ROOT / "clients" / "java"
     _build(("mvn", "-B", "-q", "-f", str(java), "package", "-Dmaven.javadoc.skip", "-DskipTests"))
@@ -81,7 +81,7 @@ def build_java() -> Words:
     return "java", "-cp", path, "org.supvisors.event.bench.Receive"
 
 
-def build_cpp() -> Words:
+def build_cpp() -> CommandLine:
     """Build the program of the C++ client; return its command."""
     folder = ROOT / "build" / "cpp-bench"
     options = ["-DCMAKE_BUILD_TYPE=Release", "-DSUPVISORS_WERROR=ON"]
@@ -91,7 +91,7 @@ def build_cpp() -> Words:
     return (str(folder / "bench" / "receive"),)
 
 
-def _build(command: Words) -> None:
+def _build(command: CommandLine) -> None:
     try:
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=BUILD_TIMEOUT_S)
     except subprocess.TimeoutExpired:
@@ -130,7 +130,7 @@ def _report(score: Scorecard, rounds: int, messages: int) -> None:
     print()
 
 
-def _rate(program: Words, mode: str, messages: int, waits: bool) -> float:
+def _rate(program: CommandLine, mode: str, messages: int, waits: bool) -> float:
     with _started(program, mode, messages) as (publisher, process):
         if not waits:
             _go(process)
@@ -148,7 +148,7 @@ def _go(process: subprocess.Popen[str]) -> None:
     process.stdin.flush()
 
 
-def _delays(program: Words, mode: str) -> list[int]:
+def _delays(program: CommandLine, mode: str) -> list[int]:
     sent = []
     with _started(program, mode, SAMPLES) as (publisher, process):
         _go(process)
@@ -157,7 +157,7 @@ def _delays(program: Words, mode: str) -> list[int]:
             sent.append(time.monotonic_ns())
             _send(publisher, mode, number)
         times = _times(process, SAMPLES)
-    return [heard - at for at, heard in zip(sent, times[1:], strict=True)]
+    return [received - at for at, received in zip(sent, times[1:], strict=True)]
 
 
 def _times(process: subprocess.Popen[str], messages: int) -> list[int]:
@@ -165,21 +165,21 @@ def _times(process: subprocess.Popen[str], messages: int) -> list[int]:
     try:
         printed = process.communicate("go\n", timeout=RUN_TIMEOUT_S)[0]
     except subprocess.TimeoutExpired:
-        raise _hung(_words(process), step, RUN_TIMEOUT_S) from None
+        raise _hung(_command_line(process), step, RUN_TIMEOUT_S) from None
     times = [int(line) for line in printed.splitlines()]
     if len(times) != messages + 1:
-        raise _ended(_words(process), step, process.returncode)
+        raise _ended(_command_line(process), step, process.returncode)
     return times
 
 
-def _words(process: subprocess.Popen[str]) -> Words:
+def _command_line(process: subprocess.Popen[str]) -> CommandLine:
     assert isinstance(process.args, list)
     return tuple(process.args)
 
 
 @contextmanager
 def _started(
-    program: Words, mode: str, messages: int
+    program: CommandLine, mode: str, messages: int
 ) -> Iterator[tuple[zmq.Socket[bytes], subprocess.Popen[str]]]:
     """Start the program; it is subscribed, and joined if it is synchronised."""
     with zmq.Context() as context, context.socket(zmq.XPUB) as publisher:
@@ -207,11 +207,11 @@ def _started(
 
 def _subscription(publisher: zmq.Socket[bytes], process: subprocess.Popen[str]) -> bytes:
     deadline_s = time.monotonic() + START_TIMEOUT_S
-    while not publisher.poll(LOOK_MS):
+    while not publisher.poll(POLL_MS):
         if process.poll() is not None:
-            raise _ended(_words(process), "subscribing", process.returncode)
+            raise _ended(_command_line(process), "subscribing", process.returncode)
         if time.monotonic() > deadline_s:
-            raise _hung(_words(process), "subscribing", START_TIMEOUT_S)
+            raise _hung(_command_line(process), "subscribing", START_TIMEOUT_S)
     return publisher.recv()
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import os
 import statistics
 import subprocess
 import sys
@@ -18,12 +19,12 @@ import tempfile
 import time
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 ROOT = Path(__file__).parents[1]
 CPU_SHARE_GOAL = 2 / 3
 MEMORY_GOAL_MB = 120
-PATIENCE_S = 90
+TIMEOUT_S = 90
 WARM_UP_S = 2
 
 
@@ -38,34 +39,46 @@ def _measure(options: argparse.Namespace) -> Usage:
     """Run the cluster of the checkout in the working directory."""
     sys.path.insert(0, str(Path.cwd()))
     from bench.hosts import cpu_s
+    from tests.live.harness import wait_for
     from tests.live.large_cluster import Shape, launched
 
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as directory,
-        launched(Path(directory) / "cluster", Shape(options.hosts, processes=2)) as site,
+        launched(Path(directory) / "cluster", Shape(options.hosts, processes=2)) as cluster,
     ):
+        produce_events = _method(cluster, "produce_events", earlier_name="tell")
+        silent_count = _method(cluster, "silent_count", earlier_name="verdicts")
+        # Until a director has called `setsid`, its niceness is that of this process's session.
+        wait_for(
+            lambda: all(os.getsid(host.pid) == host.pid for host in cluster.directors.values()),
+            "each director has its own session",
+        )
         _set_niceness_of_child_sessions(options.nice)
-        site.wait_all(site.is_up, PATIENCE_S)
-        site.tell(options.rate, WARM_UP_S)
-        pids = [director.agent_pid() for director in site.directors.values()]
-        verdicts = site.verdicts()
+        cluster.wait_all(cluster.is_up, TIMEOUT_S)
+        produce_events(options.rate, WARM_UP_S)
+        pids = [director.agent_pid() for director in cluster.directors.values()]
+        silent_before = silent_count()
         before_s = [cpu_s(pid) for pid in pids]
         began_s = time.monotonic()
-        sent = site.tell(options.rate, options.seconds)
+        sent = produce_events(options.rate, options.seconds)
         seconds = time.monotonic() - began_s
         used_s = [cpu_s(pid) - each_s for pid, each_s in zip(pids, before_s, strict=True)]
         usage = Usage([100 * each_s / seconds for each_s in used_s], list(map(_resident_mb, pids)))
-        site.wait_all(lambda seen: all(seen.events[m] == sent[m] for m in sent), PATIENCE_S)
+        cluster.wait_all(lambda seen: all(seen.events[m] == sent[m] for m in sent), TIMEOUT_S)
         assert seconds < 1.2 * options.seconds, "the members could not keep up the rate of events"
-        assert site.verdicts() == verdicts, "hosts became SILENT during the measurement"
-        assert not site.errors(), site.summary()
+        assert silent_count() == silent_before, "hosts became SILENT during the measurement"
+        assert not cluster.errors(), cluster.summary()
         return usage
 
 
+def _method(cluster: object, name: str, *, earlier_name: str) -> Any:
+    """Return a method of the cluster, which may have its earlier name in the reference checkout."""
+    return getattr(cluster, name if hasattr(cluster, name) else earlier_name)
+
+
 def _set_niceness_of_child_sessions(niceness: int) -> None:
-    """Linux shares the processors among sessions, and each part of the cluster has its own."""
+    """Set the niceness per session, because Linux divides CPU time between sessions first."""
     if niceness:
-        time.sleep(1)  # for `setsid`
         for pid in Path("/proc/thread-self/children").read_text().split():
             with suppress(FileNotFoundError):
                 Path(f"/proc/{pid}/autogroup").write_text(str(niceness))

@@ -34,7 +34,7 @@ from tests.live.pollers import polling
 
 NAMES = ("alpha", "beta", "gamma")
 ROUNDS = 2
-LIFE_S = 0.03
+CHILD_RUN_S = 0.03
 BURST = 200
 CALLERS = 16
 QUIET = "stdout_logfile = NONE\nstderr_logfile = NONE\nautostart = false\n"
@@ -70,7 +70,7 @@ class _Hosts(Cluster):
     def _listen(self, name: str) -> Any:
         return ExitStack()
 
-    def supvisors_of(self, *_: Any, **__: Any) -> list[str]:
+    def supvisors_states(self, *_: Any, **__: Any) -> list[str]:
         return ["OPERATION"]  # there is no client to wait for
 
 
@@ -85,12 +85,12 @@ def cluster_of(
         hosts = _Hosts(
             place, stack, NAMES[:count], f"state_dir = %(here)s/state\n{options}", programs
         )
-        for site in hosts.by_name.values():
-            site.environment["PYTHONPATH"] = str(source / "src")
-            site.conf.write_text(
-                site.conf.read_text().replace("loglevel = debug", "loglevel = warn")
+        for host in hosts.by_name.values():
+            host.environment["PYTHONPATH"] = str(source / "src")
+            host.conf.write_text(
+                host.conf.read_text().replace("loglevel = debug", "loglevel = warn")
             )
-            stack.callback(site.clean)
+            stack.callback(host.clean)
         yield hosts
 
 
@@ -99,7 +99,7 @@ def report(score: Scorecard, directory: Path, sources: dict[str, Path], samples:
     (directory / "child.py").write_text(CHILD)
     child = f"{sys.executable} -I -S {directory}/child.py"
     programs = (
-        f"[program:child]\ncommand = {child} %(here)s/exits {LIFE_S}\n"
+        f"[program:child]\ncommand = {child} %(here)s/exits {CHILD_RUN_S}\n"
         f"autorestart = true\nstartsecs = 0\n{QUIET}"
         f"[program:slow]\ncommand = sleep 1.3\nprocess_name = s%(process_num)d\nnumprocs = 20\n"
         f"autorestart = true\nstartsecs = 1\n{QUIET}"
@@ -139,9 +139,9 @@ def _table(title: str, found: dict[str, Samples]) -> None:
 
 
 @contextmanager
-def _client(site: LiveHost) -> Iterator[Callback]:
+def _client(host: LiveHost) -> Iterator[Callback]:
     with zmq.Context() as context:
-        client = Callback(context, site.event_port)
+        client = Callback(context, host.event_port)
         client.start()
         try:
             yield client
@@ -150,107 +150,113 @@ def _client(site: LiveHost) -> Iterator[Callback]:
 
 
 def _alone(hosts: Cluster, found: Samples, count: int) -> None:
-    site = hosts.by_name["alpha"]
-    with _client(site) as client:
+    host = hosts.by_name["alpha"]
+    with _client(host) as client:
         hosts.start()
-        times = _run(site, client, "child", "EXITED", count)
-        delays = _delays(_exits_of(site), _heard(client, "EXITED"), *times)
+        times = _run(host, client, "child", "EXITED", count)
+        delays = _delays(_exits_of(host), _arrival_times(client, "EXITED"), *times)
         found["exit → client, one host alone"] += delays
 
 
 def exit_delays_ns(hosts: Cluster, count: int) -> tuple[list[int], list[int]]:
     """Return the times from the exits of `child` to a client on its host, and on another host."""
-    site = hosts.by_name["alpha"]
-    with _client(site) as near, _client(hosts.by_name["beta"]) as far:
-        times = _run(site, far, "child", "EXITED", count)
+    host = hosts.by_name["alpha"]
+    with _client(host) as near, _client(hosts.by_name["beta"]) as far:
+        times = _run(host, far, "child", "EXITED", count)
         near_ns, far_ns = (
-            _delays(_exits_of(site), _heard(c, "EXITED"), *times) for c in (near, far)
+            _delays(_exits_of(host), _arrival_times(c, "EXITED"), *times) for c in (near, far)
         )
     return near_ns, far_ns
 
 
 def _exits(hosts: Cluster, found: Samples, count: int) -> None:
-    site = hosts.by_name["alpha"]
-    site.environment[TRACE_VARIABLE] = str(site.directory / "trace")
-    with _client(site) as near, _client(hosts.by_name["beta"]) as far:
+    host = hosts.by_name["alpha"]
+    host.environment[TRACE_VARIABLE] = str(host.directory / "trace")
+    with _client(host) as near, _client(hosts.by_name["beta"]) as far:
         hosts.start()
-        began_ns, ended_ns = _run(site, far, "child", "EXITED", count)
-        exits = _exits_of(site)
-        stages = _traced(site, "child", ProcessState.EXITED)
+        began_ns, ended_ns = _run(host, far, "child", "EXITED", count)
+        exits = _exits_of(host)
+        stages = _traced(host, "child", ProcessState.EXITED)
         stages |= {
-            "client": _heard(near, "EXITED"),
-            "client of another host": _heard(far, "EXITED"),
+            "client": _arrival_times(near, "EXITED"),
+            "client of another host": _arrival_times(far, "EXITED"),
         }
         for stage, times in stages.items():
             found[f"exit → {stage}"] += _delays(exits, times, began_ns, ended_ns)
-        _running(site, {"client": near, "client of another host": far}, found, count)
-        with polling(site, CALLERS):
-            began_ns, ended_ns = _run(site, far, "child", "EXITED", count)
-        delays = _delays(_exits_of(site), _heard(near, "EXITED"), began_ns, ended_ns)
+        _running(host, {"client": near, "client of another host": far}, found, count)
+        with polling(host, CALLERS):
+            began_ns, ended_ns = _run(host, far, "child", "EXITED", count)
+        delays = _delays(_exits_of(host), _arrival_times(near, "EXITED"), began_ns, ended_ns)
         found[f"exit → client, beside {CALLERS} callers"] += delays
 
 
-def _running(site: LiveHost, clients: dict[str, Callback], found: Samples, count: int) -> None:
+def _running(host: LiveHost, clients: dict[str, Callback], found: Samples, count: int) -> None:
     for number in range(20):  # each at another time within the second
-        rpc(site).startProcess(f"slow:s{number}", False)
+        rpc(host).startProcess(f"slow:s{number}", False)
         wait_until(0.06)
-    _run(site, clients["client"], "slow", "RUNNING", count)
+    _run(host, clients["client"], "slow", "RUNNING", count)
     due: dict[str, list[int]] = defaultdict(list)
-    for record in _records(site, ProcessState.STARTING):
+    for record in _records(host, ProcessState.STARTING):
         due[record["name"]].append(_monotonic_ns(record["wall_ns"]) + 1_000_000_000)
     for stage, client in clients.items():
         for name in (name for name in due if name[1:].isdigit()):
-            heard = [at for at, state, of in client.events_seen if (state, of) == ("RUNNING", name)]
+            received = [
+                at for at, state, of in client.events_seen if (state, of) == ("RUNNING", name)
+            ]
             causes = [at_ns - 1_000_000 for at_ns in due[name]]  # supervisord dates it earlier
-            found[f"startsecs → {stage}"] += [ns - 1_000_000 for ns in _delays(causes, heard)]
+            found[f"startsecs → {stage}"] += [ns - 1_000_000 for ns in _delays(causes, received)]
 
 
-def _run(site: LiveHost, client: Callback, group: str, state: str, count: int) -> tuple[int, int]:
+def _run(host: LiveHost, client: Callback, group: str, state: str, count: int) -> tuple[int, int]:
     """Start and stop a group until a client has enough events; return the start and end times."""
     began_ns = time.monotonic_ns()
     before = len(client.events_seen)
-    rpc(site).startProcessGroup(group, False)
+    rpc(host).startProcessGroup(group, False)
     wait_for(lambda: sum(e[1] == state for e in client.events_seen[before:]) > count, every_s=0.5)
     ended_ns = time.monotonic_ns()
-    while any(name.startswith(group) and now != "STOPPED" for name, now in site.states().items()):
-        rpc(site).stopProcessGroup(group)
+    while any(name.startswith(group) and now != "STOPPED" for name, now in host.states().items()):
+        rpc(host).stopProcessGroup(group)
     return began_ns, ended_ns
 
 
 def _bursts(hosts: Cluster, found: Samples) -> None:
-    site = hosts.by_name["alpha"]
-    site.environment[TRACE_VARIABLE] = str(site.directory / "trace")
-    with _client(site) as client:
+    host = hosts.by_name["alpha"]
+    host.environment[TRACE_VARIABLE] = str(host.directory / "trace")
+    with _client(host) as client:
         hosts.start()
         for _ in range(3):
             before = len(client.events_seen)
             began_ns = time.monotonic_ns()
-            rpc(site).startProcessGroup("burst")
-            rpc(site).stopProcessGroup("burst")
-            dates = (_monotonic_ns(r["wall_ns"]) for r in _records(site, ProcessState.STARTING))
+            rpc(host).startProcessGroup("burst")
+            rpc(host).stopProcessGroup("burst")
+            dates = (_monotonic_ns(r["wall_ns"]) for r in _records(host, ProcessState.STARTING))
             forked_ns = min(at_ns for at_ns in dates if at_ns > began_ns)
-            heard = (at for at, state, _ in client.events_seen[before:] if state == "STARTING")
-            found[f"first fork of {BURST} → client"].append(next(heard) - forked_ns)
+            received = (at for at, state, _ in client.events_seen[before:] if state == "STARTING")
+            found[f"first fork of {BURST} → client"].append(next(received) - forked_ns)
 
 
-def _exits_of(site: LiveHost) -> list[int]:
-    return [int(line) for line in (site.directory / "exits").read_text().split()]
+def _exits_of(host: LiveHost) -> list[int]:
+    return [int(line) for line in (host.directory / "exits").read_text().split()]
 
 
-def _heard(client: Callback, state: str) -> list[int]:
-    return [at for at, told, name in client.events_seen if (told, name) == (state, "child")]
+def _arrival_times(client: Callback, state: str) -> list[int]:
+    return [
+        at
+        for at, event_state, name in client.events_seen
+        if (event_state, name) == (state, "child")
+    ]
 
 
-def _records(site: LiveHost, state: ProcessState) -> list[dict[str, Any]]:
-    lines = (site.directory / "trace").read_text().split("\n")[:-1]
+def _records(host: LiveHost, state: ProcessState) -> list[dict[str, Any]]:
+    lines = (host.directory / "trace").read_text().split("\n")[:-1]
     return [
         r for r in map(json.loads, lines) if r["input"] == "ProcessChanged" and r["state"] == state
     ]
 
 
-def _traced(site: LiveHost, name: str, state: ProcessState) -> dict[str, list[int]]:
+def _traced(host: LiveHost, name: str, state: ProcessState) -> dict[str, list[int]]:
     """Return when the tap made each record of a process, and when the agent read it."""
-    records = [record for record in _records(site, state) if record["name"] == name]
+    records = [record for record in _records(host, state) if record["name"] == name]
     asleep_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME) - time.monotonic_ns()
     return {
         "tap": [_monotonic_ns(record["wall_ns"]) for record in records],
@@ -293,8 +299,8 @@ def report_start(
         for name, source in sources.items():
             hosts = stack.enter_context(cluster_of(directory, source, ""))
             hosts.start()
-            pids[f"agent, {name}"] = [site.agent_pid() for site in hosts.by_name.values()]
-            pids[f"supervisord, {name}"] = [site.pid for site in hosts.by_name.values()]
+            pids[f"agent, {name}"] = [host.agent_pid() for host in hosts.by_name.values()]
+            pids[f"supervisord, {name}"] = [host.pid for host in hosts.by_name.values()]
         wait_until(3)
         before = {name: sum(map(cpu_ns, each)) for name, each in pids.items()}
         wait_until(idle_s)
@@ -307,18 +313,18 @@ def report_start(
 def _launch(hosts: Cluster) -> int:
     """Return the time until clients of all hosts have received OPERATION, without any polling."""
     with ExitStack() as stack:
-        heard = [stack.enter_context(listen(site.event_port)) for site in hosts.by_name.values()]
+        received = [stack.enter_context(listen(host.event_port)) for host in hosts.by_name.values()]
         began_s = time.monotonic()
-        for site in hosts.by_name.values():
-            site.launch()
-        for each in heard:
+        for host in hosts.by_name.values():
+            host.launch()
+        for each in received:
             each.wait("supvisors", statename="OPERATION")
         operates = ("supvisors", {"statecode": 2, "statename": "OPERATION"})
-        return round((max(h.times[h.messages.index(operates)] for h in heard) - began_s) * 1e9)
+        return round((max(h.times[h.messages.index(operates)] for h in received) - began_s) * 1e9)
 
 
-def _status(site: LiveHost) -> int:
-    command = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(site.conf)]
+def _status(host: LiveHost) -> int:
+    command = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(host.conf)]
     began_ns = time.monotonic_ns()
-    subprocess.run(command, env=site.environment, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(command, env=host.environment, stdout=subprocess.DEVNULL, check=True)
     return time.monotonic_ns() - began_ns

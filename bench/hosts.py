@@ -11,7 +11,7 @@ from typing import Any
 
 from tests.live.harness import LiveHost, wait_for
 
-#: A stock event listener that notes when it hears what.
+#: A standard Supervisor event listener that records the arrival time of each event.
 LISTENER = """
 import os, sys, time
 from supervisor import childutils
@@ -32,36 +32,36 @@ TimedEvents = list[tuple[int, str, str]]
 def supvisors_host(directory: Path, programs: str) -> LiveHost:
     """Return a host with Supvisors, which is not started yet."""
     directory.mkdir()
-    site = LiveHost(directory)
-    site.write(programs)
-    _quiet(site)
-    return site
+    host = LiveHost(directory)
+    host.write(programs)
+    _quiet(host)
+    return host
 
 
 def stock_host(directory: Path, programs: str) -> LiveHost:
     """Return a host with a stock event listener, which is not started yet."""
     directory.mkdir()
-    site = LiveHost(directory)
+    host = LiveHost(directory)
     (directory / "listener.py").write_text(LISTENER)
     listener = (
         "[eventlistener:stock]\n"
         f"command = {sys.executable} {directory}/listener.py {directory}/told\n"
         "events = PROCESS_STATE\nbuffer_size = 10000\n"
     )
-    site.write(programs + "\n" + listener)
-    text = re.sub(r"\[rpcinterface:supvisors\]\n.*\n", "", site.conf.read_text())
-    site.conf.write_text(re.sub(r"\[supvisors\]\n(?:\w.*\n)*", "", text))
-    _quiet(site)
-    return site
+    host.write(programs + "\n" + listener)
+    text = re.sub(r"\[rpcinterface:supvisors\]\n.*\n", "", host.conf.read_text())
+    host.conf.write_text(re.sub(r"\[supvisors\]\n(?:\w.*\n)*", "", text))
+    _quiet(host)
+    return host
 
 
-def _quiet(site: LiveHost) -> None:
-    site.conf.write_text(site.conf.read_text().replace("loglevel = debug", "loglevel = warn"))
+def _quiet(host: LiveHost) -> None:
+    host.conf.write_text(host.conf.read_text().replace("loglevel = debug", "loglevel = warn"))
 
 
-def listener_events(site: LiveHost) -> TimedEvents:
+def listener_events(host: LiveHost) -> TimedEvents:
     """Return the events that a host's stock listener received, as (monotonic ns, state, name)."""
-    path = site.directory / "told"
+    path = host.directory / "told"
     lines = path.read_text().splitlines() if path.exists() else []
     return [(int(at), state, name) for at, state, name in (line.split() for line in lines)]
 
@@ -89,6 +89,6 @@ def wait_until(seconds: float) -> None:
     wait_for(lambda: time.monotonic() > end, timeout_s=seconds + 10)
 
 
-def rpc(site: LiveHost) -> Any:
+def rpc(host: LiveHost) -> Any:
     """Return supervisord's own RPC interface."""
-    return site.rpc().supervisor
+    return host.rpc().supervisor

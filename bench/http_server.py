@@ -59,17 +59,17 @@ def report(score: Scorecard, directory: Path, samples: int, seconds: int) -> Non
         _head("cost", "% of a core", "PSS, MiB")
         time.sleep(6)  # the first statistics
         costs = _cost(
-            {"door, idle": host.pid(), "its agent": host.pid("supvisors")},
+            {"HTTP server, idle": host.pid(), "its agent": host.pid("supvisors")},
             lambda: time.sleep(seconds),
         )
-        cpu_percent, memory_mib = costs["door, idle"]
+        cpu_percent, memory_mib = costs["HTTP server, idle"]
         score.check(IDLE_CPU, cpu_percent)
         score.check(IDLE_MEMORY, memory_mib)
         _floods(directory, seconds // 3)
-        with listen(host.supervisord.event_port) as heard:
-            heard.wait("address")
-            _latency(host, caller, heard, samples)
-            _attacks(host, caller, heard, samples)
+        with listen(host.supervisord.event_port) as received:
+            received.wait("address")
+            _latency(host, caller, received, samples)
+            _attacks(host, caller, received, samples)
 
 
 def _head(*titles: str) -> None:
@@ -114,7 +114,8 @@ def _floods(directory: Path, seconds: int) -> None:
                     stack.enter_context(running(curl, directory / "curl"))
                 time.sleep(1)
                 _cost(
-                    {f"door, {RATE_PER_S} events/s, {count} readers": agent.http_server_pid}, flood
+                    {f"HTTP server, {RATE_PER_S} events/s, {count} readers": agent.http_server_pid},
+                    flood,
                 )
 
 
@@ -133,18 +134,18 @@ def _kill(host: Host, count: int) -> list[float]:
     return killed_s
 
 
-def _delays_ns(killed_s: list[float], heard: ReceivedEvents) -> list[int]:
+def _delays_ns(killed_s: list[float], received: ReceivedEvents) -> list[int]:
     received_s = [
         at_s
-        for at_s, (header, body) in zip(heard.times, heard.messages, strict=False)
+        for at_s, (header, body) in zip(received.times, received.messages, strict=False)
         if header == "event" and body["state"] == EXITED and at_s > killed_s[0]
     ]
     return [round((end - begin) * 1e9) for begin, end in zip(killed_s, received_s, strict=True)]
 
 
-def _latency(host: Host, caller: Caller, heard: ReceivedEvents, samples: int) -> None:
+def _latency(host: Host, caller: Caller, received: ReceivedEvents, samples: int) -> None:
     lines = ReceivedEvents()
-    words = ["curl", "-sN", "--cacert", "door.crt", f"{caller.url}/api/v1/events?format=ndjson"]
+    argv = ["curl", "-sN", "--cacert", "door.crt", f"{caller.url}/api/v1/events?format=ndjson"]
 
     def read() -> None:
         for line in curl.stdout or ():
@@ -152,7 +153,7 @@ def _latency(host: Host, caller: Caller, heard: ReceivedEvents, samples: int) ->
             message = json.loads(line)
             lines.messages.append((message["event"], message["data"].get("body")))
 
-    with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=host.supervisord.directory) as curl:
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, cwd=host.supervisord.directory) as curl:
         thread = threading.Thread(target=read)
         thread.start()
         wait_for(lambda: lines.messages)
@@ -160,12 +161,12 @@ def _latency(host: Host, caller: Caller, heard: ReceivedEvents, samples: int) ->
         curl.terminate()
         thread.join()
     _head("from the kill of a program to", "p50, ms", "p99", "most")
-    row("a client of the event port", *percentiles_ms(_delays_ns(killed_s, heard)))
+    row("a client of the event port", *percentiles_ms(_delays_ns(killed_s, received)))
     row("a line of curl, with TLS", *percentiles_ms(_delays_ns(killed_s, lines)))
 
 
 def _attack(kind: str, port: int, done: Any) -> None:
-    if kind == "busy":  # the reference: it takes a processor as the door does, and touches nothing
+    if kind == "busy":  # the baseline: it uses a CPU like the HTTP server, but sends nothing
         os.nice(NICENESS)
         while True:
             pass
@@ -194,7 +195,7 @@ def _attack(kind: str, port: int, done: Any) -> None:
                 done.value += 1
 
 
-def _attacks(host: Host, caller: Caller, heard: ReceivedEvents, samples: int) -> None:
+def _attacks(host: Host, caller: Caller, received: ReceivedEvents, samples: int) -> None:
     loads = {
         "nothing": ("", 0),
         "a busy loop that has nothing to do with us": ("busy", 1),
@@ -214,7 +215,7 @@ def _attacks(host: Host, caller: Caller, heard: ReceivedEvents, samples: int) ->
             for attacker in attackers:
                 attacker.start()
             time.sleep(1)
-            delays[name] += _delays_ns(_kill(host, samples // ROUNDS), heard)
+            delays[name] += _delays_ns(_kill(host, samples // ROUNDS), received)
             rates[name] += done.value / (time.monotonic() - began_s) / ROUNDS
             for attacker in attackers:
                 attacker.kill()

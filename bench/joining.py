@@ -53,17 +53,17 @@ def _measure(crowd: int, rounds: int) -> tuple[list[int], list[int]]:
     with tempfile.TemporaryDirectory(prefix="bench-joining-") as directory:
         source = Source(Path(directory) / "source", JOURNAL_BYTES, 0, PROCESSES)
         source.start()
-        witness = _child("witness", source.port)
+        observer = _child("observe", source.port)
         try:
-            assert witness.stdout is not None
-            assert witness.stdout.readline(), "it is there"
+            assert observer.stdout is not None
+            assert observer.stdout.readline(), "the observer has started"
             source.begin(UPDATES_PER_S * 600, UPDATES_PER_S)
             joined = [ns for _ in range(rounds) for ns in _join(source.port, crowd)]
-            delays, _ = witness.communicate("end\n", timeout=60)
+            delays, _ = observer.communicate("end\n", timeout=60)
             return joined, [int(line) for line in delays.split()]
         finally:
-            witness.kill()
-            witness.wait()
+            observer.kill()
+            observer.wait()
             source.kill()
 
 
@@ -81,9 +81,9 @@ def _join(port: int, crowd: int) -> list[int]:
     return found
 
 
-def _child(*words: object) -> subprocess.Popen[str]:
+def _child(*arguments: object) -> subprocess.Popen[str]:
     return subprocess.Popen(
-        [sys.executable, __file__, *map(str, words)],
+        [sys.executable, __file__, *map(str, arguments)],
         env={**os.environ, "PYTHONPATH": str(HERE.parent)},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
@@ -101,7 +101,7 @@ def main(what: str, port: int) -> None:
         sys.stdin.readline()
         print(asyncio.run(_joined(port)))
     else:
-        _witness(port)
+        _observe(port)
 
 
 async def _joined(port: int) -> int:
@@ -112,7 +112,7 @@ async def _joined(port: int) -> int:
     return taken
 
 
-def _witness(port: int) -> None:
+def _observe(port: int) -> None:
     context: zmq.Context[Any] = zmq.Context()
     sub = context.socket(zmq.SUB)
     sub.subscribe(TOPICS["event"])

@@ -20,7 +20,7 @@ from supvisors.client.subscriber import SupvisorsEventInterface, create_logger
 from supvisors.model import ProcessState
 from tests.live.harness import LiveHost, wait_for
 
-#: A child that notes when it exits, just before.
+#: A child that records the time just before it exits.
 CHILD = """
 import os, sys, time
 fd = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -29,7 +29,7 @@ os.write(fd, f"{time.monotonic_ns()}\\n".encode())
 os._exit(0)
 """
 
-#: Name of the case -> seconds that a child lives, its startsecs.
+#: For each case, the run time of the child and its `startsecs`, in seconds.
 CASES = {"1/s": (0.95, 0), "5/s": (0.15, 0), "RUNNING": (1.2, 1)}
 
 
@@ -77,14 +77,14 @@ def report(directory: Path, samples: int) -> None:
 def _start(
     stack: ExitStack, context: Any, directory: Path, case: str
 ) -> tuple[LiveHost, Callback, LiveHost]:
-    life_s, startsecs = CASES[case]
+    run_s, startsecs = CASES[case]
     name = case.replace("/", "")
     script = directory / f"child-{name}.py"
     script.write_text(CHILD)
     program = (
         "[program:child]\nautorestart = true\nstdout_logfile = NONE\nstderr_logfile = NONE\n"
         f"startsecs = {startsecs}\n"
-        f"command = {sys.executable} -I -S {script} %(here)s/exits {life_s}\n"
+        f"command = {sys.executable} -I -S {script} %(here)s/exits {run_s}\n"
     )
     ours = supvisors_host(directory / f"ours-{name}", program)
     stock = stock_host(directory / f"stock-{name}", program)
@@ -103,21 +103,21 @@ def _wait(events_seen: Callable[[], TimedEvents], samples: int) -> None:
 
 
 def _samples(events_seen: TimedEvents, state: str) -> list[int]:
-    return [at for at, told_state, name in events_seen if told_state == state and name == "child"]
+    return [at for at, event_state, name in events_seen if event_state == state and name == "child"]
 
 
-def _delays(site: LiveHost, events_seen: TimedEvents, case: str, samples: int) -> list[int]:
+def _delays(host: LiveHost, events_seen: TimedEvents, case: str, samples: int) -> list[int]:
     """Return the latencies in ns of the last `samples` changes.
 
     A child is restarted only after its exit was published, so each event belongs to the latest
     cause before it. A client that connected late misses the first events.
     """
-    if case == "RUNNING":  # from the STARTING that the same client heard
+    if case == "RUNNING":  # measured from the STARTING event that the same client received
         causes = _samples(events_seen, "STARTING")
         effects = _samples(events_seen, "RUNNING")
         due_ns = 1_000_000_000
     else:
-        causes = [int(json.loads(line)) for line in (site.directory / "exits").open()]
+        causes = [int(json.loads(line)) for line in (host.directory / "exits").open()]
         effects = _samples(events_seen, "EXITED")
         due_ns = 0
     newest = [(bisect.bisect_right(causes, at), at) for at in effects]

@@ -20,10 +20,10 @@ _CLUSTER = vars(large).get("LargeCluster") or vars(large)["LargeSite"]
 
 
 def _start(size: int, is_same: bool) -> int:
-    site: large.LargeCluster = _CLUSTER(
+    cluster: large.LargeCluster = _CLUSTER(
         size, lambda _name, step: step(), is_same=is_same, is_running=False, director_count=3
     )
-    return site.deploy()
+    return cluster.deploy()
 
 
 def _start_without_deploy(size: int, is_same: bool) -> int:
@@ -32,7 +32,7 @@ def _start_without_deploy(size: int, is_same: bool) -> int:
     orders: deque[Any] = deque()
     call_ids = set()
 
-    class StoppedSite(earlier.LargeSite):  # type: ignore[misc]
+    class StoppedCluster(earlier.LargeSite):  # type: ignore[misc]
         def _infos(self, host: str) -> Any:
             stopped = {"state": ProcessState.STOPPED, "pid": 0, "event_ns": 0}
             return tuple(replace(info, **stopped) for info in super()._infos(host))
@@ -48,7 +48,7 @@ def _start_without_deploy(size: int, is_same: bool) -> int:
                 call_ids.add(orders[0][1])
                 self._obey(*orders.popleft())
 
-    StoppedSite(size, lambda _name, step: step(), is_same=is_same)
+    StoppedCluster(size, lambda _name, step: step(), is_same=is_same)
     return len(call_ids)
 
 

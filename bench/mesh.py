@@ -41,17 +41,17 @@ def report(score: Scorecard, directory: Path, seconds: int) -> None:
     row("", "value")
     row("---", "---")
     (directory / "mesh").mkdir()
-    site = LiveHost(directory / "mesh")
-    write_mesh(site, SIZE, FILES)
-    site.conf.write_text(site.conf.read_text().replace("loglevel = debug", "loglevel = warn"))
+    host = LiveHost(directory / "mesh")
+    write_mesh(host, SIZE, FILES)
+    host.conf.write_text(host.conf.read_text().replace("loglevel = debug", "loglevel = warn"))
     with ExitStack() as stack:
-        stack.callback(site.clean)
-        stack.enter_context(peers_of(site))
-        launch_s = _launch(site)
+        stack.callback(host.clean)
+        stack.enter_context(peers_of(host))
+        launch_s = _launch(host)
         row("launch to OPERATION with all RUNNING, s", launch_s)
         score.check(LAUNCH, launch_s)
         wait_until(seconds / 2)
-        pid = site.agent_pid()
+        pid = host.agent_pid()
         before_s = cpu_s(pid)
         wait_until(seconds)
         idle_percent = round((cpu_s(pid) - before_s) / seconds * 100, 1)
@@ -62,55 +62,55 @@ def report(score: Scorecard, directory: Path, seconds: int) -> None:
         row("descriptors", open_files)
         # Rounding down leaves out the few dozen descriptors that an agent needs without any peer.
         score.check(DESCRIPTORS, open_files // (SIZE - 1))
-        _bad_times(score, site)
+        _bad_times(score, host)
     print()
 
 
-def _bad_times(score: Scorecard, site: LiveHost) -> None:
+def _bad_times(score: Scorecard, host: LiveHost) -> None:
     with busy_loops():
-        pids = [site.pid, site.agent_pid()]
+        pids = [host.pid, host.agent_pid()]
         for number in (signal.SIGSTOP, signal.SIGCONT):
             for pid in pids:
                 os.kill(pid, number)
             wait_until(FROZEN_S if number == signal.SIGSTOP else 10)
-        _wait_all(site)
-        _row_of_verdicts(f"frozen for {FROZEN_S} s beside two busy loops", site)
-        site.stop()
-        row("launch beside two busy loops, s", _launch(site))
-        _row_of_verdicts("that launch", site)
-        site.stop()
-        site.prefix = ("nice", "-n", "19", *site.prefix)
-        site.launch()
+        _wait_all(host)
+        _print_false_losses(f"frozen for {FROZEN_S} s beside two busy loops", host)
+        host.stop()
+        row("launch beside two busy loops, s", _launch(host))
+        _print_false_losses("that launch", host)
+        host.stop()
+        host.prefix = ("nice", "-n", "19", *host.prefix)
+        host.launch()
         wait_until(30)
     began_s = time.monotonic()
-    _wait_all(site)
+    _wait_all(host)
     launch_s = _since(began_s)
     row("launch with nice 19 beside them: all RUNNING after their end, s", launch_s)
     score.check(STARVED_LAUNCH, launch_s)
-    _row_of_verdicts("that launch", site)
-    snapshots = site.agent_log().count(SNAPSHOT_LOADED)
+    _print_false_losses("that launch", host)
+    snapshots = host.agent_log().count(SNAPSHOT_LOADED)
     # Without this, rewording the log message would make the goal impossible to miss.
     assert snapshots >= SIZE - 1, f"the log has too few {SNAPSHOT_LOADED!r} lines"
     score.check(STARVED_SNAPSHOTS, snapshots)
 
 
-def _row_of_verdicts(when: str, site: LiveHost) -> None:
-    log = site.agent_log()
-    counts = [log.count(words) for words in ("to=SILENT", "host lost", SNAPSHOT_LOADED)]
+def _print_false_losses(when: str, host: LiveHost) -> None:
+    log = host.agent_log()
+    counts = [log.count(fragment) for fragment in ("to=SILENT", "host lost", SNAPSHOT_LOADED)]
     row(f"{when}: SILENT, lost, lists taken", ", ".join(map(str, counts)))
 
 
-def _launch(site: LiveHost) -> float:
+def _launch(host: LiveHost) -> float:
     began_s = time.monotonic()
-    site.start(ready=False)
-    _wait_all(site)
+    host.start(ready=False)
+    _wait_all(host)
     return _since(began_s)
 
 
-def _wait_all(site: LiveHost) -> None:
-    wait_for(site.answers)
-    site.wait_ready()
-    wait_for(lambda: running(site) == SIZE, site.agent_log, every_s=0.2)
+def _wait_all(host: LiveHost) -> None:
+    wait_for(host.responds)
+    host.wait_ready()
+    wait_for(lambda: running(host) == SIZE, host.agent_log, every_s=0.2)
 
 
 def _since(began_s: float) -> float:

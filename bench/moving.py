@@ -60,14 +60,14 @@ def _measure(hosts: Cluster, strike: Callable[[Cluster, str], None]) -> tuple[fl
     hosts.wait_agreement()
     (name,) = wait_for(lambda: copies(hosts, PROGRAM))
     pid = pid_of(hosts, PROGRAM, name)
-    witness = hosts.others(name)[0]
+    observer = hosts.others(name)[0]
     begin = time.monotonic()
     strike(hosts, name)
     wait_for(lambda: not alive(pid), "it ends")
     ended_s = time.monotonic() - begin
 
     def elsewhere() -> list[float]:
-        events = received_bodies(hosts, witness, "event", begin)
+        events = received_bodies(hosts, observer, "event", begin)
         return [at for at, e in events if (e["name"], e["state"]) == ("database", 20)]
 
     elsewhere_s = wait_for(elsewhere, hosts.logs)[0] - begin

@@ -25,7 +25,7 @@ from supvisors.shared.run_directory import SOCKET_NAME
 from tests.ports import free_port
 
 PROCESSES = 500
-#: Records that the agent may be behind, far less than the ring holds.
+#: The number of records that the agent may lag behind, far fewer than the ring buffer holds.
 BEHIND_MAX = 5_000
 HERE = Path(__file__).parent
 
@@ -140,7 +140,7 @@ def _pipeline(events: int) -> tuple[float, float]:
                         tap.change(made)
                         made += 1
                 _turn(sockets)
-            heard, messages, seconds = sink.stdout.read().split()
+            received, messages, seconds = sink.stdout.read().split()
         finally:
             for process in (*agents, sink):
                 process.terminate()
@@ -148,7 +148,7 @@ def _pipeline(events: int) -> tuple[float, float]:
                 if process.stdout is not None:
                     process.stdout.close()
             listener.close()
-    return int(heard) / float(seconds), int(messages) / float(seconds)
+    return int(received) / float(seconds), int(messages) / float(seconds)
 
 
 def _last_sent_number(listener: TapListener) -> int:
@@ -191,12 +191,12 @@ def _bare(messages: int) -> float:
     assert sink.stdout is not None
     sink.stdout.readline()
     source = _start([sys.executable, str(HERE / "raw.py"), str(port), str(messages)])
-    heard, _, seconds = sink.stdout.read().split()
+    received, _, seconds = sink.stdout.read().split()
     for process in (sink, source):
         process.wait()
         if process.stdout is not None:
             process.stdout.close()
-    return int(heard) / float(seconds)
+    return int(received) / float(seconds)
 
 
 def _start(command: list[str], **environment: str) -> subprocess.Popen[str]:

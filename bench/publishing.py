@@ -30,7 +30,7 @@ from supvisors.system.log import Log
 from supvisors.wire.requests import TOPICS
 
 HERE = Path(__file__).parent
-#: Messages under way: fewer than any queue holds, so that none is dropped.
+#: The limit of messages in flight. It is below every queue size, so no message is dropped.
 AHEAD = 5_000
 VARIANTS = ("1", "2", "both", "2 journal", "2 CURVE", "1 CURVE")
 
@@ -87,12 +87,12 @@ async def _publish(variant: str, clients: int, messages: int, directory: Path) -
     context: zmq.Context[Any] = zmq.Context()
     words = variant.split()
     keys: list[str] = []
-    door = None
+    auth = None
     if "CURVE" in words:
-        keys, door = _door(directory)
+        keys, auth = _client_auth(directory)
     ends = context.socket(zmq.PULL)
     ends_port = ends.bind_to_random_port(f"tcp://{HOST}")
-    events, bare, port = _opened(words, context, door, directory)
+    events, bare, port = _opened(words, context, auth, directory)
     command = [sys.executable, __file__, "count", words[0], str(messages), f"{port} {ends_port}"]
     sinks = [subprocess.Popen([*command, *keys]) for _ in range(clients)]
     try:
@@ -108,7 +108,7 @@ async def _publish(variant: str, clients: int, messages: int, directory: Path) -
 
 
 async def _sent(
-    bare: Any, events: EventService | None, ends: Any, heard: list[int], messages: int
+    bare: Any, events: EventService | None, ends: Any, received: list[int], messages: int
 ) -> float:
     """Send all, never far ahead of the slowest client; return how many per second."""
     outputs = [_output(number) for number in range(messages)]
@@ -121,17 +121,17 @@ async def _sent(
             bare.send(b"x" * 104)
         if number % 100 == 0:
             await asyncio.sleep(0)
-            while number - min(heard) > AHEAD:
-                _hear(ends, heard)
+            while number - min(received) > AHEAD:
+                _read_counts(ends, received)
                 await asyncio.sleep(0)
-    while min(heard) < messages:
-        _hear(ends, heard)
+    while min(received) < messages:
+        _read_counts(ends, received)
         await asyncio.sleep(0)
     return messages / (time.monotonic() - began)
 
 
 def _opened(
-    words: list[str], context: zmq.Context[Any], door: ClientAuth | None, directory: Path
+    words: list[str], context: zmq.Context[Any], auth: ClientAuth | None, directory: Path
 ) -> tuple[EventService | None, Any, int]:
     if words == ["bare"]:
         bare = context.socket(zmq.XPUB)
@@ -142,22 +142,22 @@ def _opened(
     port = probe.bind_to_random_port(f"tcp://{HOST}")
     probe.close(linger=0)
     time.sleep(0.1)
-    opened = CurvePort(HOST, port, door) if door else Port(HOST, port)
+    opened = CurvePort(HOST, port, auth) if auth else Port(HOST, port)
     journal = None
     if "journal" in words:
         deliver = asyncio.get_running_loop().call_soon_threadsafe
         journal = Journal(str(directory), JournalLimits(100 * 1024**2, 7), Log(), deliver)
-    return EventService([opened], journal, door, Log()), None, port
+    return EventService([opened], journal, auth, Log()), None, port
 
 
-def _door(directory: Path) -> tuple[list[str], ClientAuth]:
+def _client_auth(directory: Path) -> tuple[list[str], ClientAuth]:
     store = KeyStore(str(directory))
     public = store.init()
     client = zmq.curve_keypair()
     store.add("viewer", client[0].decode(), KeyKind.CLIENT)
     keys: Keys = store.load()
-    door = ClientAuth(str(directory), keys, "alpha", Log())
-    return [public, *(key.decode() for key in client)], door
+    auth = ClientAuth(str(directory), keys, "alpha", Log())
+    return [public, *(key.decode() for key in client)], auth
 
 
 async def _joined(bare: Any, events: EventService | None, words: list[str], clients: int) -> None:
@@ -189,11 +189,11 @@ def _output(number: int) -> Publish:
     return Publish(event, ("alpha", "0123456789abcdef", number + 1), ProcessFacts(exit_code=0))
 
 
-def _hear(ends: Any, heard: list[int]) -> None:
+def _read_counts(ends: Any, received: list[int]) -> None:
     while ends.poll(0):
         pid, count = ends.recv_string().split()
         known = _pids.setdefault(pid, len(_pids))
-        heard[known] = int(count)
+        received[known] = int(count)
 
 
 _pids: dict[str, int] = {}

@@ -95,7 +95,7 @@ def _check(score: Scorecard, now: Mapping[str, float], before: Mapping[str, floa
 def _programs(directory: Path) -> str:
     """Return a program for each host that records its start time, and 20 that just run."""
     (directory / "child.py").write_text(CHILD)
-    child = f"{sys.executable} -I -S {directory}/child.py %(here)s/exits {event_stages.LIFE_S}"
+    child = f"{sys.executable} -I -S {directory}/child.py %(here)s/exits {event_stages.CHILD_RUN_S}"
     stamp = "sh -c 'date +%%s%%N > %(here)s/../spawned; exec sleep 1000'"
     options = f"startsecs = 0\n{event_stages.QUIET}"
     return (
@@ -126,7 +126,7 @@ def _write_rules(directory: Path) -> Path:
 
 def _idle(clusters: Mapping[str, Cluster], found: Mapping[str, Samples], idle_s: float) -> None:
     pids = {
-        name: [site.agent_pid() for site in hosts.by_name.values()]
+        name: [host.agent_pid() for host in hosts.by_name.values()]
         for name, hosts in clusters.items()
     }
     wait_until(3)
@@ -147,14 +147,14 @@ def _events(hosts: Cluster, found: Samples) -> None:
 def _start(hosts: Cluster, found: Samples) -> None:
     """Ask one follower to start a program on the other one, which is the longest path."""
     asked, target = hosts.others(_master(hosts))
-    site = hosts.by_name[asked]
-    supvisors = site.rpc().supvisors
+    host = hosts.by_name[asked]
+    supvisors = host.rpc().supvisors
     namespec = f"shop:{target}"
-    command = [sys.executable, "-m", "supvisors.cli", "start", "-c", str(site.conf), namespec]
+    command = [sys.executable, "-m", "supvisors.cli", "start", "-c", str(host.conf), namespec]
     for what in (COMMAND, CALL):
         began_s = time.monotonic()
         if what == COMMAND:
-            subprocess.run(command, env=site.environment, stdout=subprocess.DEVNULL, check=True)
+            subprocess.run(command, env=host.environment, stdout=subprocess.DEVNULL, check=True)
         else:
             supvisors.start_process("", namespec)
         found[what].append((time.monotonic() - began_s) * 1000)
@@ -177,10 +177,10 @@ def _failover_ms(hosts: Cluster, victim: str) -> float:
     supvisors.start_process("CONFIG", f"shop:{victim}")
     _take_spawn_time_s(hosts)
     wait_until(0.2)  # until all hosts have stored that it runs
-    log_lengths = [len(site.agent_log()) for site in survivors]
+    log_lengths = [len(host.agent_log()) for host in survivors]
     hosts.kill_host(victim)
     spawned_s = _take_spawn_time_s(hosts)
-    logs = "".join(site.agent_log()[n:] for site, n in zip(survivors, log_lengths, strict=True))
+    logs = "".join(host.agent_log()[n:] for host, n in zip(survivors, log_lengths, strict=True))
     declared = min(re.findall(r"^(\S+) warn host lost ", logs, re.MULTILINE))
     hosts.start(victim)
     supvisors.stop_process(f"shop:{victim}")

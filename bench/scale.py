@@ -36,7 +36,7 @@ STEPS = (
     "event of a peer",
     "order",
 )
-BEAT_BYTES = "bytes of a beat"
+HEARTBEAT_BYTES = "bytes of a heartbeat"
 #: The goals apply to this number of addresses.
 GOAL_SIZE = 1000
 #: Upper limits by column: medians in µs, or a size in bytes.
@@ -47,14 +47,14 @@ LIMITS = {
     "loss": 2000,
     "list": 1000,
     "own event": 20,
-    BEAT_BYTES: 500,
+    HEARTBEAT_BYTES: 500,
 }
 
 
 def report(score: Scorecard, sizes: tuple[int, ...] = SIZES) -> None:
     """Measure clusters of several sizes and print the table."""
     print(f"The master among N addresses with {PROCESSES} processes each: medians in µs\n")
-    row("N", "programs", *STEPS, BEAT_BYTES)
+    row("N", "programs", *STEPS, HEARTBEAT_BYTES)
     row(*["---"] * (len(STEPS) + 3))
     for is_same in (False, True):
         for size in sizes:
@@ -63,7 +63,7 @@ def report(score: Scorecard, sizes: tuple[int, ...] = SIZES) -> None:
             row(size, programs, *measured.values())
             if size == GOAL_SIZE:
                 for column, limit in LIMITS.items():
-                    name = column if column == BEAT_BYTES else f"{column}, µs"
+                    name = column if column == HEARTBEAT_BYTES else f"{column}, µs"
                     goal = Goal(f"scale, {programs} programs: {name}", limit)
                     score.check(goal, measured[column])
     print()
@@ -78,21 +78,21 @@ def _measure(size: int, is_same: bool) -> dict[str, int]:
         spent_ns[name].append(time.thread_time_ns() - began_ns)
         return outputs
 
-    site = LargeCluster(size, probe, is_same=is_same)
+    cluster = LargeCluster(size, probe, is_same=is_same)
     gc.collect()
-    site.ticks(9)
-    heartbeat_bytes = site.heartbeat_bytes
-    site.changed_heartbeats()
-    site.events(200)
+    cluster.ticks(9)
+    heartbeat_bytes = cluster.heartbeat_bytes
+    cluster.changed_heartbeats()
+    cluster.events(200)
     for _ in range(3):
-        site.loss()
+        cluster.loss()
 
     def probe_orders(name: str, step: Callable[[], list[Output]]) -> list[Output]:
         return probe(name, step) if name == "order" else step()
 
-    LargeCluster(size, probe_orders, is_same=is_same).restart()  # a site that has lost no host
+    LargeCluster(size, probe_orders, is_same=is_same).restart()  # a cluster that has lost no host
     medians_us = {step: round(statistics.median(spent_ns[step]) / 1000) for step in STEPS}
-    return medians_us | {BEAT_BYTES: heartbeat_bytes}
+    return medians_us | {HEARTBEAT_BYTES: heartbeat_bytes}
 
 
 def report_changes(score: Scorecard, sources: Mapping[str, Path], size: int) -> None:
@@ -116,7 +116,7 @@ def report_changes(score: Scorecard, sources: Mapping[str, Path], size: int) -> 
 
 def _crash_costs_ms(sizes: tuple[int, ...]) -> list[float]:
     """Return the median for each size. All processes are in one application, the worst case."""
-    sites = [
+    clusters = [
         LargeCluster(
             size,
             lambda _name, step: step(),
@@ -127,11 +127,11 @@ def _crash_costs_ms(sizes: tuple[int, ...]) -> list[float]:
         for size in sizes
     ]
     gc.collect()
-    spent_ns: list[list[int]] = [[] for _ in sites]
+    spent_ns: list[list[int]] = [[] for _ in clusters]
     for host_index in range(1, min(sizes)):
-        for site, samples_ns in zip(sites, spent_ns, strict=True):
+        for cluster, samples_ns in zip(clusters, spent_ns, strict=True):
             began_ns = time.thread_time_ns()
-            assert site.crash(host_index) == 1
+            assert cluster.crash(host_index) == 1
             samples_ns.append(time.thread_time_ns() - began_ns)
     return [statistics.median(samples_ns) / 1e6 for samples_ns in spent_ns]
 

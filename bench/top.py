@@ -33,7 +33,7 @@ KEYS = 100
 def report(seconds: int) -> None:
     """Print the cost of each view, and the time of a key."""
     with large_cluster() as agent, terminal() as top:
-        words = [sys.executable, "-c", REFERENCE, str(agent.event_port)]
+        argv = [sys.executable, "-c", REFERENCE, str(agent.event_port)]
         began_s = time.monotonic()
         top.run_top("--port", agent.event_port)
         top.wait(" live ")
@@ -51,7 +51,7 @@ def report(seconds: int) -> None:
 
         row("screen", "changes/s", "% of a core", "reference", "PSS, MiB", "reference")
         row(*["---"] * 6)
-        with running(words, agent.directory / "reference.log") as reference:
+        with running(argv, agent.directory / "reference.log") as reference:
             measure("80 x 24, Overview")
             with flood(agent):
                 for width, height in ((80, 24), (200, 60)):

@@ -19,7 +19,7 @@ from supvisors.bus.codec import (
     Codec,
     Directed,
     Envelope,
-    PastRequest,
+    HistoryRequest,
     PeerMessageError,
     RelayRequest,
     TablePart,
@@ -115,7 +115,7 @@ class Network:
             address,
             agent.incarnation,
             peers,
-            agent.lists,
+            agent.snapshots,
             codec,
             directors=agent.directors,
             names=agent.names,
@@ -193,9 +193,9 @@ class MemoryTransport:
 
     # Sending
 
-    def tick(self, heartbeat: Heartbeat) -> None:
+    def send_heartbeat(self, heartbeat: Heartbeat) -> None:
         wall_ms = self._network.wall_ms(self._session.address)
-        self._broadcast(self._session.tick(heartbeat, wall_ms))
+        self._broadcast(self._session.encode_heartbeat(heartbeat, wall_ms))
         if self._agent.interest is Interest.DIRECTOR:
             self._broadcast(self._session.short_heartbeat(heartbeat, wall_ms), is_short=True)
 
@@ -213,22 +213,24 @@ class MemoryTransport:
         had: HostSets | None = None,
     ) -> None:
         peer = via or address
-        data = self._session.ask(address, boot, whole, peer, had)
-        if not self._is_closed and not self._session.is_cut(peer):
+        data = self._session.encode_fetch(address, boot, whole, peer, had)
+        if not self._is_closed and not self._session.is_disconnected(peer):
             self._network.ask(self._session.address, peer, data)
 
-    def ask_past(self, address: str, wanted: HistoryQuery) -> None:
-        if not self._is_closed and not self._session.is_cut(address):
-            self._network.ask(self._session.address, address, self._session.ask_past(wanted))
+    def request_history(self, address: str, query: HistoryQuery) -> None:
+        if not self._is_closed and not self._session.is_disconnected(address):
+            self._network.ask(
+                self._session.address, address, self._session.encode_history_request(query)
+            )
 
     def call(self, address: str, call: Call) -> None:
         self._direct(address, CallEnvelope(call))
 
-    def answer(self, address: str, answer: CallResult) -> None:
-        self._direct(address, CallResultEnvelope(answer))
+    def send_call_result(self, address: str, result: CallResult) -> None:
+        self._direct(address, CallResultEnvelope(result))
 
     def _direct(self, address: str, envelope: Directed) -> None:
-        if not self._is_closed and not self._session.is_cut(address):
+        if not self._is_closed and not self._session.is_disconnected(address):
             data = self._session.codec.encode(envelope)
             self._network.ask(self._session.address, address, data)
 
@@ -236,20 +238,20 @@ class MemoryTransport:
         for data in self._session.table_parts(message, self.bytes_max):
             if address is None:
                 self._broadcast(data)
-            elif not self._is_closed and not self._session.is_cut(address):
+            elif not self._is_closed and not self._session.is_disconnected(address):
                 self._network.ask(self._session.address, address, data)
 
     def send_name_message(self, address: str, message: NameMessage) -> None:
-        if self._is_closed or self._session.is_cut(address):
+        if self._is_closed or self._session.is_disconnected(address):
             return
         data = self._session.name_message(message)
         self._network.ask(self._session.address, address, data)
         if isinstance(message, NameResponse):
             self._reply(address, data)
 
-    def request(self, address: str, request: bytes, answered: ResponseCallback) -> None:
-        if not self._is_closed and not self._session.is_cut(address):
-            data = self._session.request(address, request, answered)
+    def request(self, address: str, request: bytes, on_response: ResponseCallback) -> None:
+        if not self._is_closed and not self._session.is_disconnected(address):
+            data = self._session.request(address, request, on_response)
             self._network.ask(self._session.address, address, data)
 
     def add(self, peer: str) -> None:
@@ -262,8 +264,8 @@ class MemoryTransport:
     def set_directors(self, names: Sequence[str]) -> None:
         self._session.set_directors(names)
 
-    def cut(self, address: str) -> None:
-        self._session.cut(address)
+    def disconnect(self, address: str) -> None:
+        self._session.disconnect(address)
         self._network.later(partial(self._deliver_facts, address, [LinkCut(address)]))
 
     def join(self, address: str) -> None:
@@ -330,9 +332,10 @@ class MemoryTransport:
             local_ms = self._network.wall_ms(self._session.address)
             self._deliver_facts(sender, self._session.handle_table_part(sender, envelope, local_ms))
             return
-        if isinstance(envelope, PastRequest):
+        if isinstance(envelope, HistoryRequest):
             self._agent.recall(
-                envelope.wanted, lambda past: self._reply(sender, self._session.past(past))
+                envelope.wanted,
+                lambda past: self._reply(sender, self._session.encode_history_reply(past)),
             )
             return
         if isinstance(request := envelope, RelayRequest):
@@ -368,7 +371,9 @@ class MemoryTransport:
     def _deliver_facts(self, sender: str, facts: Sequence[BusInput]) -> None:
         """Pass facts to the agent, and stop if one of them causes the peer to be disconnected."""
         for fact in facts:
-            gone = self._session.is_cut(fact.address) or self._session.is_cut(sender)
+            gone = self._session.is_disconnected(fact.address) or self._session.is_disconnected(
+                sender
+            )
             if self._is_closed or (gone and not isinstance(fact, LinkCut)):
                 return
             self._agent.handle_fact(fact)

@@ -18,7 +18,7 @@ SUMMARIES = {
         "Return the state of the cluster, with the same keys as a `supvisors` event."
     ),
     "get_plans": "Return the plans (sequences of starts and stops) that the master is executing.",
-    "get_board": "Return a summary of the cluster state that events do not cover.",
+    "get_board": "Return the master, ongoing work, operator requests, conflicts and warnings.",
     "get_history": "Return the history of host states, elections, plans, conflicts and commands.",
     "conciliate": (
         "Resolve all conflicts, in which a process runs on more hosts than its rules allow."
@@ -35,8 +35,14 @@ SUMMARIES = {
     "fence": "Isolate a host from the cluster until it is unfenced. The host itself keeps running.",
     "absent": "Declare that a host is switched off, so that the cluster does not wait for it.",
     "recover_quorum": (
-        "Continue with the reachable directors after a majority of the voters is lost for good."
+        "Restore the quorum after most voters are lost for good, by counting only reachable ones."
     ),
+    "promote": "Make a host a director, which can be elected master (star and NATS topologies).",
+    "demote": "Make a director a member, which cannot be elected master (star and NATS only).",
+    "get_strategies": "Return the configured and available starting and conciliation strategies.",
+    "restore_backup": "Restore the cluster's state from a backup, keeping any newer changes.",
+    "get_update": "Return the progress of the last configuration update on a host.",
+    "plan_on_host": "Preview the steps of an action on a process on one host, changing nothing.",
     "add_address": "Add a host to the cluster, or replace its key.",
     "preview_removal": "Preview the removal of hosts, without changing anything.",
     "get_versions": "Return the installed and the running versions on a host.",
@@ -73,9 +79,9 @@ SUMMARIES = {
     "enable": "Allow a process to be started again after an operator disabled it.",
     "disable": "Prevent a process from being started until it is enabled. This does not stop it.",
     "plan_loss": "Preview what would happen if a host were lost, without changing anything.",
-    "get_dump": "Return the input from which starts and stops are decided, for a bug report.",
-    "get_hooks": "Return the hooks of this host.",
-    "test_hook": "Send a test message through a hook of this host.",
+    "get_dump": "Return the state from which the master decides starts and stops, for bug reports.",
+    "get_hooks": "Return the notification hooks of this host.",
+    "test_hook": "Send a test message through a notification hook of this host.",
     "open_session": (
         "Create a sign-in link for the web UI. It can be used once and expires after a minute."
     ),

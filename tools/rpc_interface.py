@@ -37,16 +37,6 @@ class SupvisorsRPCInterface(ForwardingNamespace):
     """
 '''
 
-#: Commands that have no `wait` parameter, but may take longer than the normal call timeout.
-SLOW_COMMANDS = {
-    "apply_rules",
-    "promote",
-    "demote",
-    "check_configuration",
-    "reload_rules",
-    "restore_backup",
-    "test_hook",
-}
 #: Commands whose parameters are all required in XML-RPC, although the table has defaults.
 WITHOUT_DEFAULTS = {"conciliate", "plan_conciliate"}
 #: Parameter names in the table -> the longer names that XML-RPC shows.
@@ -73,7 +63,7 @@ def _method(spec: CommandSpec) -> str:
     arguments = [repr(spec.name), values, f"required_role={spec.role.value!r}"]
     if "wait" in names:
         arguments.append("wait=wait")
-    elif spec.name in SLOW_COMMANDS:
+    elif spec.is_slow:
         arguments.append("wait=True")
     if not spec.route:
         arguments.append("unix_only=True")

@@ -19,10 +19,10 @@ def take(link: str) -> None:
     """Take the three pictures while the demo has a host down."""
     with (
         chromium() as browser,
-        profile(browser, viewport={"width": 1280, "height": 720}) as desk,
+        profile(browser, viewport={"width": 1280, "height": 720}) as desktop,
         profile(browser, viewport={"width": 360, "height": 720}, color_scheme="dark") as phone,
     ):
-        tab = Tab(desk, link, "overview")
+        tab = Tab(desktop, link, "overview")
         small = Tab(phone, link, "overview")
         expect(tab.grid("Recent events")).to_contain_text(
             "RUNNING on gammaRESTART_PROCESS", timeout=5000 * PAUSE_S
@@ -37,8 +37,8 @@ def take(link: str) -> None:
 
 def main() -> None:
     """Run a demo for as long as the pictures take."""
-    words = [sys.executable, "-m", "supvisors.cli", "demo", "--pause", str(PAUSE_S)]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as demo:
+    argv = [sys.executable, "-m", "supvisors.cli", "demo", "--pause", str(PAUSE_S)]
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as demo:
         try:
             take(next(line.strip() for line in demo.stdout or () if "http://" in line))
         finally:

@@ -17,6 +17,7 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.core.reconciler.model import Application, Cluster, Slot
+from supvisors.core.records import without_defaults
 
 #: These get one line for each of their entries.
 _EXPANDED: Final = frozenset({"hosts", "desired", "reports", "assignment"})
@@ -24,29 +25,30 @@ _SENSITIVE: Final = frozenset({"arguments", "error"})
 
 
 class DumpError(ValueError):
-    """A text is not a valid dump."""
+    """The text is not a valid TOML dump of the reconciler's input."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Dump:
-    """The input of `reconcile()` for some applications."""
+    """A snapshot of the input of `reconcile()`, for bug reports and tests."""
 
     cluster: Cluster
     applications: tuple[Application, ...] = ()
 
 
 def write_dump(dump: Dump) -> str:
-    """Return the text of a dump."""
-    lines = ["[cluster]", *_lines(_plain(dump.cluster))]
+    """Serialise a snapshot of the reconciler's input as TOML."""
+    lines = ["[cluster]", *_lines(_fields(dump.cluster))]
     for application in dump.applications:
-        lines += ["", "[[applications]]", *_lines(_fields(application, omit={"slots"}))]
+        header = without_defaults(application, _SENSITIVE | {"slots"})
+        lines += ["", "[[applications]]", *_lines(header)]
         for slot in application.slots:
             lines += ["", "[[applications.slots]]", *_lines(_plain_slot(slot))]
     return "\n".join(lines) + "\n"
 
 
 def read_dump(text: str) -> Dump:
-    """Return the dump that a text describes.
+    """Parse a TOML snapshot of the reconciler's input, as written by `write_dump`.
 
     Raises:
         DumpError: the text is not TOML, or a value is missing or has the wrong type.
@@ -84,24 +86,8 @@ def _restore_names(slot: dict[str, Any]) -> None:
 
 
 def _fields(record: Any, omit: Collection[str] = ()) -> dict[str, Any]:
-    return {
-        field.name: _plain(value)
-        for field in dataclasses.fields(record)
-        if field.name not in _SENSITIVE
-        and field.name not in omit
-        and (value := getattr(record, field.name)) != field.default
-        and (value or field.default_factory is dataclasses.MISSING)
-    }
-
-
-def _plain(value: Any) -> Any:
-    if dataclasses.is_dataclass(value):
-        return _fields(value)
-    if isinstance(value, Mapping):
-        return {key: _plain(each) for key, each in value.items()}
-    if isinstance(value, tuple):
-        return [_plain(each) for each in value]
-    return value
+    plain = without_defaults(record, _SENSITIVE)
+    return {name: value for name, value in plain.items() if name not in omit}
 
 
 def _lines(table: Mapping[str, Any]) -> Iterator[str]:

@@ -56,7 +56,7 @@ class Supervisord:
 
     def _run(self) -> None:
         while not self._is_frozen.is_set():
-            self._loop.turn(0.01)
+            self._loop.run_once(0.01)
 
     def kill(self) -> None:
         self.freeze()
@@ -209,7 +209,7 @@ async def test_frozen_supervisord_is_reported_silent_until_it_resumes() -> None:
 
 @async_test
 async def test_probe_reconnects_after_a_response_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "ANSWER_TIMEOUT_S", 0.1)
+    monkeypatch.setattr(module, "RESPONSE_TIMEOUT_S", 0.1)
     async with two() as (supervisord, peer):
         peer.set_target()
         await peer.until_reported(ALIVE)
@@ -255,7 +255,7 @@ async def test_agent_responds_to_probes_after_its_supervisord_died(
         peer.set_target()
         await peer.until_reported(ALIVE)
         supervisord.kill()
-        await peer.until(lambda: peer.prober._refusals > REFUSALS)  # the agent is slow
+        await peer.until(lambda: peer.prober._refused_count > REFUSALS)  # the agent is slow
         stand_in = OrphanProbeServer(BOOT, (SECRET, HOST, peer.prober._port), Log())
         await peer.until(lambda: ProbeReport("beta", "lives", BOOT, "orphaned") in peer.reports)
         await peer.settle()
@@ -263,7 +263,7 @@ async def test_agent_responds_to_probes_after_its_supervisord_died(
 
         stand_in.close(hands_over=hands_over)
 
-        await peer.until(lambda: peer.prober._refusals > REFUSALS)
+        await peer.until(lambda: peer.prober._refused_count > REFUSALS)
         assert (GONE in peer.reports) is not hands_over
 
 
@@ -279,7 +279,7 @@ async def test_recovered_agent_gets_the_takeover_grace_period_again(
         await peer.settle()
         peer.prober.set_target(ProbeTarget("beta", SECRET, ask=False))
         supervisord.kill()
-        await peer.until(lambda: peer.prober._refusals > REFUSALS or GONE in peer.reports)
+        await peer.until(lambda: peer.prober._refused_count > REFUSALS or GONE in peer.reports)
         assert GONE not in peer.reports
 
 
@@ -291,7 +291,7 @@ async def test_reloading_supervisord_is_not_reported_gone() -> None:
         await peer.settle()  # the reload notice is signed for the last probe that the port has read
         peer.reports.clear()
         supervisord.stop_to_reload()
-        await peer.until(lambda: peer.prober._refusals > REFUSALS)
+        await peer.until(lambda: peer.prober._refused_count > REFUSALS)
         assert GONE not in peer.reports
         supervisord.go_on()
         await peer.until_reported(ALIVE)

@@ -71,7 +71,6 @@ def test_xmlrpc_generator_refers_only_to_existing_commands() -> None:
         *rpc_help.SUMMARIES,
         *rpc_help.RESULTS,
         *(key.partition(".")[0] for key in rpc_help.PARAMETERS if "." in key),
-        *rpc_interface.SLOW_COMMANDS,
         *rpc_interface.WITHOUT_DEFAULTS,
     }
     assert names <= SPECS.keys()

@@ -85,7 +85,7 @@ ALLOWED = {
     ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
     "core": _core("model"),
-    "dump": _allow("core.reconciler", "msgspec", PURE | {"tomllib"}),
+    "dump": _allow("core.reconciler core.records", "msgspec", PURE | {"tomllib"}),
     "wire": _allow("utils model", "msgspec", PURE),
     "api": _allow("wire", "msgspec", PURE),
     "system": _allow("api config shared", "psutil"),

@@ -60,10 +60,13 @@ def test_bench_fails_only_if_a_goal_is_missed(
     # The size of a heartbeat, unlike a duration, does not depend on the load of the machine.
     monkeypatch.setattr(scale, "SIZES", (10,))
     monkeypatch.setattr(scale, "GOAL_SIZE", 10)
-    monkeypatch.setattr(scale, "LIMITS", {scale.BEAT_BYTES: limit_bytes})
+    monkeypatch.setattr(scale, "LIMITS", {scale.HEARTBEAT_BYTES: limit_bytes})
     assert run.main(["scale"]) == status
     # The benchmark measures two variants of each size.
-    assert [scale.BEAT_BYTES in miss for miss in listed_misses(capsys)] == [True, True] * status
+    assert [scale.HEARTBEAT_BYTES in miss for miss in listed_misses(capsys)] == [
+        True,
+        True,
+    ] * status
 
 
 def test_bench_rejects_an_unknown_measurement() -> None:
@@ -77,7 +80,7 @@ def test_thousand_fails_if_a_launch_is_too_slow(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(thousand, "LAUNCH_GOAL_S", 0)
-    monkeypatch.setattr(thousand, "VERDICT_S", 0)
+    monkeypatch.setattr(thousand, "DETECTION_S", 0)
     assert thousand.main(ONE_SMALL_LAUNCH) == 1
     assert "launch 1 → all RUNNING" in listed_misses(capsys)[0]
 
@@ -86,7 +89,7 @@ def test_thousand_fails_if_a_launch_is_too_slow(
 def test_thousand_fails_if_a_launch_times_out(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(thousand, "PATIENCE_S", 0)
+    monkeypatch.setattr(thousand, "TIMEOUT_S", 0)
     assert thousand.main(ONE_SMALL_LAUNCH) == 1
     (miss,) = listed_misses(capsys)
     assert "launch 1:" in miss

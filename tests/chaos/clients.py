@@ -27,11 +27,11 @@ class _Output(FollowerLog):
         super().__init__()
         self.events: list[ProcessEvent] = []
 
-    def take(self, line: Mapping[str, Any]) -> None:
+    def parse(self, line: Mapping[str, Any]) -> None:
         if "missed" in line and line["missed"]["address"] not in NAMES:
             return  # the hostile member skips more numbers than fit into memory
         count = len(self.ids)
-        super().take(line)
+        super().parse(line)
         if len(self.ids) > count and line["id"][0] in NAMES:  # not a repeat after a kill
             body = line["event"]
             host, boot, number = line["id"]

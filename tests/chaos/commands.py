@@ -60,7 +60,7 @@ class PlannedCommand:
         at_a_time: the limit of a rolling restart.
     """
 
-    verb: RpcAction
+    action: RpcAction
     host: str
     target: str = ""
     at_s: float = 0.0
@@ -69,7 +69,7 @@ class PlannedCommand:
 
 
 def storm_commands(
-    seed: int, storm: int, hosts: Sequence[str], verbs: Sequence[RpcAction] = tuple(RpcAction)
+    seed: int, storm: int, hosts: Sequence[str], actions: Sequence[RpcAction] = tuple(RpcAction)
 ) -> list[PlannedCommand]:
     """Return the commands that are issued during the faults of a storm, ordered by time."""
     rng = random.Random(f"{seed}/{storm}/commands")
@@ -78,34 +78,36 @@ def storm_commands(
         for operator in range(OPERATORS)
         for _ in range(rng.randint(*COMMANDS))
     ]
-    return _choose(rng, sorted(slots), hosts, verbs)
+    return _choose(rng, sorted(slots), hosts, actions)
 
 
 def calm_commands(
-    seed: int, storm: int, hosts: Sequence[str], verbs: Sequence[RpcAction] = tuple(RpcAction)
+    seed: int, storm: int, hosts: Sequence[str], actions: Sequence[RpcAction] = tuple(RpcAction)
 ) -> list[PlannedCommand]:
     """Return the commands that are issued after the cluster has recovered from a storm."""
-    return _choose(random.Random(f"{seed}/{storm}/calm"), [(0.0, 0)] * CALM_COMMANDS, hosts, verbs)
+    return _choose(
+        random.Random(f"{seed}/{storm}/calm"), [(0.0, 0)] * CALM_COMMANDS, hosts, actions
+    )
 
 
 def _choose(
     rng: random.Random,
     slots: Sequence[tuple[float, int]],
     hosts: Sequence[str],
-    verbs: Sequence[RpcAction],
+    actions: Sequence[RpcAction],
 ) -> list[PlannedCommand]:
     commands: list[PlannedCommand] = []
-    for at_s, operator in slots if verbs else ():
-        (verb,) = rng.choices(verbs, [_WEIGHTS.get(verb, 1) for verb in verbs])
-        to_undo = [each.target for each in commands if UNDO.get(each.verb) is verb]
-        target = rng.choice(to_undo or _targets(verb, hosts))
+    for at_s, operator in slots if actions else ():
+        (action,) = rng.choices(actions, [_WEIGHTS.get(action, 1) for action in actions])
+        to_undo = [each.target for each in commands if UNDO.get(each.action) is action]
+        target = rng.choice(to_undo or _targets(action, hosts))
         host = rng.choice(hosts)
-        commands.append(PlannedCommand(verb, host, target, at_s, operator, rng.randint(1, 2)))
+        commands.append(PlannedCommand(action, host, target, at_s, operator, rng.randint(1, 2)))
     return commands
 
 
-def _targets(verb: RpcAction, hosts: Sequence[str]) -> Sequence[str]:
-    match verb:
+def _targets(action: RpcAction, hosts: Sequence[str]) -> Sequence[str]:
+    match action:
         case RpcAction.DRAIN | RpcAction.UNDRAIN:
             return hosts
         case (

@@ -57,16 +57,16 @@ class ErrorLogs:
         return list(self._errors)
 
 
-def agent_pids(site: LiveHost) -> list[int]:
+def agent_pids(host: LiveHost) -> list[int]:
     """Return the pids of a host's agents, without asking supervisord."""
-    return [pid for pid, words in site.processes().items() if "supvisors.agent" in words]
+    return [pid for pid, argv in host.processes().items() if "supvisors.agent" in argv]
 
 
-def runtime_directories(site: LiveHost) -> set[Path]:
+def runtime_directories(host: LiveHost) -> set[Path]:
     """Return the directories with the sockets of a host's agents, wherever the plugin put them."""
     prefix = b"SUPVISORS_TAP="
     found = set()
-    for pid in agent_pids(site):
+    for pid in agent_pids(host):
         with suppress(OSError):  # it has exited
             for variable in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0"):
                 if variable.startswith(prefix):
@@ -74,12 +74,12 @@ def runtime_directories(site: LiveHost) -> set[Path]:
     return found
 
 
-def usage_of(site: LiveHost) -> Usage | None:
+def usage_of(host: LiveHost) -> Usage | None:
     """Return the resources that a host's agent uses, or None if it does not run."""
     with suppress(OSError, IndexError, StopIteration):
-        lines = Path(f"/proc/{agent_pids(site)[0]}/status").read_text().splitlines()
+        lines = Path(f"/proc/{agent_pids(host)[0]}/status").read_text().splitlines()
         peak_kb = next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:"))
-        files = [path for path in (site.directory / "state").rglob("*") if path.is_file()]
+        files = [path for path in (host.directory / "state").rglob("*") if path.is_file()]
         disk_bytes = sum(path.stat().st_size for path in files)
-        return Usage(site.directory.name, peak_kb // 1024, disk_bytes // 2**20)
+        return Usage(host.directory.name, peak_kb // 1024, disk_bytes // 2**20)
     return None

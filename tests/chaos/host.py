@@ -18,7 +18,7 @@ from xmlrpc.client import Fault as RpcFault
 
 from supervisor.xmlrpc import Faults
 
-from supvisors.cli.remote.server import ask
+from supvisors.cli.remote.server import call_rpc
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
 from tests.chaos import clocks, recorder
@@ -55,8 +55,8 @@ class Host:
 
     def __init__(self, cluster: Cluster, name: str) -> None:
         self.name = name
-        self.site = cluster.by_name[name]
-        self.clock = clocks.WallClock(self.site.directory)
+        self.supervisord = cluster.by_name[name]
+        self.clock = clocks.WallClock(self.supervisord.directory)
         self.deaths_s: list[float] = []
         self._cluster = cluster
         self._lock = threading.RLock()
@@ -66,12 +66,12 @@ class Host:
         self._faults = [self._outage]
         #: the number of faults that keep supervisord down; the first boot counts as one
         self._outages = 1
-        self._options = self.site.conf.read_text()
+        self._options = self.supervisord.conf.read_text()
         self._is_misconfigured = False
         self._has_groups = True
         self._revision = 0
-        self.site.environment["PYTHONPATH"] = f"{ROOT}{os.pathsep}{clocks.HOOK_DIRECTORY}"
-        self.site.environment[clocks.VARIABLE] = str(self.clock.file)
+        self.supervisord.environment["PYTHONPATH"] = f"{ROOT}{os.pathsep}{clocks.HOOK_DIRECTORY}"
+        self.supervisord.environment[clocks.VARIABLE] = str(self.clock.file)
         self._write_configuration()
         self._write_rules(RULES)
 
@@ -95,7 +95,7 @@ class Host:
             self._outage.end_s = time.monotonic()
             booting = Fault(FaultKind.AGENT_DOWN, (self.name,), self._outage.end_s)
             self._faults.append(booting)
-            self.site.launch()
+            self.supervisord.launch()
         self._wait_for_agent()
         booting.end_s = time.monotonic()
 
@@ -124,21 +124,21 @@ class Host:
 
     def freeze(self, duration_s: float) -> None:
         with self._recorded(FaultKind.UNREACHABLE):
-            freeze(list(self.site.processes()), duration_s)
+            freeze(list(self.supervisord.processes()), duration_s)
 
     def kill_supervisord(self, duration_s: float) -> None:
         with self._lock:
             self._outages += 1
-            if alive(self.site.pid):
+            if alive(self.supervisord.pid):
                 self.deaths_s.append(time.monotonic())
-                self.site.kill()
+                self.supervisord.kill()
                 self._begin_outage(FaultKind.ORPHANED, recorder.Event.KILLED)
         pause(duration_s)
         self.boot()
 
     def reload(self) -> None:
         def boots() -> int:
-            records = recorder.read(self.site.directory)
+            records = recorder.read(self.supervisord.directory)
             return sum(record.event is recorder.Event.BOOTED for record in records)
 
         with self._agent_down():
@@ -147,9 +147,9 @@ class Host:
             wait_for(lambda: boots() > before, f"{self.name} reloads", every_s=0.2)
 
     def _has_shut_down(self) -> bool:
-        if not alive(self.site.pid):
+        if not alive(self.supervisord.pid):
             return True
-        send([self.site.pid], signal.SIGTERM)
+        send([self.supervisord.pid], signal.SIGTERM)
         return False
 
     def _kill_everything(self) -> None:
@@ -161,7 +161,7 @@ class Host:
             self._begin_outage(FaultKind.HOST_DOWN, recorder.Event.POWER_CUT)
 
     def _begin_outage(self, kind: FaultKind, event: recorder.Event) -> None:
-        at_s = recorder.append(self.site.directory, event).at_s
+        at_s = recorder.append(self.supervisord.directory, event).at_s
         self._outage.end_s = min(self._outage.end_s, at_s)
         self._outage = Fault(kind, (self.name,), at_s)
         self._faults.append(self._outage)
@@ -178,7 +178,7 @@ class Host:
         with self._recorded(FaultKind.AGENT_DOWN):
             until_s = time.monotonic() + duration_s
             while time.monotonic() < until_s:
-                send(agent_pids(self.site), signal.SIGKILL)
+                send(agent_pids(self.supervisord), signal.SIGKILL)
                 pause(_KILL_INTERVAL_S)
             self._wait_for_agent()
 
@@ -207,7 +207,7 @@ class Host:
     def _wait_for_agent(self) -> None:
         def responds() -> bool:
             with suppress(*UNAVAILABLE):
-                return bool(self.site.rpc().supvisors.get_supvisors_state())
+                return bool(self.supervisord.rpc().supvisors.get_supvisors_state())
             return False
 
         wait_for(responds, f"the agent of {self.name} responds", every_s=0.2)
@@ -228,13 +228,13 @@ class Host:
     def fill_disk(self, disk: Disk, duration_s: float) -> None:
         """Start the agent on a full disk. After it has recovered, fill the disk under it."""
         journal = str(disk.path / "journal")
-        url = f"unix://{self.site.directory}/supervisor.sock"
-        server = Server(url, None, None, str(self.site.conf), caller="chaos")
+        url = f"unix://{self.supervisord.directory}/supervisor.sock"
+        server = Server(url, None, None, str(self.supervisord.conf), caller="chaos")
 
         def fails_to_write() -> bool:
             disk.fill()
             with suppress(CommandError):  # it is rejected, but the journal records the attempt
-                ask(server, "undrain", "no-such-host")
+                call_rpc(server, "undrain", "no-such-host")
             return journal in self._problems()
 
         with self._resource_lock:
@@ -253,7 +253,10 @@ class Host:
 
         def has_deleted_a_socket() -> bool:
             with self._lock:
-                directories = {*self.site.tmpdir.iterdir(), *runtime_directories(self.site)}
+                directories = {
+                    *self.supervisord.tmpdir.iterdir(),
+                    *runtime_directories(self.supervisord),
+                }
                 paths = [path for directory in directories for path in directory.glob("*")]
                 had_socket = any(path.is_socket() for path in paths)
                 for directory in directories:
@@ -266,7 +269,7 @@ class Host:
 
     def take_port(self, net: Net, duration_s: float) -> None:
         """Start the agent while another process listens on its event port."""
-        port = self.site.event_port
+        port = self.supervisord.event_port
 
         def is_taken() -> bool:  # another fault may start the agent in between
             self._stop_agent()
@@ -289,7 +292,7 @@ class Host:
 
     def delay_address(self, net: Net, duration_s: float) -> None:
         """Cut the power, and boot while the IP address is not assigned yet."""
-        event_host = f"{net.ip(self.name)}:{self.site.event_port}"
+        event_host = f"{net.ip(self.name)}:{self.supervisord.event_port}"
         with self._resource_lock:
             with self._recorded(FaultKind.UNREACHABLE):
                 self.power_off()
@@ -303,7 +306,7 @@ class Host:
     def _problems(self) -> str:
         """Return the warnings of this host, or the reason why it has none to give."""
         try:
-            return "\n".join(self.site.rpc().supvisors.get_warnings())
+            return "\n".join(self.supervisord.rpc().supvisors.get_warnings())
         except UNAVAILABLE as error:
             return str(error)
 
@@ -318,7 +321,7 @@ class Host:
     # --- programs and files ----------------------------------------------------------------
 
     def fail_starts(self, duration_s: float) -> None:
-        marker = self.site.directory / BROKEN_NAME
+        marker = self.supervisord.directory / BROKEN_NAME
         marker.touch()
         pause(duration_s)
         marker.unlink(missing_ok=True)
@@ -345,7 +348,9 @@ class Host:
 
         def succeeds() -> bool:
             with suppress(subprocess.TimeoutExpired):
-                return self.site.run_ctl("update", timeout_s=_UPDATE_TIMEOUT_S).returncode == 0
+                return (
+                    self.supervisord.run_ctl("update", timeout_s=_UPDATE_TIMEOUT_S).returncode == 0
+                )
             return False
 
         self._write_configuration()
@@ -355,12 +360,14 @@ class Host:
         with self._lock:
             text = self._options
             if self._is_misconfigured:
-                text = text.replace(f"event_port = {self.site.event_port}", "event_port = sixty")
+                text = text.replace(
+                    f"event_port = {self.supervisord.event_port}", "event_port = sixty"
+                )
             groups = supervisor_sections(sys.executable, self._revision) if self._has_groups else ""
-            self._replace(self.site.conf, f"{text}{recorder.SECTION}{groups}\n")
+            self._replace(self.supervisord.conf, f"{text}{recorder.SECTION}{groups}\n")
 
     def _write_rules(self, rules: str) -> None:
-        self._replace(self.site.directory / "rules.xml", rules)
+        self._replace(self.supervisord.directory / "rules.xml", rules)
 
     def _replace(self, path: Path, text: str) -> None:
         """Write a file atomically, because another fault may start its reader at any time."""
@@ -383,7 +390,7 @@ class Host:
 
         def succeeds() -> bool:
             try:
-                call(self.site.rpc().supervisor)
+                call(self.supervisord.rpc().supervisor)
             except RpcFault as fault:
                 return fault.faultCode == accepted_code
             except CONNECTION_ERRORS:

@@ -110,8 +110,8 @@ class Hostile:
         self._names = [place.name for place in places]
         self._boot = f"hostile-{time.time_ns()}"
         self._codec = ForgingCodec()
-        self._words = [*self._names, self._boot, *_NAMES]
-        self._any = Anything(self._random, self._words, EXTREMES, lambda part: part)
+        self._strings = [*self._names, self._boot, *_NAMES]
+        self._any = Anything(self._random, self._strings, EXTREMES, lambda part: part)
         self._received: deque[BusInput] = deque(maxlen=300)
         self._heartbeats: dict[str, HeartbeatReceived] = {}
         #: The incarnation of each host's supervisord, which a command for a run must name.
@@ -155,7 +155,7 @@ class Hostile:
             before = self._heartbeats.get(fact.address)
             self._heartbeats[fact.address] = fact
             if before is None or before.incarnation != fact.incarnation:
-                self._words.append(fact.incarnation)
+                self._strings.append(fact.incarnation)
                 self._mesh.fetch(fact.address, fact.incarnation, whole=False)
         elif isinstance(fact, SnapshotReceived):
             self._supervisords[fact.address] = fact.peer_list.tap_boot
@@ -188,14 +188,14 @@ class Hostile:
         )
 
     def _send_heartbeat(self) -> None:
-        self._mesh.tick(self._heartbeat())
+        self._mesh.send_heartbeat(self._heartbeat())
 
     # --- attacks ---------------------------------------------------------------------------
 
     def _send(self, envelope: Any) -> None:
         """Broadcast an envelope, and send it to one host as a request."""
         self._codec.forge = lambda _: envelope
-        self._mesh.tick(Heartbeat(0, SupvisorsState.OPERATION))
+        self._mesh.send_heartbeat(Heartbeat(0, SupvisorsState.OPERATION))
         self._request(envelope)
 
     def _request(self, envelope: Any) -> None:
@@ -211,8 +211,8 @@ class Hostile:
 
     def _claim(self) -> None:
         """Claim to be the master, and send commands that only a master or an operator may."""
-        heard = [ticked.heartbeat.vote for ticked in self._heartbeats.values()]
-        epoch = max((vote.epoch for vote in heard if vote is not None), default=0) + 1
+        votes = [ticked.heartbeat.vote for ticked in self._heartbeats.values()]
+        epoch = max((vote.epoch for vote in votes if vote is not None), default=0) + 1
         vote = Vote(epoch, self._own.name, self._boot)
         states = (SupvisorsState.SHUTTING_DOWN, SupvisorsState.RESTARTING, SupvisorsState.OPERATION)
         state = self._random.choice(states)
@@ -225,13 +225,15 @@ class Hostile:
             followed_epoch=epoch,
             follows=False,
         )
-        self._mesh.tick(replace(heartbeat, fences=fences if self._random.random() < 0.5 else ()))
+        self._mesh.send_heartbeat(
+            replace(heartbeat, fences=fences if self._random.random() < 0.5 else ())
+        )
         self._write_table(vote)
         peer = self._peer()
         ticked = self._heartbeats.get(peer)
         if ticked is None:
             return
-        verbs: tuple[RpcAction, ...] = (
+        actions: tuple[RpcAction, ...] = (
             "start",
             "stop",
             "cancel",
@@ -240,18 +242,18 @@ class Hostile:
             "request",
             "desired",
         )
-        verb = self._random.choice(verbs)
+        action = self._random.choice(actions)
         name = self._random.choice((STOPPED_PROGRAM, *PROGRAMS))
-        request = Request("shutdown") if verb == "request" else None
-        argument = ARGUMENT if verb == "start" else ""
+        request = Request("shutdown") if action == "request" else None
+        argument = ARGUMENT if action == "start" else ""
         identity = f"{self._own.name}-{self._number}"
         leader = self._random.choice((vote, ticked.heartbeat.vote, None))
         call = Call(
-            identity, verb, name, argument, leader, ticked.incarnation, ticked.heartbeat.number, 9
+            identity, action, name, argument, leader, ticked.incarnation, ticked.heartbeat.number, 9
         )
-        desired = (self._desired_state(),) if verb == "desired" else ()
+        desired = (self._desired_state(),) if action == "desired" else ()
         call = replace(call, request=request, desired=desired, cause="an operator")
-        if verb in ("start", "stop", "cancel") and peer in self._supervisords:
+        if action in ("start", "stop", "cancel") and peer in self._supervisords:
             run = RunCommand(self._supervisords[peer], self._random.randint(1, 9), time.time_ns())
             call = replace(call, run=self._random.choice((run, None)))
         self._mesh.call(peer, call)

@@ -46,8 +46,8 @@ class Operators:
         transcript: a line for each finished command, for people to read.
     """
 
-    def __init__(self, sites: Mapping[str, LiveHost], monitor: ProcessMonitor) -> None:
-        self._sites = sites
+    def __init__(self, supervisords: Mapping[str, LiveHost], monitor: ProcessMonitor) -> None:
+        self._supervisords = supervisords
         self._monitor = monitor
         self._commands: list[Command] = []
         self._threads: list[threading.Thread] = []
@@ -77,7 +77,7 @@ class Operators:
             self._issue(self._located(each))
 
     def _located(self, planned: PlannedCommand) -> PlannedCommand:
-        if planned.verb is not RpcAction.SUPERVISORCTL_STOP:
+        if planned.action is not RpcAction.SUPERVISORCTL_STOP:
             return planned
         hosts = [each.host for each in self._monitor.alive() if each.program == planned.target]
         return replace(planned, host=hosts[0]) if hosts and planned.host not in hosts else planned
@@ -85,7 +85,7 @@ class Operators:
     def _issue(self, planned: PlannedCommand) -> None:
         issued_s = time.monotonic()
         command = self._record(planned)
-        result, detail = _call(self._sites[planned.host], planned)
+        result, detail = _call(self._supervisords[planned.host], planned)
         with self._lock:
             if command is not None and result is None:
                 self._commands.remove(command)
@@ -93,17 +93,17 @@ class Operators:
                 command.result = result
                 command.answered_s = time.monotonic()
             self.transcript.append(
-                f"{issued_s:.2f} to {time.monotonic():.2f} s: {planned.verb} {planned.target} "
+                f"{issued_s:.2f} to {time.monotonic():.2f} s: {planned.action} {planned.target} "
                 f"at {planned.host}: {detail}"
             )
 
     def _record(self, planned: PlannedCommand) -> Command | None:
-        if planned.verb not in _ACTIONS:
+        if planned.action not in _ACTIONS:
             return None
         is_group = planned.target.endswith(":*")
         with self._lock:
             command = Command(
-                action=_ACTIONS[planned.verb],
+                action=_ACTIONS[planned.action],
                 host=planned.host,
                 issued_s=time.monotonic(),
                 targets=programs_of(application_of(planned.target))
@@ -116,10 +116,10 @@ class Operators:
         return command
 
 
-def _call(site: LiveHost, planned: PlannedCommand) -> tuple[Result | None, str]:
+def _call(host: LiveHost, planned: PlannedCommand) -> tuple[Result | None, str]:
     """Return the result, which is None if the command was never sent, and a text for people."""
     try:
-        _invoke(site.rpc(), planned)
+        _invoke(host.rpc(), planned)
     except Fault as fault:
         if fault.faultCode == Faults.SUCCESS:  # it was applied, so it must have its full effect
             return Result.SUCCEEDED, f"succeeded ({fault.faultString})"
@@ -132,8 +132,8 @@ def _call(site: LiveHost, planned: PlannedCommand) -> tuple[Result | None, str]:
 
 
 def _invoke(rpc: Any, planned: PlannedCommand) -> None:
-    method = getattr(rpc.supvisors, planned.verb)
-    match planned.verb:
+    method = getattr(rpc.supvisors, planned.action)
+    match planned.action:
         case RpcAction.SUPERVISORCTL_START:
             rpc.supervisor.startProcess(planned.target)
         case RpcAction.SUPERVISORCTL_STOP:

@@ -60,7 +60,7 @@ class Storm:
         number: int,
         layout: Layout,
         kinds: Sequence[Kind],
-        verbs: Sequence[RpcAction],
+        actions: Sequence[RpcAction],
     ) -> Storm:
         faults = host_faults(seed, number, layout.hosts, kinds)
         if layout.engine is Engine.NATS:
@@ -76,8 +76,8 @@ class Storm:
             seed,
             number,
             faults,
-            storm_commands(seed, number, layout.hosts, verbs),
-            calm_commands(seed, number, layout.hosts, verbs),
+            storm_commands(seed, number, layout.hosts, actions),
+            calm_commands(seed, number, layout.hosts, actions),
         )
 
 
@@ -118,7 +118,7 @@ class Runner:
 
     def __post_init__(self) -> None:
         hosts = self.testbed.hosts
-        self._logs = ErrorLogs({name: host.site.directory for name, host in hosts.items()})
+        self._logs = ErrorLogs({name: host.supervisord.directory for name, host in hosts.items()})
 
     def prepare(self) -> Verdict:
         """Start the clients, wait for the programs, and stop the one that has to stay stopped."""
@@ -142,8 +142,8 @@ class Runner:
                 verdict = self.check()
                 verdict.findings.append(Finding(Check.MEMBERSHIP, str(error)))
                 return verdict
-            sites = [host.site for host in self.testbed.hosts.values()]
-            self.usages = list(filter(None, map(usage_of, sites)))
+            supervisords = [host.supervisord for host in self.testbed.hosts.values()]
+            self.usages = list(filter(None, map(usage_of, supervisords)))
         verdict = self.settle(not_before_s=time.monotonic() + DEADLINES.recovery_s)
         if not verdict.failures:
             self.issue(storm.calm_commands)
@@ -239,7 +239,7 @@ class Runner:
         hosts = self.testbed.layout.hosts
         host = hosts[storm.number % len(hosts)]
         given = (*storm.commands, *storm.calm_commands)
-        undo = [PlannedCommand(UNDO[c.verb], host, c.target) for c in given if c.verb in UNDO]
+        undo = [PlannedCommand(UNDO[c.action], host, c.target) for c in given if c.action in UNDO]
         self.issue([*dict.fromkeys(undo), PlannedCommand(RpcAction.RELOAD_RULES, host)])
         if undo:  # programs may start now, and a restart is rejected until they have
             self.settle()
@@ -267,7 +267,7 @@ class Runner:
 
     def _status(self, name: str) -> Any:
         with suppress(*UNAVAILABLE):
-            return self.testbed.hosts[name].site.rpc().supvisors.get_status()
+            return self.testbed.hosts[name].supervisord.rpc().supvisors.get_status()
         return None
 
     def _start_client(self, name: str, host: str) -> Client:

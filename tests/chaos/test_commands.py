@@ -13,14 +13,14 @@ def test_commands_are_reproducible_and_cover_every_action_host_and_target() -> N
     for generate in (storm_commands, calm_commands):
         assert generate(1, 2, HOSTS) == generate(1, 2, HOSTS)
         commands = [command for storm in range(200) for command in generate(1, storm, HOSTS)]
-        assert {command.verb for command in commands} == set(RpcAction)
+        assert {command.action for command in commands} == set(RpcAction)
         assert {command.host for command in commands} == set(HOSTS)
         assert {command.target for command in commands} >= {*PROGRAMS, *APPLICATIONS, *HOSTS}
 
 
 def test_only_the_selected_commands_are_generated() -> None:
     assert storm_commands(1, 2, HOSTS, ()) == []
-    assert {each.verb for each in storm_commands(1, 2, HOSTS, [RpcAction.DRAIN])} == {
+    assert {each.action for each in storm_commands(1, 2, HOSTS, [RpcAction.DRAIN])} == {
         RpcAction.DRAIN
     }
 

@@ -58,9 +58,9 @@ def wait_for_run(testbed: Testbed, program: str, count: int, *, is_over: bool = 
     return run
 
 
-def issue(testbed: Testbed, verb: RpcAction, target: str) -> None:
-    testbed.operators.begin([PlannedCommand(verb, "alpha", target)])
-    wait_for(lambda: not testbed.operators.is_busy, f"{verb} returns")
+def issue(testbed: Testbed, action: RpcAction, target: str) -> None:
+    testbed.operators.begin([PlannedCommand(action, "alpha", target)])
+    wait_for(lambda: not testbed.operators.is_busy, f"{action} returns")
 
 
 def kill(testbed: Testbed, program: str) -> None:
@@ -84,7 +84,7 @@ def test_the_checker_rejects_an_agent_start_of_a_stopped_program(testbed: Testbe
     assert violations() == set()
 
     # The history lacks this command, so the agent appears to start the program by itself.
-    testbed.hosts["alpha"].site.rpc().supvisors.start_process("", FIRST)
+    testbed.hosts["alpha"].supervisord.rpc().supvisors.start_process("", FIRST)
     assert (Property.STOP_HOLDS, "started") in violations()
 
 
@@ -147,8 +147,8 @@ def test_a_clock_step_reaches_supervisord_and_the_agent(testbed: Testbed) -> Non
         before_s = now()
         earliest_s = time.time() + ahead_s
         issue(testbed, RpcAction.RELOAD_RULES, "")
-        assert int(earliest_s) <= host.site.info(JOB)["now"] <= time.time() + ahead_s
-        entries = host.site.rpc().supvisors.get_history(3600)
+        assert int(earliest_s) <= host.supervisord.info(JOB)["now"] <= time.time() + ahead_s
+        entries = host.supervisord.rpc().supvisors.get_history(3600)
         dates_s = [entry["date_ms"] / 1000 for entry in entries]
         agent_s = max(dates_s) if ahead_s > 0 else min(dates_s)
         assert int(earliest_s) <= agent_s <= time.time() + ahead_s

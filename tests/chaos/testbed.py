@@ -163,7 +163,7 @@ class Testbed:
         )
         processes = self.monitor.processes()
         for host in hosts:
-            add_runs(history, host.name, recorder.read(host.site.directory), processes)
+            add_runs(history, host.name, recorder.read(host.supervisord.directory), processes)
         return history
 
     def _read_losses(self, host: Host) -> None:
@@ -171,7 +171,7 @@ class Testbed:
         since_s = self._losses_read_s[host.name]
         now_s = time.monotonic()
         window_s = int(now_s - since_s + host.clock.range_s) + 10
-        for entry in host.site.rpc().supvisors.get_history(window_s):
+        for entry in host.supervisord.rpc().supvisors.get_history(window_s):
             key = (host.name, entry["who"], entry["date_ms"])
             if entry["kind"] == "loss" and key not in self._seen_losses:
                 self._seen_losses.add(key)
@@ -185,7 +185,7 @@ class Testbed:
         if self._servers is None:
             return True
         with suppress(*UNAVAILABLE):
-            status = self.hosts[self.layout.directors[0]].site.rpc().supvisors.get_status()
+            status = self.hosts[self.layout.directors[0]].supervisord.rpc().supvisors.get_status()
             age_ms = status["cluster"].get("lease", {}).get("age_ms", 0)
             return age_ms <= _LEASE_AGE_MS and are_routed(self._servers)
         return False
@@ -194,7 +194,7 @@ class Testbed:
         """Save each host's TCP connections and their queues, which the logs do not show."""
         for name, host in self.hosts.items():
             command = ("ip", "netns", "exec", self.net.space(name), "ss", "-tanpo")
-            with (host.site.directory / "sockets").open("wb") as file:
+            with (host.supervisord.directory / "sockets").open("wb") as file:
                 subprocess.run(command, stdout=file, check=False)
 
     # --- faults ----------------------------------------------------------------------------
@@ -243,13 +243,13 @@ class Testbed:
             return
         directory = self.directory / CLONE
         shutil.rmtree(directory, ignore_errors=True)  # of an earlier storm
-        with booted_clone(self.hosts[name].site, self.net, directory) as clone:
+        with booted_clone(self.hosts[name].supervisord, self.net, directory) as clone:
             wait_for_rejection(clone, self.net.ip(name), self.net.ip(CLONE))
             yield
         assert not (directory / LOG_NAME).exists(), f"a program was started on the clone of {name}"
 
     def _sees_hostile_member(self) -> bool:
-        supvisors = self.hosts[self.layout.hosts[0]].site.rpc().supvisors
+        supvisors = self.hosts[self.layout.hosts[0]].supervisord.rpc().supvisors
         return supvisors.get_address_info(HOSTILE)["statename"] in ("CHECKING", "RUNNING")
 
     def _break_host(self, host: Host, fault: PlannedFault) -> None:
@@ -330,14 +330,14 @@ class Testbed:
 
         def shows_role(host: Host) -> bool:
             with suppress(*UNAVAILABLE):
-                cluster = host.site.rpc().supvisors.get_status()["cluster"]
+                cluster = host.supervisord.rpc().supvisors.get_status()["cluster"]
                 is_listed = name in cluster["directors"]
                 return is_listed == is_director and (host.name != name or cluster["role"] == role)
             return False
 
         def has_changed() -> bool:
             with suppress(*UNAVAILABLE):
-                supvisors = next(callers).site.rpc().supvisors
+                supvisors = next(callers).supervisord.rpc().supvisors
                 (supvisors.promote if is_director else supvisors.demote)(name)
             return all(map(shows_role, self.hosts.values()))
 
@@ -450,10 +450,12 @@ def testbed_in_namespaces(directory: Path, layout: Layout) -> Iterator[Testbed]:
             for name in layout.hosts:
                 cluster.write(name, members)
         disks = {}
-        for name, site in cluster.by_name.items():
-            disks[name] = stack.enter_context(_own_disk(site.directory / "state"))
+        for name, supervisord in cluster.by_name.items():
+            disks[name] = stack.enter_context(_own_disk(supervisord.directory / "state"))
             event_host = f"[supvisors]\nevent_host = {cluster.net.ip(name)}\n"
-            site.conf.write_text(site.conf.read_text().replace("[supvisors]\n", event_host))
+            supervisord.conf.write_text(
+                supervisord.conf.read_text().replace("[supvisors]\n", event_host)
+            )
         testbed = Testbed(cluster, layout, monitor, cluster.net, servers, disks=disks)
         try:
             testbed.boot()

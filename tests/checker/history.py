@@ -96,7 +96,7 @@ class Action(Enum):
 
 
 class Result(Enum):
-    """What the operator received."""
+    """The response that the operator received for a command."""
 
     PENDING = auto()
     SUCCEEDED = auto()
@@ -137,7 +137,7 @@ class Command:
 
 
 class FaultKind(Enum):
-    """What a fault prevents, regardless of how it was injected."""
+    """The effect of a fault, regardless of how it was injected."""
 
     #: The hosts may look dead while their programs run: a network fault, a freeze, an outage of
     #: NATS, or the death of both supervisord and its agent.
@@ -163,7 +163,7 @@ class Fault:
 
 
 class Origin(Enum):
-    """Who asked supervisord to start a run."""
+    """The party that asked supervisord to start a run."""
 
     AGENT = auto()
     SUPERVISORCTL = auto()

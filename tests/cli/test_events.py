@@ -339,7 +339,7 @@ def disconnect_after_subscribing(it: PublisherHarness) -> None:
     for client in list(it.port._connections.values())[3:]:
         if client.fd in it.port._registrations._topics:
             it.port._disconnect(client)
-    it.turn()
+    it.run_once()
 
 
 def disconnect_before_subscribing(it: PublisherHarness, proxy: socket.socket) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.remote.server import ask, call, find_server
+from supvisors.cli.remote.server import call, call_rpc, find_server
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server, unreachable
 from tests.cli.harness import BASE, SERVER, SUPERVISORD, check_one_line, run, write
@@ -104,7 +104,7 @@ def test_an_unparsable_configuration_is_reported(tmp_path: Path) -> None:
 
 def why(url: str, timeout_s: float = 10.0) -> str:
     with pytest.raises(CommandError) as caught:
-        ask(Server(url, None, None, "some.conf"), "get_status", timeout_s=timeout_s)
+        call_rpc(Server(url, None, None, "some.conf"), "get_status", timeout_s=timeout_s)
     assert socket.getdefaulttimeout() is None
     return str(caught.value)
 
@@ -203,7 +203,7 @@ def test_broken_response_from_supervisord_is_not_reported_as_a_wrong_server_url(
 def test_a_name_with_invalid_characters_is_rejected_before_connecting(name: str) -> None:
     server = Server("unix:///nobody.sock", None, None, "some.conf")
     with pytest.raises(CommandError, match=r"control character or invalid Unicode\. Hint: remove"):
-        ask(server, "why", name)
+        call_rpc(server, "why", name)
 
 
 # --- the commands --------------------------------------------------------------------------

@@ -14,20 +14,20 @@ from tests.live.harness import LiveHost, wait_for
 Line = dict[str, Any]
 
 
-def nothing_is_missed(site: LiveHost, follow: Sequence[str], interrupted: int) -> None:
+def assert_no_event_is_missed(host: LiveHost, follow: Sequence[str], interrupted: int) -> None:
     """Assert that a client receives the events from an agent outage and from its own downtime.
 
     Args:
         follow: the client's command line, including its port and its cursor file.
         interrupted: the client's exit status after Ctrl-C.
     """
-    supervisor = site.rpc().supervisor
+    supervisor = host.rpc().supervisor
     with running(*follow) as program:
         lines = _until(program, _camera_is("STOPPED"))
         assert lines[0] == {"joined": True}
         supervisor.startProcess("camera")
         lines += _until(program, _camera_is("RUNNING"))
-        os.kill(site.agent_pid(), signal.SIGKILL)
+        os.kill(host.agent_pid(), signal.SIGKILL)
         supervisor.stopProcess("camera")
         lines += _until(program, _camera_is("STOPPED"))
         # the state came from a snapshot, and the replay follows
@@ -35,12 +35,12 @@ def nothing_is_missed(site: LiveHost, follow: Sequence[str], interrupted: int) -
             lines += _until(program, lambda line: _events_of_camera([line]) == [0])
         assert _events_of_camera(lines) == [10, 20, 40, 0], lines
         assert _gaps(lines) == []
-        site.wait_ready()
+        host.wait_ready()
         assert program.interrupt() == interrupted
         assert program.errors == ""
     supervisor.startProcess("camera")
-    info = site.rpc().supvisors.get_process_info
-    wait_for(lambda: info("camera")[0]["statename"] == "RUNNING", "the agent has told it")
+    info = host.rpc().supvisors.get_process_info
+    wait_for(lambda: info("camera")[0]["statename"] == "RUNNING", "the agent reports the start")
     with running(*follow) as program:
         lines = _until(program, lambda line: _events_of_camera([line]) == [20])
         assert any(map(_camera_is("RUNNING"), lines))

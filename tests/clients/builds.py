@@ -19,7 +19,7 @@ SOURCE = ROOT / "clients" / "cpp"
 
 
 @contextmanager
-def alone(name: str) -> Iterator[None]:
+def build_lock(name: str) -> Iterator[None]:
     """Hold a lock, so that only one process runs this build at a time."""
     FOLDER.mkdir(exist_ok=True)
     with (FOLDER / f"{name}.lock").open("w") as lock:
@@ -44,7 +44,7 @@ def run(*command: str | Path, stdin: str | None = None) -> str:
 def build(name: str, *options: str) -> Path:
     """Build the C++ client with warnings as errors, in a folder that is reused between runs."""
     folder = FOLDER / name
-    with alone(name):
+    with build_lock(name):
         run("cmake", "-S", SOURCE, "-B", folder, "-DSUPVISORS_WERROR=ON", *options)
         run("cmake", "--build", folder, "--parallel", "2")
     return folder

@@ -11,8 +11,8 @@ from tests.live.harness import LiveHost, serving
 
 
 @pytest.fixture
-def camera_site(tmp_path: Path) -> Iterator[LiveHost]:
-    """A host with a program that runs when it is told to."""
+def camera_host(tmp_path: Path) -> Iterator[LiveHost]:
+    """A running host with the program `camera`, which starts only on command."""
     camera = "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\nautostart = false\n"
-    with serving(tmp_path, camera) as site:
-        yield site
+    with serving(tmp_path, camera) as host:
+        yield host

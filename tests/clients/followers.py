@@ -21,13 +21,13 @@ from tests.live.harness import wait_for
 
 Id = tuple[str, str, int]
 
-#: How long a step may take: a virtual machine starts on a busy machine.
+#: The timeout of each step. It is generous because a JVM starts slowly on a busy machine.
 TIMEOUT_S: Final = 120.0
-#: From look to look, so that those who are watched have the processor.
-LOOK_S: Final = 0.05
-#: The two keys of a body by which a status is told from others of its header.
+#: The polling interval, long enough to leave CPU time to the client programs.
+POLL_S: Final = 0.05
+#: The keys that identify the application or process in a status message.
 _NAMES: Final = ("application_name", "process_name")
-#: Refreshed at any time: never the same twice.
+#: Messages with this header contain timestamps, so their bodies always differ.
 _CHANGES_ALWAYS: Final = "address"
 
 
@@ -83,7 +83,7 @@ class FollowerLog:
             if key[0] == PROCESS_STATUS_HEADER
         }
 
-    def take(self, line: Mapping[str, Any]) -> None:
+    def parse(self, line: Mapping[str, Any]) -> None:
         """Parse a line from any client. Java's lines lack the publication timestamps."""
         match line:
             case {"joined": True}:
@@ -134,14 +134,14 @@ class Follower:
         self._directory = directory
         self._process: subprocess.Popen[bytes] | None = None
         self._output = directory
-        self._life = 0
+        self._run_number = 0
         self._position = 0
 
     def start(self) -> None:
         """Start the program with a new output file, which drops any line truncated by a kill."""
-        self._life += 1
+        self._run_number += 1
         self._position = 0
-        self._output = self._directory / f"{self.name}.{self._life}"
+        self._output = self._directory / f"{self.name}.{self._run_number}"
         with self._output.open("wb") as out, self._errors().open("wb") as errors:
             self._process = subprocess.Popen(
                 self._command, stdin=subprocess.DEVNULL, stdout=out, stderr=errors
@@ -153,7 +153,7 @@ class Follower:
         os.kill(self._process.pid, number)
 
     def kill(self) -> None:
-        """SIGKILL, at any time and any number of times."""
+        """Kill the program with SIGKILL if it runs, and parse its remaining output."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()
@@ -168,7 +168,7 @@ class Follower:
         whole = data[: data.rfind(b"\n") + 1]
         self._position += len(whole)
         for line in whole.split(b"\n")[:-1]:
-            self.received.take(json.loads(line))
+            self.received.parse(json.loads(line))
 
     @property
     def process_state(self) -> str:
@@ -184,11 +184,11 @@ class Follower:
         assert self._process.poll() is None, f"{self.name} ended: {self._errors().read_text()}"
 
     def _errors(self) -> Path:
-        return self._output.with_suffix(f".{self._life}.err")
+        return self._output.with_suffix(f".{self._run_number}.err")
 
 
 class Followers:
-    """Programs of several languages, side by side."""
+    """A group of client programs in different languages that follow the same host."""
 
     def __init__(self, each: Iterable[Follower]) -> None:
         self.each = list(each)
@@ -197,7 +197,7 @@ class Followers:
         return [follower.received for follower in self.each]
 
     def start(self) -> None:
-        """Start all; return when all have joined."""
+        """Start all client programs, and wait until they have joined."""
         joined = [received.joined for received in self.received()]
         for follower in self.each:
             follower.start()
@@ -211,7 +211,7 @@ class Followers:
             follower.send(number)
 
     def kill(self) -> None:
-        """Kill all of them, however that goes."""
+        """Kill all client programs, even if killing one of them fails."""
         with ExitStack() as stack:
             for follower in self.each:
                 stack.callback(follower.kill)
@@ -219,13 +219,13 @@ class Followers:
     def wait(self, condition: Callable[[], object], what: str) -> None:
         """Read the output until a condition holds."""
 
-        def is_so() -> object:
+        def is_met() -> object:
             for follower in self.each:
                 follower.check_runs()
                 follower.read()
             return condition()
 
-        wait_for(is_so, lambda: f"{what}\n{self.summary()}", TIMEOUT_S, LOOK_S)
+        wait_for(is_met, lambda: f"{what}\n{self.summary()}", TIMEOUT_S, POLL_S)
 
     def summary(self) -> str:
         """Describe what each follower has received, for a failure message."""

@@ -25,11 +25,12 @@ from tests.wire.vectors import CASES
 
 Frames = Sequence[bytes]
 
-#: Characters that JSON allows as they are, and a terminal could obey: some write their escapes.
+#: A JSON escape of a character. Some clients escape control characters that JSON allows unescaped.
 _ESCAPES: Final = re.compile(r"(?<!\\)((?:\\\\)*)\\u([0-9a-f]{4})")
-#: How long a program may take to start and connect, in s: a virtual machine on a busy one.
+#: The time for a program to start and connect. A JVM starts slowly on a busy machine.
 START_TIMEOUT_S: Final = 120.0
-#: Names of processes that exist only here: one tells who is listening, one that all was played.
+#: The process names of two marker events: one shows that a client has connected, and the other that
+#: it has received all messages.
 PROBE: Final = "lines-probe"
 END: Final = "lines-end"
 
@@ -98,20 +99,20 @@ def play(
         with _running(programs, port, directory) as running:
             outputs = {name: directory / f"{name}.out" for name in running}
 
-            def until_all_say(mark: str) -> None:
-                def said() -> bool:
+            def send_until_all_print(mark: str) -> None:
+                def all_printed() -> bool:
                     _send_mark(socket, mark)
                     for name, process in running.items():
                         assert process.poll() is None, _errors(directory, name)
                     return all(mark in path.read_text("utf-8") for path in outputs.values())
 
                 what = f"a line with {mark} from all of {', '.join(running)}"
-                wait_for(said, what, timeout_s=START_TIMEOUT_S, every_s=0.1)
+                wait_for(all_printed, what, timeout_s=START_TIMEOUT_S, every_s=0.1)
 
-            until_all_say(PROBE)
+            send_until_all_print(PROBE)
             for frames in messages:
                 socket.send_multipart(frames)
-            until_all_say(END)
+            send_until_all_print(END)
     return {name: _lines(path) for name, path in outputs.items()}
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.clients.absence import nothing_is_missed
+from tests.clients.absence import assert_no_event_is_missed
 from tests.clients.builds import build_release
 from tests.live.harness import LiveHost
 
@@ -17,6 +17,6 @@ def follow() -> str:
     return str(folder / "examples" / "follow_cluster")
 
 
-def test_cpp_client_misses_no_event_across_restarts(camera_site: LiveHost, follow: str) -> None:
-    cursor = str(camera_site.directory / "cursor")
-    nothing_is_missed(camera_site, (follow, str(camera_site.event_port), cursor), 0)
+def test_cpp_client_misses_no_event_across_restarts(camera_host: LiveHost, follow: str) -> None:
+    cursor = str(camera_host.directory / "cursor")
+    assert_no_event_is_missed(camera_host, (follow, str(camera_host.event_port), cursor), 0)

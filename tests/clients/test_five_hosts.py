@@ -30,7 +30,7 @@ __all__ = ["pytestmark"]
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "epsilon")
 ROUNDS: Final = 50 if IS_LONG else 3
-#: Programs of each host that come and go; four of them make a flood of 200 events/s of all hosts.
+#: The programs per host that restart continuously. Four give 200 events/s across all hosts.
 FLIPS: Final = 4 if IS_LONG else 2
 #: The number of events that each client receives between two agent restarts.
 EVENTS: Final = 40
@@ -60,8 +60,8 @@ def hosts(tmp_path: Path) -> Iterator[Cluster]:
     with cluster(tmp_path, names=NAMES, options=options, programs=PROGRAMS) as hosts:
         hosts.start()
         yield hosts
-        for name, site in hosts.by_name.items():  # pytest shows it after a failure
-            print(f"--- {name}", site.info("supvisors"), site.agent_log()[-3000:], sep="\n")
+        for name, host in hosts.by_name.items():  # pytest shows it after a failure
+            print(f"--- {name}", host.info("supvisors"), host.agent_log()[-3000:], sep="\n")
 
 
 @pytest.fixture
@@ -115,20 +115,20 @@ def wrong(hosts: Cluster, received: FollowerLog) -> list[str]:
 
 def replace_agent(hosts: Cluster, name: str, is_killed: bool) -> None:
     """Kill or stop an agent, which is then replaced."""
-    site = hosts.by_name[name]
+    host = hosts.by_name[name]
     if is_killed:
-        os.kill(wait_for(site.agent_pid, hosts.logs), signal.SIGKILL)
+        os.kill(wait_for(host.agent_pid, hosts.logs), signal.SIGKILL)
     else:
-        supervisor = site.rpc().supervisor
+        supervisor = host.rpc().supervisor
         supervisor.stopProcess("supvisors")
         supervisor.startProcess("supvisors", False)
 
 
 def is_still(hosts: Cluster) -> bool:
     """Stop all programs. One that is between two runs continues, and the next call stops it."""
-    for site in hosts.by_name.values():
-        site.ctl("stop", "flip:*")
-    states = [site.states() for site in hosts.by_name.values()]
+    for host in hosts.by_name.values():
+        host.ctl("stop", "flip:*")
+    states = [host.states() for host in hosts.by_name.values()]
     return all(each[f"flip:{number}"] == "STOPPED" for each in states for number in range(FLIPS))
 
 
@@ -137,8 +137,8 @@ def is_still(hosts: Cluster) -> bool:
 def test_clients_receive_or_report_as_missed_every_event_across_agent_restarts(
     hosts: Cluster, followers: Followers
 ) -> None:
-    for site in hosts.by_name.values():
-        site.ctl("start", "flip:*")
+    for host in hosts.by_name.values():
+        host.ctl("start", "flip:*")
     for number, name in itertools.product(range(ROUNDS), NAMES):
         wait_for_events(followers, EVENTS)
         replace_agent(hosts, name, is_killed=(number + NAMES.index(name)) % 2 == 0)
@@ -152,6 +152,6 @@ def test_clients_receive_or_report_as_missed_every_event_across_agent_restarts(
             for fault in wrong(hosts, follower.received)
         )
 
-    followers.wait(lambda: not faults(), "each was told what happened, or missed it")
+    followers.wait(lambda: not faults(), "each event is received or reported as missed")
     print(followers.summary())
     print({follower.name: len(follower.received.missed) for follower in followers.each}, "missed")

@@ -18,7 +18,7 @@ import pytest
 from supvisors import __version__
 from tests.client.harness import Publisher
 from tests.client.program import running
-from tests.clients.builds import alone, run
+from tests.clients.builds import build_lock, run
 from tests.clients.lines import Program, differences, expected, play, vectors
 from tests.wire.vectors import VALID
 
@@ -41,7 +41,7 @@ def build() -> None:
 
     `make` builds them beforehand, so this only matters when these tests run on their own.
     """
-    with alone("java"):
+    with build_lock("java"):
         _build()
 
 

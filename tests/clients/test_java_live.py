@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.clients.absence import nothing_is_missed
+from tests.clients.absence import assert_no_event_is_missed
 from tests.clients.test_java import FOLLOW_CLUSTER, jar
 from tests.live.harness import LiveHost
 
@@ -22,8 +22,8 @@ HEED_CTRL_C = (
 INTERRUPTED = 128 + signal.SIGINT
 
 
-def test_java_client_misses_no_event_across_restarts(camera_site: LiveHost) -> None:
-    port = str(camera_site.event_port)
-    cursor = str(camera_site.directory / "cursor")
+def test_java_client_misses_no_event_across_restarts(camera_host: LiveHost) -> None:
+    port = str(camera_host.event_port)
+    cursor = str(camera_host.directory / "cursor")
     java = ("java", "-cp", str(jar()), FOLLOW_CLUSTER, port, cursor)
-    nothing_is_missed(camera_site, (sys.executable, "-c", HEED_CTRL_C, *java), INTERRUPTED)
+    assert_no_event_is_missed(camera_host, (sys.executable, "-c", HEED_CTRL_C, *java), INTERRUPTED)

@@ -65,28 +65,30 @@ def changes(lines: Sequence[str], begin: int, end: int) -> list[str]:
 
 
 def test_all_clients_print_the_same_lines_for_a_real_host(
-    programs: Sequence[Program], camera_site: LiveHost, tmp_path: Path
+    programs: Sequence[Program], camera_host: LiveHost, tmp_path: Path
 ) -> None:
     """Compares the lines from a start that all clients received to the last of several more."""
-    supervisor = camera_site.rpc().supervisor
+    supervisor = camera_host.rpc().supervisor
 
     def restarted() -> int:
-        if camera_site.info("camera")["statename"] == "RUNNING":
-            camera_site.wait_executed()
+        if camera_host.info("camera")["statename"] == "RUNNING":
+            camera_host.wait_executed()
             supervisor.stopProcess("camera")
         supervisor.startProcess("camera")
-        pid: int = camera_site.info("camera")["pid"]
+        pid: int = camera_host.info("camera")["pid"]
         return pid
 
-    with listening(programs, camera_site.event_port, tmp_path) as printed:
+    with listening(programs, camera_host.event_port, tmp_path) as printed:
         pids: list[int] = []
 
-        def heard_by_all() -> int:
+        def pid_received_by_all() -> int:
             pids.append(restarted())
-            heard = (pid for pid in pids if all(starts(lines, pid) for lines in printed().values()))
-            return next(heard, 0)
+            received = (
+                pid for pid in pids if all(starts(lines, pid) for lines in printed().values())
+            )
+            return next(received, 0)
 
-        begin = wait_for(heard_by_all, "all hear the agent", timeout_s=50, every_s=0.2)
+        begin = wait_for(pid_received_by_all, "all clients connect", timeout_s=50, every_s=0.2)
         end = [restarted() for _ in range(5)][-1]
         wait_for(lambda: all(starts(lines, end) for lines in printed().values()), "the last start")
         found = {name: changes(lines, begin, end) for name, lines in printed().items()}

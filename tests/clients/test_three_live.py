@@ -32,13 +32,13 @@ pytestmark = [pytest.mark.slow, pytest.mark.needs("java", "cpp")]
 EXAMPLES: Final = Path(__file__).parents[2] / "examples"
 #: Messages that the publisher lets wait for one client.
 BUFFERS: Final = 100
-#: Far less than a flood, in bytes.
+#: A journal size that is far too small for the events of a flood.
 JOURNAL_BYTES: Final = 600_000
 FLOOD: Final = 6_000
 #: Numbers of changes, tried in turn until the socket buffers overflow. The first is usually enough,
 #: but Linux can grow the receive buffer of a client that has read quickly to 32 MB.
 OVERFLOWS: Final = (12_000, 48_000, 192_000)
-#: So many a second can be heard while they come.
+#: An event rate that the clients can keep up with.
 FLOW_PER_S: Final = 1_000
 
 Make = Callable[[int], Followers]
@@ -60,7 +60,7 @@ def make(tmp_path: Path) -> Iterator[Make]:
     commands = commands_of_all()
 
     def make(port: int) -> Followers:
-        each = (Follower(name, words, port, tmp_path) for name, words in commands.items())
+        each = (Follower(name, argv, port, tmp_path) for name, argv in commands.items())
         made.append(Followers(each))
         return made[-1]
 
@@ -73,12 +73,12 @@ def make(tmp_path: Path) -> Iterator[Make]:
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Iterator[LiveHost]:
-    site = LiveHost(tmp_path)
+def host(tmp_path: Path) -> Iterator[LiveHost]:
+    host = LiveHost(tmp_path)
     try:
-        yield site
+        yield host
     finally:
-        site.clean()
+        host.clean()
 
 
 def wait_for_events(followers: Followers, count: int) -> None:
@@ -93,35 +93,35 @@ def wait_for_events(followers: Followers, count: int) -> None:
     )
 
 
-def journal(site: LiveHost) -> list[tuple[str, str, int]]:
+def journal(host: LiveHost) -> list[tuple[str, str, int]]:
     """The events of `flip` that the agent has kept."""
-    with closing(sqlite3.connect(site.directory / "state" / "journal" / "events.db")) as db:
+    with closing(sqlite3.connect(host.directory / "state" / "journal" / "events.db")) as db:
         rows = db.execute("SELECT record FROM event ORDER BY seq").fetchall()
     records = [json.loads(record) for (record,) in rows]
     return [tuple(record["id"]) for record in records if record["body"]["group"] == "flip"]
 
 
-def shown(site: LiveHost) -> dict[str, str]:
+def shown(host: LiveHost) -> dict[str, str]:
     """Return the state name of every process by namespec, according to the agent."""
-    infos = site.rpc().supvisors.get_all_process_info()
+    infos = host.rpc().supvisors.get_all_process_info()
     return {f"{i['application_name']}:{i['process_name']}": i["statename"] for i in infos}
 
 
-def test_clients_recover_all_events_when_the_agent_is_killed(site: LiveHost, make: Make) -> None:
-    site.write(PROGRAMS, section(site))
-    site.start()
-    followers = make(site.event_port)
+def test_clients_recover_all_events_when_the_agent_is_killed(host: LiveHost, make: Make) -> None:
+    host.write(PROGRAMS, section(host))
+    host.start()
+    followers = make(host.event_port)
     followers.start()
-    site.ctl("start", "flip:*")
+    host.ctl("start", "flip:*")
     wait_for_events(followers, 40)
-    os.kill(wait_for(site.agent_pid, site.log), signal.SIGKILL)
+    os.kill(wait_for(host.agent_pid, host.log), signal.SIGKILL)
     wait_for_events(followers, 40)
     followers.kill()
-    os.kill(wait_for(site.agent_pid, site.log), signal.SIGKILL)
-    site.wait_ready()
+    os.kill(wait_for(host.agent_pid, host.log), signal.SIGKILL)
+    host.wait_ready()
     followers.start()
     wait_for_events(followers, 40)
-    wait_for(lambda: is_stopped(site), "an end of all")
+    wait_for(lambda: is_stopped(host), "all programs stop")
 
     def flips() -> list[list[tuple[str, str, int]]]:
         return [
@@ -134,10 +134,10 @@ def test_clients_recover_all_events_when_the_agent_is_killed(site: LiveHost, mak
         ]
 
     followers.wait(
-        lambda: all(held == journal(site) for held in flips()),
+        lambda: all(held == journal(host) for held in flips()),
         "each holds each event, once, in its order",
     )
-    truth = {name: state for name, state in site.states().items() if name.startswith("flip:")}
+    truth = {name: state for name, state in host.states().items() if name.startswith("flip:")}
     followers.wait(
         lambda: all(
             truth.items() <= received.states().items() for received in followers.received()
@@ -149,29 +149,29 @@ def test_clients_recover_all_events_when_the_agent_is_killed(site: LiveHost, mak
     assert [received.gaps for received in followers.received()] == [[], [], []]
 
 
-def test_clients_report_the_same_gaps_without_a_journal(site: LiveHost, make: Make) -> None:
+def test_clients_report_the_same_gaps_without_a_journal(host: LiveHost, make: Make) -> None:
     """The agent is killed while nothing happens; what happens then is lost for all of them."""
-    site.write(PROGRAMS, section(site, "journal_max_mb = 0"))
-    site.start()
-    followers = make(site.event_port)
+    host.write(PROGRAMS, section(host, "journal_max_mb = 0"))
+    host.start()
+    followers = make(host.event_port)
     followers.start()
-    site.ctl("start", "flip:*")
+    host.ctl("start", "flip:*")
     wait_for_events(followers, 40)
-    wait_for(lambda: is_stopped(site), "an end of all")
+    wait_for(lambda: is_stopped(host), "all programs stop")
 
     def agree() -> bool:
-        truth = {name: state for name, state in site.states().items() if "flip:" in name}
+        truth = {name: state for name, state in host.states().items() if "flip:" in name}
         python, java, cpp = followers.received()
         return truth.items() <= python.states().items() and python.state == java.state == cpp.state
 
     followers.wait(agree, "the same state")
-    followers.send(signal.SIGSTOP)  # else who connects again later than the others misses more
-    os.kill(wait_for(site.agent_pid, site.log), signal.SIGKILL)
-    site.ctl("start", "flip:*")
-    wait_for(lambda: is_stopped(site), "an end of all")
-    site.wait_state("supvisors", "RUNNING")
-    site.wait_ready()
-    wait_for(lambda: shown(site) == site.states(), "the agent has told all")
+    followers.send(signal.SIGSTOP)  # otherwise a client that reconnects later misses more
+    os.kill(wait_for(host.agent_pid, host.log), signal.SIGKILL)
+    host.ctl("start", "flip:*")
+    wait_for(lambda: is_stopped(host), "all programs stop")
+    host.wait_state("supvisors", "RUNNING")
+    host.wait_ready()
+    wait_for(lambda: shown(host) == host.states(), "the agent reports the final states")
     followers.send(signal.SIGCONT)
     followers.wait(lambda: all(received.lost for received in followers.received()), "gaps")
     followers.wait(agree, "the same final state")
@@ -226,7 +226,7 @@ def check_state(source: Source, followers: Followers) -> None:
         "the state is the right one",
     )
     python, java, cpp = followers.received()
-    followers.wait(lambda: python.state == java.state == cpp.state, "the same dates, too")
+    followers.wait(lambda: python.state == java.state == cpp.state, "the same timestamps")
 
 
 def wait_settled(source: Source, directory: Path) -> None:

@@ -15,7 +15,8 @@ from tests.live.nats_setup import servers
 @pytest.fixture(scope="session")
 def nats_url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     with servers(tmp_path_factory.mktemp("nats"), 1, started=False) as nats_servers:
-        nats_servers.configure("max_payload: 12MB")  # a puppet takes no answer in parts
+        # a puppet cannot reassemble a response that is split into parts
+        nats_servers.configure("max_payload: 12MB")
         nats_servers.start()
         RawUser(nats_servers.urls[0]).close()
         yield nats_servers.urls[0]

@@ -18,9 +18,9 @@ import zmq
 
 from supvisors.bus import Bus, Interest, LocalAgent, NatsFact, ResponseCallback
 from supvisors.bus.codec import (
-    Answer,
     Codec,
     Envelope,
+    FetchReply,
     HeartbeatEnvelope,
     NothingYet,
     RecordEnvelope,
@@ -109,13 +109,13 @@ class Agent:
         answer(EventHistory(wanted.number, wanted.address, ((wanted.boot, wanted.after),)))
 
     def ask_past(self, address: str, wanted: HistoryQuery) -> None:
-        self.run(lambda: self.bus.ask_past(address, wanted))
+        self.run(lambda: self.bus.request_history(address, wanted))
 
     def of(self, kind: Any, address: str = "beta") -> list[Any]:
-        """Return the facts of one kind about one address."""
+        """Return the delivered inputs of one type that concern one address."""
         return [f for f in self.facts if isinstance(f, kind) and f.address == address]
 
-    def story(self, address: str = "beta") -> list[str]:
+    def stream_summary(self, address: str = "beta") -> list[str]:
         """Summarise the stream of an address as strings such as `got 3` and `missed b1`.
 
         Identical consecutive snapshots count once, because a fetch may be repeated.
@@ -140,12 +140,12 @@ class Agent:
     def tick(self, **fields: Any) -> None:
         self._heartbeats += 1
         heartbeat = Heartbeat(self._heartbeats, SupvisorsState.OPERATION, **fields)
-        self.run(lambda: self.bus.tick(heartbeat))
+        self.run(lambda: self.bus.send_heartbeat(heartbeat))
 
     def record(self, *numbers: int) -> None:
-        self.say(*(changed(self.name, number) for number in numbers))
+        self.send_records(*(changed(self.name, number) for number in numbers))
 
-    def say(self, *records: StreamRecord) -> None:
+    def send_records(self, *records: StreamRecord) -> None:
         for record in records:
             self.run(partial(self.bus.record, record))
 
@@ -157,10 +157,10 @@ class Agent:
         self.run(lambda: self.bus.call(address, call))
 
     def answer(self, address: str, answer: Outcome) -> None:
-        self.run(lambda: self.bus.answer(address, answer))
+        self.run(lambda: self.bus.send_call_result(address, answer))
 
     def cut(self, address: str) -> None:
-        self.run(lambda: self.bus.cut(address))
+        self.run(lambda: self.bus.disconnect(address))
 
     def join(self, address: str) -> None:
         self.run(lambda: self.bus.join(address))
@@ -176,10 +176,10 @@ class Puppet:
         self.name = name
         self.received: list[Envelope] = []
         self.asks: list[StreamRequest] = []
-        self.answers: list[Answer] = []
+        self.answers: list[FetchReply] = []
         self._heartbeats = 0
 
-    def tell(self, data: bytes) -> None:
+    def broadcast(self, data: bytes) -> None:
         """Broadcast the data."""
         raise NotImplementedError
 
@@ -198,7 +198,7 @@ class Puppet:
         self._heartbeats += 1
         number = fields.get("number", self._heartbeats)
         sent_ms = fields.get("sent_ms", self._heartbeats)
-        self.tell(
+        self.broadcast(
             CODEC.encode(
                 HeartbeatEnvelope(boot, seq, sent_ms, Heartbeat(number, SupvisorsState.OPERATION))
             )
@@ -206,7 +206,7 @@ class Puppet:
 
     def record(self, *numbers: int, boot: str = "b1") -> None:
         for number in numbers:
-            self.tell(CODEC.encode(RecordEnvelope(boot, number, changed(self.name, number))))
+            self.broadcast(CODEC.encode(RecordEnvelope(boot, number, changed(self.name, number))))
 
     def reply_with_snapshot(self, seq: int, boot: str = "b1", address: str | None = None) -> None:
         address = address or self.name
@@ -227,7 +227,7 @@ class Puppet:
     def file(self, envelope: Envelope) -> None:
         if isinstance(envelope, StreamRequest):
             self.asks.append(envelope)
-        elif isinstance(envelope, Answer):
+        elif isinstance(envelope, FetchReply):
             self.answers.append(envelope)
         else:
             self.received.append(envelope)
@@ -254,7 +254,7 @@ class Driver(Protocol):
     def until(
         self, condition: Callable[[], object], nudge: Callable[[], None] = lambda: None
     ) -> None:
-        """Let time pass until the condition holds; now and then do `nudge`."""
+        """Advance time until the condition holds, calling `nudge` at intervals."""
 
     def end(self, agent: Agent, condition: Callable[[], object]) -> None:
         """Close an agent and await that; then wait for the condition while no agent runs."""
@@ -273,7 +273,7 @@ class MemoryPuppet(Puppet):
         self._network = network
         network.plug(name, _PuppetEnd(self))
 
-    def tell(self, data: bytes) -> None:
+    def broadcast(self, data: bytes) -> None:
         self._network.broadcast(self.name, [name for name in NAMES if name != self.name], data)
 
     def reply(self, data: bytes) -> None:
@@ -434,7 +434,7 @@ class MeshPuppet(Puppet):
         self._ends = ends
         self.subscribers = 0
         self._publisher = self._made(zmq.XPUB)
-        self._publisher.setsockopt(zmq.XPUB_VERBOSER, 1)  # tells of each hearer
+        self._publisher.setsockopt(zmq.XPUB_VERBOSER, 1)  # reports every subscriber
         self._publisher.bind(f"tcp://127.0.0.1:{endpoint.port}")
         self._router = self._made(zmq.ROUTER)
         self._router.bind(f"tcp://127.0.0.1:{endpoint.request_port}")
@@ -446,7 +446,7 @@ class MeshPuppet(Puppet):
         made.setsockopt(zmq.LINGER, 0)
         return made
 
-    def tell(self, data: bytes) -> None:
+    def broadcast(self, data: bytes) -> None:
         self._publisher.send(data)
 
     def reply(self, data: bytes) -> None:
@@ -476,7 +476,7 @@ class MeshPuppet(Puppet):
                 self.file(CODEC.decode(dealer.recv()))
 
     def close(self) -> None:
-        """Let go of the ports."""
+        """Close the sockets, which releases the ports."""
         for each in (self._publisher, self._router, *self._dealers.values()):
             each.close(linger=0)
 
@@ -513,9 +513,7 @@ class MeshDriver(LoopDriver):
                     agent.local(boot, interest),
                     self.log,
                 )
-            except (
-                BusPortInUseError
-            ):  # ZeroMQ lets go of the ports of a closed socket when it likes
+            except BusPortInUseError:  # ZeroMQ releases a closed socket's ports asynchronously
                 return False
             return True
 
@@ -553,30 +551,30 @@ class NatsPuppet(Puppet):
         self.user = RawUser(url)
         self._subjects = subjects
         self._requester = ""
-        mine = subjects.ask(name, "*"), subjects.answer(name, "*")
+        mine = subjects.request(name, "*"), subjects.response(name, "*")
         self.user.subscribe(*mine, *(subjects.broadcast(n, "*") for n in NAMES if n != name))
 
-    def tell(self, data: bytes) -> None:
+    def broadcast(self, data: bytes) -> None:
         self.user.publish(self._subjects.broadcast(self.name, "rec"), data)
 
     def reply(self, data: bytes) -> None:
-        self.user.publish(self._subjects.answer(self._requester, self.name), data)
+        self.user.publish(self._subjects.response(self._requester, self.name), data)
 
     def ask(self, peer: str, data: bytes) -> None:
-        self.user.publish(self._subjects.ask(peer, self.name), data)
+        self.user.publish(self._subjects.request(peer, self.name), data)
 
     def pump(self) -> None:
         """Read all pending messages."""
         self.user.pump()
         for subject, data in self.user.received:
-            if subject.startswith(self._subjects.ask(self.name, "")):
+            if subject.startswith(self._subjects.request(self.name, "")):
                 self._requester = subject.rpartition(".")[2]
             if not subject.endswith(f".{HELLO}"):
                 self.file(CODEC.decode(data))
         self.user.received.clear()
 
     def close(self) -> None:
-        """Let go of the connection."""
+        """Close the connection."""
         self.user.close()
 
 

@@ -18,8 +18,8 @@ from supvisors.bus.codec import (
     Codec,
     Directed,
     HeartbeatEnvelope,
+    HistoryReply,
     NothingYet,
-    PastReply,
     PeerMessageError,
     RecordEnvelope,
     RecordsReply,
@@ -79,7 +79,7 @@ _HEARD: Final[tuple[type, ...]] = (
     RecordEnvelope,
 )
 _ASKED: Final[tuple[type, ...]] = (CallEnvelope, CallEnvelope, CallResultEnvelope, StreamRequest)
-_ANSWERS: Final[tuple[type, ...]] = (SnapshotReply, RecordsReply, NothingYet, PastReply)
+_ANSWERS: Final[tuple[type, ...]] = (SnapshotReply, RecordsReply, NothingYet, HistoryReply)
 
 
 def _read_as_a_client(output: EventOutput) -> None:
@@ -102,24 +102,24 @@ class Member:
 
     def __init__(self, seed: int) -> None:
         self._chance = random.Random(seed)
-        self.site = ManagedCluster(RULES, plain=("tool:plain",))
-        self.site.execute_all()
-        self.site.peers[NAME].heartbeats = False
+        self.cluster = ManagedCluster(RULES, plain=("tool:plain",))
+        self.cluster.execute_all()
+        self.cluster.peers[NAME].heartbeats = False
         self._codec = Codec()
         noticed = self._notice
         self._session = BusSession(
-            LOCAL, BOOT, ["beta", NAME], self.site.core.peer_list, noticed=noticed
+            LOCAL, BOOT, ["beta", NAME], self.cluster.core.peer_list, noticed=noticed
         )
         self._why_not = ""
         numbers = [0, 1, 1, 2, 3, 5, 10, 10**9, 10**12]
         self._any = Anything(self._chance, WORDS, numbers, self._fix_up)
-        self._beat = self.site.peers[NAME].number
+        self._heartbeat_number = self.cluster.peers[NAME].number
         self._seq = 0
-        self._alphas_beat = 0
+        self._alpha_heartbeat_number = 0
         self._asked: list[int] = []
         self.dropped: dict[str, int] = {}
         self.sent: list[Any] = []
-        self._facts(HeartbeatEnvelope(BOOT, 0, self._now_ms, self.site.peers[NAME].heartbeat))
+        self._facts(HeartbeatEnvelope(BOOT, 0, self._now_ms, self.cluster.peers[NAME].heartbeat))
         self._perform([FetchStream(NAME, BOOT, whole=True)])
 
     def send(self) -> None:
@@ -127,23 +127,23 @@ class Member:
         kind = self._chance.choice(self._chance.choice((_HEARD, _HEARD, _HEARD, _ASKED, _ANSWERS)))
         if self._asked and self._chance.random() < 0.8:
             kind = SnapshotReply  # alpha ignores the stream until it has a snapshot
-        self.say(self._plausible(self._any.of(kind)))
+        self.send_envelope(self._plausible(self._any.of(kind)))
 
-    def say(self, envelope: Any) -> None:
+    def send_envelope(self, envelope: Any) -> None:
         """Send the given envelope to alpha and process the outputs."""
         self.sent = [*self.sent[-50:], envelope]
         for fact in self._facts(envelope):
-            self.turn(fact)
+            self.handle_input(fact)
 
-    def turn(self, input_: Input) -> None:
+    def handle_input(self, input_: Input) -> None:
         """Give the core of alpha an input, and perform its outputs."""
-        self._perform(self.site.handle_input(input_))
+        self._perform(self.cluster.handle_input(input_))
 
     def rest(self, seconds: int) -> None:
         """Advance the time while the member sends nothing."""
         for _ in range(seconds):
-            self._perform(self.site.seconds(1))
-            self.site.execute_all()
+            self._perform(self.cluster.seconds(1))
+            self.cluster.execute_all()
 
     def _fix_up(self, part: Any) -> Any:
         """Usually replace random process names and strategies with ones that exist."""
@@ -177,7 +177,7 @@ class Member:
             return envelope
         match envelope:
             case HeartbeatEnvelope():
-                self._beat += 1
+                self._heartbeat_number += 1
                 return HeartbeatEnvelope(
                     BOOT, self._seq, self._now_ms, self._nearly_sane(envelope.heartbeat)
                 )
@@ -185,25 +185,27 @@ class Member:
                 self._seq += 1
                 record = envelope.record
                 if isinstance(record, TapRecord):
-                    tap = self.site.taps[NAME]
+                    tap = self.cluster.taps[NAME]
                     record = replace(record, address=NAME, boot=tap.boot, seq=tap.next())
                 return RecordEnvelope(BOOT, self._seq, record)
             case SnapshotReply() | RecordsReply():
                 return self._answer(envelope)
             case CallEnvelope():
                 return CallEnvelope(
-                    replace(envelope.call, agent_boot=BOOT, heartbeat=self._alphas_beat)
+                    replace(envelope.call, agent_boot=BOOT, heartbeat=self._alpha_heartbeat_number)
                 )
         return envelope
 
     def heartbeat(self, **fields: Any) -> None:
         """Send a valid heartbeat in which the given fields are replaced."""
-        self._beat += 1
-        heartbeat = replace(self.site.peers[NAME].heartbeat, number=self._beat, **fields)
-        self.say(HeartbeatEnvelope(BOOT, self._seq, self._now_ms, heartbeat))
+        self._heartbeat_number += 1
+        heartbeat = replace(
+            self.cluster.peers[NAME].heartbeat, number=self._heartbeat_number, **fields
+        )
+        self.send_envelope(HeartbeatEnvelope(BOOT, self._seq, self._now_ms, heartbeat))
 
     def _nearly_sane(self, heartbeat: Heartbeat) -> Heartbeat:
-        sane = replace(self.site.peers[NAME].heartbeat, number=self._beat)
+        sane = replace(self.cluster.peers[NAME].heartbeat, number=self._heartbeat_number)
         names = [field.name for field in fields(Heartbeat) if field.name != "number"]
         odd = self._chance.sample(names, self._chance.choice((0, 1, 1, 2, 4)))
         return replace(sane, **{name: getattr(heartbeat, name) for name in odd})
@@ -212,7 +214,7 @@ class Member:
         number = self._asked.pop() if self._asked else envelope.number
         if isinstance(envelope, RecordsReply):
             return RecordsReply(number, NAME, BOOT, self._seq, envelope.records)
-        tap = self.site.taps[NAME]
+        tap = self.cluster.taps[NAME]
         peer_list = replace(envelope.peer_list, tap_boot=tap.boot, tap_seq=tap.seq)
         return SnapshotReply(number, NAME, BOOT, self._seq, peer_list)
 
@@ -221,46 +223,48 @@ class Member:
 
     @property
     def _now_ms(self) -> int:
-        return round(self.site.now * 1000)
+        return round(self.cluster.now * 1000)
 
     def _facts(self, envelope: Any) -> list[BusInput]:
         try:
-            said = self._codec.decode(self._codec.encode(envelope))
-            if self._session.screen(NAME, said, self._now_ms) is None:
+            decoded = self._codec.decode(self._codec.encode(envelope))
+            if self._session.screen(NAME, decoded, self._now_ms) is None:
                 raise PeerMessageError("invalid value", self._why_not)
         except PeerMessageError as error:
             self.dropped[str(error)] = self.dropped.get(str(error), 0) + 1
             self._seq -= isinstance(envelope, RecordEnvelope)
             return []
-        if isinstance(said, TablePart):
+        if isinstance(decoded, TablePart):
             self._why_not = ""
-            facts = self._session.handle_table_part(NAME, said, self._now_ms)
+            facts = self._session.handle_table_part(NAME, decoded, self._now_ms)
             if self._why_not:
                 self.dropped[self._why_not] = self.dropped.get(self._why_not, 0) + 1
             return facts
-        if isinstance(said, Directed):
-            return [self._session.handle_directed(NAME, said)]
-        if isinstance(said, HeartbeatEnvelope | RecordEnvelope):
-            return self._session.handle_broadcast(NAME, said, self._now_ms)
-        if isinstance(said, StreamRequest):
-            self._session.handle_request(NAME, said)
+        if isinstance(decoded, Directed):
+            return [self._session.handle_directed(NAME, decoded)]
+        if isinstance(decoded, HeartbeatEnvelope | RecordEnvelope):
+            return self._session.handle_broadcast(NAME, decoded, self._now_ms)
+        if isinstance(decoded, StreamRequest):
+            self._session.handle_request(NAME, decoded)
             return []
-        return self._session.handle_reply(NAME, said)
+        return self._session.handle_reply(NAME, decoded)
 
     def _perform(self, outputs: list[Any]) -> None:
         for output in outputs:
             if isinstance(output, EventOutput):
                 _read_as_a_client(output)
             elif isinstance(output, FetchStream) and NAME in (output.address, output.via):
-                asked = self._session.ask(output.address, output.incarnation, output.whole, NAME)
-                said = self._codec.decode(asked)
-                assert isinstance(said, StreamRequest)
-                self._asked.append(said.number)
+                asked = self._session.encode_fetch(
+                    output.address, output.incarnation, output.whole, NAME
+                )
+                decoded = self._codec.decode(asked)
+                assert isinstance(decoded, StreamRequest)
+                self._asked.append(decoded.number)
             elif isinstance(output, FetchHistory):
                 self._any.numbers.append(output.wanted.number)
             elif isinstance(output, SendHeartbeat):
-                self._alphas_beat = output.heartbeat.number
-                self._codec.decode(self._session.tick(output.heartbeat, self._now_ms))
+                self._alpha_heartbeat_number = output.heartbeat.number
+                self._codec.decode(self._session.encode_heartbeat(output.heartbeat, self._now_ms))
             elif isinstance(output, Ask_):
                 self._codec.decode(self._codec.encode(CallEnvelope(output.call)))
             elif isinstance(output, SendCallResult):

@@ -33,7 +33,7 @@ HEARTBEAT_S = 0.05
 
 
 async def main(names: list[str], ports: list[int]) -> None:
-    """Run until somebody ends the process."""
+    """Run until the process is terminated."""
     own, *peers = (
         Endpoint(*end) for end in zip(names, ["127.0.0.1"] * len(names), ports, strict=True)
     )
@@ -63,7 +63,7 @@ async def main(names: list[str], ports: list[int]) -> None:
     number = 0
     while True:
         number += 1
-        mesh.tick(Heartbeat(number, SupvisorsState.OPERATION))
+        mesh.send_heartbeat(Heartbeat(number, SupvisorsState.OPERATION))
         await asyncio.sleep(HEARTBEAT_S)
 
 

@@ -87,7 +87,7 @@ class NatsHosts(LoopDriver):
         self._puppets.append(puppet := NatsPuppet(name, url, self.subjects))
         return puppet
 
-    def told(self, host: NatsHost, cause: str, hint: str = "") -> None:
+    def wait_for_warning(self, host: NatsHost, cause: str, hint: str = "") -> None:
         """Wait for a warning with the given cause and hint, and check that it was logged once."""
         try:
             self.until(lambda: host.shown(cause))

@@ -18,7 +18,7 @@ TIMEOUT_S = 120.0
 
 
 class ReceivedMessage(NamedTuple):
-    """A message."""
+    """A message that the NATS server delivered."""
 
     subject: str
     data: bytes
@@ -79,7 +79,7 @@ class RawUser:
         self.settle()
 
     def request(self, subject: str, body: object, inbox: str = "answers") -> bytes:
-        """Return the answer, or nothing when none comes within a second."""
+        """Send a request and return the response, which is empty after a timeout of one second."""
         self.subscribe(inbox)
         self.received.clear()
         self.publish(subject, b"" if body is None else json.dumps(body).encode(), inbox)
@@ -89,7 +89,7 @@ class RawUser:
         return self.received.pop().data if self.received else b""
 
     def settle(self) -> None:
-        """Return when the server has taken all that was sent, or has ended the connection."""
+        """Wait until the server has processed all sent data, or has closed the connection."""
         pongs = self._pongs
         end_s = time.monotonic() + TIMEOUT_S
         self.send(b"PING\r\n")

@@ -14,9 +14,9 @@ from supvisors.bus.codec import (
     DecisionEnvelope,
     Envelope,
     HeartbeatEnvelope,
+    HistoryReply,
+    HistoryRequest,
     NothingYet,
-    PastReply,
-    PastRequest,
     RecordEnvelope,
     RecordsReply,
     SnapshotReply,
@@ -85,7 +85,7 @@ _published: Final = st.integers(0, PUBLISHED_MAX)
 _codes: Final = st.integers(0, CODE_MAX)
 _texts: Final = st.text(max_size=8)
 _words: Final = st.text(min_size=1, max_size=8)
-#: What a group or a process may be called.
+#: Valid names of groups and processes.
 _names: Final = _words.map(lambda word: word.replace(":", "."))
 _states: Final = st.sampled_from(ProcessState)
 _modes: Final[st.SearchStrategy[Literal["shutdown", "reload"]]] = st.sampled_from(
@@ -261,7 +261,7 @@ _calls = _actions.flatmap(_call)
 
 
 def records() -> st.SearchStrategy[StreamRecord]:
-    """Every record of a stream."""
+    """Generate any valid record of a host's stream."""
     return st.one_of(
         _changes,
         st.builds(ReportsChanged, _words, _words, _published, _reports),
@@ -291,12 +291,12 @@ def _pasts(draw: st.DrawFn) -> EventHistory:
             address,
         )
         events.append(PublishedEvent(number, body, changed.exit, changed.restarts, changed.cause))
-    lives = _few(st.tuples(_words, _published))
-    return EventHistory(draw(_counts), address, draw(lives), tuple(events))
+    incarnations = _few(st.tuples(_words, _published))
+    return EventHistory(draw(_counts), address, draw(incarnations), tuple(events))
 
 
 def envelopes() -> st.SearchStrategy[Envelope]:
-    """Every envelope."""
+    """Generate any valid envelope."""
     lists = st.builds(
         PeerSnapshot,
         _texts,
@@ -318,9 +318,9 @@ def envelopes() -> st.SearchStrategy[Envelope]:
         st.builds(NothingYet, _counts, _words),
         st.builds(CallEnvelope, _calls),
         st.builds(TablePart, _counts, st.integers(0, 2), st.just(3), st.binary(max_size=8)),
-        st.builds(PastRequest, st.builds(HistoryQuery, _counts, _words, _words, _counts)),
+        st.builds(HistoryRequest, st.builds(HistoryQuery, _counts, _words, _words, _counts)),
         st.builds(ClaimEnvelope, st.builds(NameClaim, _machines, st.booleans())),
         st.builds(DecisionEnvelope, st.builds(NameResponse, _decisions, _machines, _machines)),
-        st.builds(PastReply, _pasts()),
+        st.builds(HistoryReply, _pasts()),
         st.builds(CallResultEnvelope, st.builds(CallResult, _words, _texts, _texts, _texts)),
     )

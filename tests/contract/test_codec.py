@@ -16,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.bus.codec import (
-    ANSWER_BYTES_MAX,
+    RESPONSE_BYTES_MAX,
     VERSION,
     BusVersionError,
     CallEnvelope,
@@ -264,7 +264,7 @@ def test_rejects_data_that_is_not_a_json_envelope(data: bytes) -> None:
 
 
 def test_rejects_an_oversized_message() -> None:
-    assert reason(b" " * (ANSWER_BYTES_MAX + 1)) == "message too long"
+    assert reason(b" " * (RESPONSE_BYTES_MAX + 1)) == "message too long"
 
 
 # --- versions --------------------------------------------------------------------------------

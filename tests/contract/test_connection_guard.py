@@ -101,7 +101,7 @@ def driver() -> Iterator[Guarded]:
 def test_another_user_cannot_send_commands(driver: Guarded) -> None:
     alpha = driver.agent("alpha")
     with connected_as_nobody(driver.ends["alpha"].request_port, 1, SEND_COMMAND):
-        driver.until(lambda: driver.guard.cut_counts[OTHER_USER])
+        driver.until(lambda: driver.guard.disconnect_counts[OTHER_USER])
         assert alpha.of(CallReceived) == []
 
 
@@ -111,7 +111,7 @@ def test_another_user_cannot_lock_out_a_peer(driver: Guarded, attack: str) -> No
     beta = driver.puppet("beta")
     harmless = replace(CALL, namespec="shop:db")
     with connected_as_nobody(driver.ends["alpha"].request_port, 1, attack):
-        driver.until(lambda: driver.guard.cut_counts[OTHER_USER], lambda: scan(driver.guard))
+        driver.until(lambda: driver.guard.disconnect_counts[OTHER_USER], lambda: scan(driver.guard))
         beta.ask("alpha", CODEC.encode(CallEnvelope(harmless)))
         driver.until(lambda: alpha.of(CallReceived))
     assert [fact.call for fact in alpha.of(CallReceived)] == [harmless]
@@ -120,7 +120,7 @@ def test_another_user_cannot_lock_out_a_peer(driver: Guarded, attack: str) -> No
 def test_another_user_cannot_impersonate_a_peer(driver: Guarded) -> None:
     with connected_as_nobody(driver.ends["beta"].port, 1, IMPERSONATE_PEER):
         alpha = driver.agent("alpha")
-        driver.until(lambda: driver.guard.cut_counts[OTHER_USER])
+        driver.until(lambda: driver.guard.disconnect_counts[OTHER_USER])
         assert alpha.of(HeartbeatReceived) == []
     beta = driver.puppet("beta")
     driver.until(lambda: alpha.of(HeartbeatReceived), beta.tick)
@@ -129,7 +129,9 @@ def test_another_user_cannot_impersonate_a_peer(driver: Guarded) -> None:
 def test_idle_connections_of_another_user_are_closed(driver: Guarded) -> None:
     driver.agent("alpha")
     with connected_as_nobody(driver.ends["alpha"].port, 200):
-        driver.until(lambda: driver.guard.cut_counts[OTHER_USER] >= 200, lambda: scan(driver.guard))
+        driver.until(
+            lambda: driver.guard.disconnect_counts[OTHER_USER] >= 200, lambda: scan(driver.guard)
+        )
 
 
 def test_number_of_connections_is_limited_when_keys_are_used() -> None:
@@ -142,7 +144,9 @@ def test_number_of_connections_is_limited_when_keys_are_used() -> None:
     places = CONNECTIONS_BASE + CONNECTIONS_PER_PEER * len(peers)
     count = 300
     with connected_as_nobody(own.port, count):
-        driver.until(lambda: guard.cut_counts[OTHER_USER] >= count - places, lambda: scan(guard))
+        driver.until(
+            lambda: guard.disconnect_counts[OTHER_USER] >= count - places, lambda: scan(guard)
+        )
         seen = len(beta.of(HeartbeatReceived, "alpha"))
         driver.until(lambda: len(beta.of(HeartbeatReceived, "alpha")) > seen, alpha.tick)
     guard.close()
@@ -166,7 +170,7 @@ def test_a_peer_is_connected_when_there_are_descriptors_again() -> None:
         for file in taken:
             os.close(file)
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-    driver.until(lambda: linked.received, lambda: beta.tell(TICK))
+    driver.until(lambda: linked.received, lambda: beta.broadcast(TICK))
     driver.run(linked.link.close)
     driver.close()
 

@@ -152,7 +152,7 @@ def test_records_are_delivered_in_order(driver: Driver, alpha: Agent, beta: Pupp
     assert alpha.of(StreamRecordReceived) == [
         StreamRecordReceived("beta", "b1", changed("beta", number)) for number in (4, 5, 6)
     ]
-    assert alpha.story() == ["list 3", "got 4", "got 5", "got 6"]
+    assert alpha.stream_summary() == ["list 3", "got 4", "got 5", "got 6"]
 
 
 def test_records_are_buffered_until_the_snapshot_arrives(
@@ -161,19 +161,19 @@ def test_records_are_buffered_until_the_snapshot_arrives(
     met(driver, alpha, beta)
     beta.record(1, 2, 3, 5)
     met(driver, alpha, beta, seq=6)
-    assert alpha.story() == []
+    assert alpha.stream_summary() == []
     ask(driver, alpha, beta)
     assert beta.asks[-1].after is None
     beta.reply_with_snapshot(2)
     driver.until(lambda: alpha.of(StreamGap))
-    assert alpha.story() == ["list 2", "got 3", "missed b1"]
+    assert alpha.stream_summary() == ["list 2", "got 3", "missed b1"]
 
 
 def test_duplicate_record_is_delivered_once(driver: Driver, alpha: Agent, beta: Puppet) -> None:
     followed(driver, alpha, beta)
     beta.record(1, 1, 2, 1, 2, 3)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 3)
-    assert alpha.story() == ["list 0", "got 1", "got 2", "got 3"]
+    assert alpha.stream_summary() == ["list 0", "got 1", "got 2", "got 3"]
     assert dropped(alpha, "duplicate") == 3
 
 
@@ -183,7 +183,9 @@ def test_reordered_records_are_delivered_in_order(
     followed(driver, alpha, beta)
     beta.record(2, 4, 1, 3, 5)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 5)
-    assert [f for f in alpha.story() if f.startswith("got")] == [f"got {n}" for n in range(1, 6)]
+    assert [f for f in alpha.stream_summary() if f.startswith("got")] == [
+        f"got {n}" for n in range(1, 6)
+    ]
 
 
 def test_gap_is_reported_once_and_filled_by_a_fetch(
@@ -192,12 +194,17 @@ def test_gap_is_reported_once_and_filled_by_a_fetch(
     followed(driver, alpha, beta)
     beta.record(1, 4, 5, 6)
     met(driver, alpha, beta, seq=6)
-    assert alpha.story() == ["list 0", "got 1", "missed b1"]
+    assert alpha.stream_summary() == ["list 0", "got 1", "missed b1"]
     ask(driver, alpha, beta)
     assert beta.asks[-1].after == 1
     beta.reply_with_records(1, 2, 3, 4, 5)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 6)
-    assert alpha.story() == ["list 0", "got 1", "missed b1", *(f"got {n}" for n in range(2, 7))]
+    assert alpha.stream_summary() == [
+        "list 0",
+        "got 1",
+        "missed b1",
+        *(f"got {n}" for n in range(2, 7)),
+    ]
 
 
 def test_second_gap_is_reported_after_the_first_is_filled(
@@ -209,7 +216,7 @@ def test_second_gap_is_reported_after_the_first_is_filled(
     ask(driver, alpha, beta)
     beta.reply_with_records(0, 1)
     driver.until(lambda: len(alpha.of(StreamGap)) == 2)
-    assert alpha.story() == ["list 0", "missed b1", "got 1", "got 2", "missed b1"]
+    assert alpha.stream_summary() == ["list 0", "missed b1", "got 1", "got 2", "missed b1"]
 
 
 def test_heartbeat_reveals_that_the_last_records_were_lost(
@@ -221,7 +228,7 @@ def test_heartbeat_reveals_that_the_last_records_were_lost(
     ask(driver, alpha, beta)
     beta.reply_with_records(3, 4, 5)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 2)
-    assert alpha.story() == ["list 3", "missed b1", "got 4", "got 5"]
+    assert alpha.stream_summary() == ["list 3", "missed b1", "got 4", "got 5"]
 
 
 def test_snapshot_replaces_records_that_the_sender_no_longer_has(
@@ -233,7 +240,7 @@ def test_snapshot_replaces_records_that_the_sender_no_longer_has(
     ask(driver, alpha, beta)
     beta.reply_with_snapshot(10)
     driver.until(lambda: alpha.of(StreamRecordReceived))
-    assert alpha.story() == ["list 0", "missed b1", "list 10", "got 11"]
+    assert alpha.stream_summary() == ["list 0", "missed b1", "list 10", "got 11"]
 
 
 def test_records_are_buffered_while_a_full_snapshot_is_requested(
@@ -249,7 +256,7 @@ def test_records_are_buffered_while_a_full_snapshot_is_requested(
     met(driver, alpha, beta, seq=3)
     beta.reply_with_snapshot(2)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) >= 2)
-    assert alpha.story() == ["list 0", "got 1", "got 2", "list 2", "got 3"]
+    assert alpha.stream_summary() == ["list 0", "got 1", "got 2", "list 2", "got 3"]
 
 
 def test_second_response_to_a_fetch_is_dropped(driver: Driver, alpha: Agent, beta: Puppet) -> None:
@@ -257,7 +264,7 @@ def test_second_response_to_a_fetch_is_dropped(driver: Driver, alpha: Agent, bet
     beta.reply_with_snapshot(0)
     beta.reply_with_snapshot(7)
     driver.until(lambda: dropped(alpha, "late response") == 2)
-    assert alpha.story() == ["list 0"]
+    assert alpha.stream_summary() == ["list 0"]
 
 
 def test_response_that_no_snapshot_exists_yet_is_not_delivered_to_the_core(
@@ -269,7 +276,7 @@ def test_response_that_no_snapshot_exists_yet_is_not_delivered_to_the_core(
     ask(driver, alpha, beta)
     beta.reply_with_snapshot(4)
     driver.until(lambda: alpha.of(SnapshotReceived))
-    assert alpha.story() == ["list 4"]
+    assert alpha.stream_summary() == ["list 4"]
 
 
 def test_unfilled_gap_is_reported_again_only_at_the_next_heartbeat(
@@ -283,7 +290,7 @@ def test_unfilled_gap_is_reported_again_only_at_the_next_heartbeat(
     beta.reply_with_records(0)
     beta.record(1)
     driver.until(lambda: alpha.of(StreamRecordReceived))
-    assert alpha.story() == ["list 0", "missed b1", "got 1"]
+    assert alpha.stream_summary() == ["list 0", "missed b1", "got 1"]
     beta.tick(seq=2**60)
     driver.until(lambda: len(alpha.of(StreamGap)) == 2)
 
@@ -306,7 +313,7 @@ def test_stream_of_a_restarted_agent_begins_with_a_new_snapshot(
         ("b1", 1),
         ("b2", 1),
     ]
-    assert alpha.story() == ["list 0", "got 1", "list 0", "got 1"]
+    assert alpha.stream_summary() == ["list 0", "got 1", "list 0", "got 1"]
 
 
 def test_messages_from_a_previous_incarnation_are_dropped(
@@ -321,7 +328,7 @@ def test_messages_from_a_previous_incarnation_are_dropped(
     assert alpha.facts == facts
     beta.record(1, boot="b2")
     driver.until(lambda: alpha.of(StreamRecordReceived))
-    assert alpha.story() == ["list 0", "list 0", "got 1"]
+    assert alpha.stream_summary() == ["list 0", "list 0", "got 1"]
 
 
 def test_current_agent_is_accepted_again_after_a_late_heartbeat_of_its_predecessor(
@@ -330,7 +337,7 @@ def test_current_agent_is_accepted_again_after_a_late_heartbeat_of_its_predecess
     met(driver, alpha, beta, boot="new")
     met(driver, alpha, beta, boot="outlived")  # the old agent's leave notice arrives late
     for _ in range(CONFIRMING_HEARTBEATS):
-        beta.tick("new", sent_ms=1)  # these were long on their way
+        beta.tick("new", sent_ms=1)  # these were delayed in the network
     for _ in range(CONFIRMING_HEARTBEATS):
         beta.tick("new")
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 3)
@@ -408,7 +415,7 @@ def other(driver: Driver, alpha: Agent) -> Agent:
 
 
 def load(driver: Driver, agent: Agent, address: str, boot: str = "b1", **how: object) -> None:
-    """Fetch until there is an answer, as the core does."""
+    """Fetch until there is a response, as the core does."""
     count = len(agent.of(SnapshotReceived, address))
     driver.until(
         lambda: len(agent.of(SnapshotReceived, address)) > count,
@@ -422,20 +429,20 @@ def test_agent_receives_all_records_of_another_agent(
     load(driver, alpha, "beta")
     other.record(*range(1, 101))
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 100)
-    assert alpha.story() == ["list 0", *(f"got {n}" for n in range(1, 101))]
+    assert alpha.stream_summary() == ["list 0", *(f"got {n}" for n in range(1, 101))]
 
 
 def test_host_lost_and_recovered_records_are_delivered(
     driver: Driver, alpha: Agent, other: Agent
 ) -> None:
     load(driver, alpha, "beta")
-    told: list[StreamRecord] = [
+    records: list[StreamRecord] = [
         HostLost("gamma", "b1", 3, 4, (), left=True),
         HostRecovered("gamma"),
     ]
-    other.say(*told)
+    other.send_records(*records)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 2)
-    assert [got.record for got in alpha.of(StreamRecordReceived)] == told
+    assert [got.record for got in alpha.of(StreamRecordReceived)] == records
 
 
 def test_stream_request_carries_the_host_sets_of_the_requester(
@@ -510,12 +517,14 @@ def test_isolated_peer_is_ignored_until_it_is_rejoined(
     driver.until(lambda: alpha.facts != facts, other.tick)
     other.record(2)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) > 3, other.tick)
-    assert alpha.story() == ["list 0"]  # and nothing more before its list was fetched anew
+    assert alpha.stream_summary() == [
+        "list 0"
+    ]  # and nothing more until its snapshot is fetched again
     other.lists["beta"] = make_snapshot(2)
     load(driver, alpha, "beta")
     other.record(3)
     driver.until(lambda: alpha.of(StreamRecordReceived))
-    assert alpha.story() == ["list 0", "list 2", "got 3"]
+    assert alpha.stream_summary() == ["list 0", "list 2", "got 3"]
 
 
 def test_rejoined_peer_receives_records_again(driver: Driver, alpha: Agent, other: Agent) -> None:
@@ -567,7 +576,7 @@ def test_leave_notice_has_been_sent_when_closed_returns(driver: Driver, alpha: A
     driver.until(lambda: beta.received, alpha.tick)
 
     def leave() -> None:
-        alpha.bus.tick(Heartbeat(10**6, SupvisorsState.OPERATION, leaving="agent"))
+        alpha.bus.send_heartbeat(Heartbeat(10**6, SupvisorsState.OPERATION, leaving="agent"))
         alpha.bus.close()
 
     alpha.run(leave)
@@ -584,7 +593,7 @@ def test_closed_transport_delivers_nothing_to_its_agent(
 ) -> None:
 
     def cut_and_close() -> None:
-        alpha.bus.cut("beta")
+        alpha.bus.disconnect("beta")
         alpha.bus.close()
 
     alpha.run(cut_and_close)
@@ -705,7 +714,7 @@ def test_member_receives_only_the_short_heartbeats_of_directors(driver: Driver) 
     driver.until(lambda: member.of(HeartbeatReceived, "alpha")[-1].heartbeat.leads)
     heartbeat = member.of(HeartbeatReceived, "alpha")[-1].heartbeat
     assert (heartbeat.reachable, heartbeat.warnings) == ((), ())
-    assert member.story("alpha") == ["list 0"]
+    assert member.stream_summary("alpha") == ["list 0"]
     assert member.of(HeartbeatReceived, "gamma") == []
     assert not dropped(member, "late heartbeat", "alpha")
 
@@ -732,7 +741,7 @@ def test_record_above_the_size_limit_is_dropped_and_counted(
     load(driver, alpha, "beta")
     record = changed("beta", 1)
     room = other.bus.bytes_max - len(CODEC.encode(RecordEnvelope("b1", 1, record)))
-    other.say(*(replace(record, name="n" * (room + more)) for more in (1, 2)))
+    other.send_records(*(replace(record, name="n" * (room + more)) for more in (1, 2)))
     other.record(3)
     driver.until(lambda: alpha.of(StreamGap))
     assert dropped(other, "record too long") == 1
@@ -779,7 +788,7 @@ class Triangle:
         load(driver, self.gamma, "beta")
         self.driver = driver
 
-    def told(self, count: int) -> None:
+    def wait_for_records(self, count: int) -> None:
         """Wait until gamma has received `count` records of beta."""
         self.driver.until(lambda: len(self.gamma.of(StreamRecordReceived, "beta")) == count)
 
@@ -795,13 +804,13 @@ def test_stream_can_be_fetched_through_a_third_host(driver: Driver) -> None:
     three = Triangle(driver)
     load(driver, three.alpha, "beta", "", via="gamma")  # alpha does not know its boot
     three.beta.record(1, 2)
-    three.told(2)
+    three.wait_for_records(2)
     three.ask(2)
     three.beta.record(3)
-    three.told(3)
+    three.wait_for_records(3)
     three.ask(3)
     assert three.alpha.of(HeartbeatReceived, "beta") == []
-    assert three.alpha.story() == ["list 0", "got 1", "got 2", "got 3"]
+    assert three.alpha.stream_summary() == ["list 0", "got 1", "got 2", "got 3"]
     assert {got.incarnation for got in three.alpha.of(StreamRecordReceived)} == {"b1"}
 
 
@@ -817,9 +826,9 @@ def test_fetch_through_a_third_host_returns_the_new_incarnation(driver: Driver) 
     load(driver, three.alpha, "beta", "b1", via="gamma")
     assert three.alpha.of(SnapshotReceived)[-1] == SnapshotReceived("beta", "b2", make_snapshot(5))
     again.record(1)
-    three.told(1)
+    three.wait_for_records(1)
     three.ask(1, "b2")
-    assert three.alpha.story()[-1] == "got 1"
+    assert three.alpha.stream_summary()[-1] == "got 1"
 
 
 def test_third_host_without_a_snapshot_responds_that_it_has_none_yet(driver: Driver) -> None:
@@ -862,7 +871,9 @@ def test_a_peer_with_another_bus_version_is_rejected_until_the_versions_match(
     driver: Driver, alpha: Agent, beta: Puppet, version: int, outdated: str
 ) -> None:
     codec = Codec(version)
-    beta.tell(codec.encode(HeartbeatEnvelope("b1", 0, 0, Heartbeat(1, SupvisorsState.OPERATION))))
+    beta.broadcast(
+        codec.encode(HeartbeatEnvelope("b1", 0, 0, Heartbeat(1, SupvisorsState.OPERATION)))
+    )
     beta.ask("alpha", codec.encode(StreamRequest(1, "alpha", "b1")))
     driver.until(lambda: sum(alpha.bus.counts.values()) == 2 or alpha.facts)
     assert dict(alpha.bus.counts) == {("beta", "incompatible protocol version"): 2}
@@ -879,12 +890,12 @@ def test_invalid_messages_are_dropped_and_counted_by_reason(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
     followed(driver, alpha, beta)
-    beta.tell(b"nonsense")
-    beta.tell(
+    beta.broadcast(b"nonsense")
+    beta.broadcast(
         Codec(9).encode(HeartbeatEnvelope("b1", 0, 0, Heartbeat(99, SupvisorsState.OPERATION)))
     )
-    beta.tell(CODEC.encode(RecordEnvelope("b1", 1, changed("gamma", 1))))
-    beta.tell(CODEC.encode(StreamRequest(1, "alpha", "b1")))
+    beta.broadcast(CODEC.encode(RecordEnvelope("b1", 1, changed("gamma", 1))))
+    beta.broadcast(CODEC.encode(StreamRequest(1, "alpha", "b1")))
     beta.record(1, boot="b7")
     beta.reply(CODEC.encode(StreamRequest(1, "alpha", "b1")))
     beta.reply(CODEC.encode(SnapshotReply(1, "omega", "b1", 1, make_snapshot(1))))

@@ -91,7 +91,7 @@ class Host:
         return socket
 
     def has_logged(self, *words: str) -> bool:
-        return any(all(word in said for word in words) for said in self.log.lines)
+        return any(all(word in logged for word in words) for logged in self.log.lines)
 
     def close(self) -> None:
         for socket in self.sockets:
@@ -118,7 +118,7 @@ async def hosts() -> AsyncIterator[tuple[Host, Host]]:
 async def until(condition: Callable[[], object], what: str = "") -> None:
     async with asyncio.timeout(TIMEOUT_S):
         while not condition():
-            await asyncio.sleep(0.005)  # the loop turns meanwhile
+            await asyncio.sleep(0.005)  # the event loop keeps running
 
 
 def bound_again(socket: Socket, port: int) -> bool:
@@ -147,8 +147,8 @@ async def send_until_received(server: Socket, client: Socket) -> zmq.Frame:
     """
     async with asyncio.timeout(TIMEOUT_S):
         while True:
-            await until(lambda: client.poll(0, zmq.POLLOUT), "somebody to send to")
-            with suppress(TimeoutError, zmq.Again):  # nobody is there again
+            await until(lambda: client.poll(0, zmq.POLLOUT), "a connected peer")
+            with suppress(TimeoutError, zmq.Again):  # the peer does not reconnect
                 client.send(b"hello", zmq.NOBLOCK)
                 async with asyncio.timeout(QUIET_S):
                     return (await received(server))[-1]
@@ -305,7 +305,7 @@ def test_client_connects_with_the_old_or_new_server_key_during_a_rotation() -> N
             dealers: list[Socket] = []
 
             def connect() -> None:
-                """As the mesh does: with the same key a socket is never connected anew."""
+                """As the mesh does: with the same key a socket is never reconnected."""
                 for dealer in dealers:
                     dealer.close()
                 dealer = beta.socket(zmq.DEALER)
@@ -428,7 +428,7 @@ def test_removing_a_key_takes_effect_immediately() -> None:
             assert alpha.security.reload(replace(alpha.keys, peers={})) == {"beta"}
             assert alpha.security.sender(before) is None
             assert alpha.security.sender(await send_until_received(router, dealer)) is None
-            dealer.send(b"last")  # what was slow to arrive was said more than once
+            dealer.send(b"last")  # slow messages were sent more than once
             while (await received(router))[-1].bytes != b"last":
                 pass
             again = beta.connected("alpha", port)
@@ -564,7 +564,7 @@ def test_closing_leaves_no_reader_in_the_loop() -> None:
             file = int(watched.monitor._pair.FD)
             dealer.close()  # before its handshake, after which the monitor would rest
             watched.monitor.pause()
-            assert watched.monitor.listens, "ZeroMQ would wait for ever to tell the end"
+            assert watched.monitor.listens, "ZeroMQ would block forever while reporting the close"
             await until(lambda: not watched.monitor.listens)
             assert not loop.remove_reader(file)
 
@@ -580,7 +580,7 @@ def test_logging_of_rejected_keys_is_rate_limited() -> None:
         complaints.refuse("bus", "one key", "192.0.2.1", "")
     assert complaints.refused == 2000
     assert len(log.lines) == 20
-    assert sum("one key" in said for said in log.lines) == 1
+    assert sum("one key" in logged for logged in log.lines) == 1
     now = 60.0
     complaints.refuse("bus", "one key", "192.0.2.1", "")
     assert log.lines[20:] == [

@@ -55,16 +55,16 @@ async def found(names: Resolver, *hosts: str) -> list[Result]:
     results: dict[str, Result] = {}
     all_there = asyncio.Event()
 
-    def tell(host: str) -> Callable[[Result], None]:
-        def told(result: Result) -> None:
+    def callback_for(host: str) -> Callable[[Result], None]:
+        def on_result(result: Result) -> None:
             results[host] = result
             if len(results) == len(hosts):
                 all_there.set()
 
-        return told
+        return on_result
 
     for host in hosts:
-        names.find(host, tell(host))
+        names.find(host, callback_for(host))
     assert results == {}, "found before the caller went on"
     await asyncio.wait_for(all_there.wait(), TIMEOUT_S)
     return [results[host] for host in hosts]
@@ -84,9 +84,9 @@ def test_names_are_resolved_in_daemon_threads() -> None:
     async def look() -> list[Result]:
         return await found(Resolver(lookup), "alpha", "nobody", "127.0.0.1", "x" * 64)
 
-    alpha, nobody, ip, long = asyncio.run(look())
+    alpha, unknown, ip, long = asyncio.run(look())
     assert alpha == ["ip of alpha"]
-    assert str(nobody) == "no such host"
+    assert str(unknown) == "no such host"
     assert ip == ["127.0.0.1"]
     assert isinstance(long, OSError)
     assert threading.main_thread() not in threads

@@ -14,9 +14,9 @@ from supvisors.bus.codec import (
     CallResultEnvelope,
     Envelope,
     HeartbeatEnvelope,
+    HistoryReply,
+    HistoryRequest,
     NothingYet,
-    PastReply,
-    PastRequest,
     RecordEnvelope,
     RecordsReply,
     RelayReply,
@@ -88,8 +88,8 @@ Field = tuple[str, str]
 
 def samples() -> list[Any]:
     """Return valid envelopes that have every integer: a snapshot, and those that may follow it."""
-    site = Member(0).site
-    peer = site.peers[NAME]
+    cluster = Member(0).cluster
+    peer = cluster.peers[NAME]
     snapshot = peer.fetched().peer_list
     head = (NAME, snapshot.tap_boot, snapshot.tap_seq + 1)
     end = ExitFacts(1, 9, 5)
@@ -121,7 +121,7 @@ def samples() -> list[Any]:
         ending=ClusterStop("restart", Cause(1, request=f"{NAME}#1")),
         lease_s=10,
     )
-    command = RunCommand(site.taps["alpha"].boot, 3)
+    command = RunCommand(cluster.taps["alpha"].boot, 3)
     entry = RosterEntry("delta", 3, "localhost", 7000, "", 2, NAME)
     location = Location("shop:web", NAME, stopped_at=1)
     request = Request("rolling_restart", ("shop:web",), by=f"{NAME}#1")
@@ -142,8 +142,8 @@ def samples() -> list[Any]:
         ),
         CallEnvelope(Call("1", "renew", "", "", Vote(1, NAME, BOOT), BOOT, 2, 5)),
         CallResultEnvelope(CallResult("1")),
-        PastRequest(HistoryQuery(1, "alpha", BOOT, 0)),
-        PastReply(EventHistory(1, NAME, ((BOOT, 1),), (event,))),
+        HistoryRequest(HistoryQuery(1, "alpha", BOOT, 0)),
+        HistoryReply(EventHistory(1, NAME, ((BOOT, 1),), (event,))),
         RelayRequest(1, msgspec.Raw(b"{}")),
         RelayReply(1, msgspec.Raw(b"{}")),
         TablePart(1, 0, 1, encode_message(TableState())),
@@ -213,10 +213,10 @@ def after(envelope: Any) -> Member:
     """Return a member that has sent the envelope."""
     member = Member(0)
     if not isinstance(envelope, SnapshotReply):
-        member.say(SAMPLES[0])
+        member.send_envelope(SAMPLES[0])
     if isinstance(envelope, TableMessage):
         envelope = TablePart(1, 0, 1, encode_message(envelope))
-    member.say(envelope)
+    member.send_envelope(envelope)
     return member
 
 
@@ -233,8 +233,8 @@ def test_extreme_integer_neither_crashes_the_core_nor_corrupts_its_output(sample
         member = after(envelope)
         member.rest(5)  # until the statuses of addresses are published again
         # these count on from the highest numbers that are known
-        member.turn(SetFence("beta", fenced=False))
-        member.turn(MasterRequest(1, Request("disable", ("shop:web",))))
+        member.handle_input(SetFence("beta", fenced=False))
+        member.handle_input(MasterRequest(1, Request("disable", ("shop:web",))))
         member.rest(1)
 
 
@@ -249,7 +249,7 @@ def test_out_of_range_run_and_command_numbers_are_rejected_and_counted() -> None
         for field, envelope in mutated(sample, extremes=(-1, NUMBER_MAX)):
             if field[0] in kinds or field == ("Cause", "timestamp"):
                 member.dropped.clear()
-                member.say(envelope)
+                member.send_envelope(envelope)
                 assert sum(member.dropped.values()) == 1, (field, envelope)
                 checked.add(field[0])
     assert checked == {*kinds, "Cause"}

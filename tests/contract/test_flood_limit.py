@@ -1,4 +1,4 @@
-"""A director stops receiving from a member that floods it or is fenced, and from nobody else."""
+"""A director stops receiving from a member that floods it or is fenced, and from no other."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_a_director_of_a_star_disconnects_a_flooding_member_for_a_while(
                 if port == "requests":
                     dealer.send(b"")
                 else:
-                    beta.tell(b"{")
+                    beta.broadcast(b"{")
             driver.until(lambda: not beta.subscribers)
             assert alpha.bus.counts["beta", FLOODED] == 1
             assert alpha.bus.counts["beta", "invalid message format"] <= 100
@@ -119,7 +119,7 @@ class Cluster:
         def subjects() -> list[str]:
             return list(self.connections().get("alpha (members)", {}).get("subscriptions_list", ()))
 
-        self.hosts.until(lambda: self.hosts.subjects.answer("alpha", name) in subjects())
+        self.hosts.until(lambda: self.hosts.subjects.response("alpha", name) in subjects())
 
     def wait_for_heartbeat(self, member: NatsHost) -> None:
         self.alpha.facts.clear()
@@ -198,7 +198,7 @@ def test_the_server_delivers_nothing_of_a_fenced_member_until_it_is_unfenced(
     alpha = cluster.alpha
     member = cluster.start("m")
     cluster.wait_for_heartbeat(member)
-    hosts.run(lambda: alpha.bus.cut("m"))
+    hosts.run(lambda: alpha.bus.disconnect("m"))
     member.tick()
     cluster.wait_for_subscription("other")
     before = cluster.delivered()

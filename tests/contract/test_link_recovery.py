@@ -49,7 +49,7 @@ class End:
 
     def speak(self) -> None:
         self._heartbeats += 1
-        self.bus.tick(Heartbeat(self._heartbeats, SupvisorsState.OPERATION))
+        self.bus.send_heartbeat(Heartbeat(self._heartbeats, SupvisorsState.OPERATION))
         self.bus.fetch(self.other, "1", whole=True)
 
     def is_linked(self) -> bool:
@@ -90,7 +90,7 @@ async def refused_while_the_monitors_rest() -> None:
 
 
 async def without_descriptors(spare: int) -> None:
-    alpha, beta = two_ends()  # their links open in the next turn of the loop
+    alpha, beta = two_ends()  # their links open in the next loop iteration
     resource.setrlimit(resource.RLIMIT_NOFILE, (200, 200))
     taken = [os.open(os.devnull, os.O_RDONLY) for _ in range(200 - len(open_files()) + 1 - spare)]
     await until(
@@ -106,7 +106,7 @@ async def without_descriptors(spare: int) -> None:
 def test_key_rejected_after_the_first_handshake_is_logged_and_retried(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    # a link that is silent for long connects anew in any case
+    # a link that stays silent reconnects in any case
     monkeypatch.setattr(PeerLink, "_check_silence", lambda _link: None)
     asyncio.run(refused_while_the_monitors_rest())
 

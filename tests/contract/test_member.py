@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.bus.codec import CallEnvelope, PastReply, RecordEnvelope, SnapshotReply
+from supvisors.bus.codec import CallEnvelope, HistoryReply, RecordEnvelope, SnapshotReply
 from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.messages import (
@@ -44,7 +44,7 @@ def test_random_messages_neither_crash_the_core_nor_corrupt_its_output(seed: int
         if number % 7 == 0:
             member.rest(1)
     member.rest(5)
-    assert member.site.core.view().addresses
+    assert member.cluster.core.view().addresses
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_excessive_grace_period_or_call_timeout_is_rejected() -> None:
     member = Member(0)
     member.heartbeat(leaving="agent", grace_s=WAIT_MAX_S + 1)
     call = Call("gamma-1", "stop", "shop:web", "", None, BOOT, 1, WAIT_MAX_S + 1)
-    member.say(CallEnvelope(call))
+    member.send_envelope(CallEnvelope(call))
     assert member.dropped == {TOO_FAR: 2}
 
 
@@ -87,31 +87,33 @@ def test_a_lease_longer_than_any_self_fence_is_rejected() -> None:
 def test_event_with_an_oversized_text_is_rejected(fields: dict[str, Any]) -> None:
     member = Member(0)
     change = ProcessChanged(NAME, "tap-1", 1, 0, "shop", "web", ProcessState.RUNNING)
-    member.say(RecordEnvelope(BOOT, 1, replace(change, **fields)))
+    member.send_envelope(RecordEnvelope(BOOT, 1, replace(change, **fields)))
     (reason,) = member.dropped
     assert reason.endswith("too long")
 
 
 def test_desired_state_with_a_far_future_timestamp_is_rejected() -> None:
     member = Member(0)
-    wish = DesiredState("shop:web", stop=Cause(NUMBER_MAX))
-    member.say(RecordEnvelope(BOOT, 1, wish))
-    call = Call("gamma-1", "desired", "", "", None, BOOT, 1, 5, desired=(wish,))
-    member.say(CallEnvelope(replace(call, heartbeat=1)))
+    intent_record = DesiredState("shop:web", stop=Cause(NUMBER_MAX))
+    member.send_envelope(RecordEnvelope(BOOT, 1, intent_record))
+    call = Call("gamma-1", "desired", "", "", None, BOOT, 1, 5, desired=(intent_record,))
+    member.send_envelope(CallEnvelope(replace(call, heartbeat=1)))
     assert member.dropped == {TOO_FAR: 2}
-    assert member.site.core.view().intents == () or all(
-        intent.stamp < NUMBER_MAX for intent in member.site.core.view().intents
+    assert member.cluster.core.view().intents == () or all(
+        intent.stamp < NUMBER_MAX for intent in member.cluster.core.view().intents
     )
 
 
-def call(verb: RpcAction, by: str, **fields: Any) -> CallEnvelope:
+def call(action: RpcAction, by: str, **fields: Any) -> CallEnvelope:
     """Return a call that alpha gets in time, with the name of an operator of this address."""
-    cause = f"operator {by}#1: {verb} shop:web"
-    return CallEnvelope(replace(Call("1", verb, "shop:web", "", None, BOOT, 2, 5, cause), **fields))
+    cause = f"operator {by}#1: {action} shop:web"
+    return CallEnvelope(
+        replace(Call("1", action, "shop:web", "", None, BOOT, 2, 5, cause), **fields)
+    )
 
 
 @pytest.mark.parametrize(
-    "say",
+    "make_envelope",
     [
         lambda by: call("stop", by),
         lambda by: call("start", by, argument="--other"),
@@ -120,10 +122,12 @@ def call(verb: RpcAction, by: str, **fields: Any) -> CallEnvelope:
     ],
     ids=["stop", "start", "as master", "request"],
 )
-def test_command_in_the_name_of_another_host_is_rejected(say: Callable[[str], Any]) -> None:
+def test_command_in_the_name_of_another_host_is_rejected(
+    make_envelope: Callable[[str], Any],
+) -> None:
     for by, dropped in ((LOCAL, {NOT_ITS_OWN: 1}), ("beta", {NOT_ITS_OWN: 1}), (NAME, {})):
         member = Member(0)
-        member.say(say(by))
+        member.send_envelope(make_envelope(by))
         assert member.dropped == dropped, by
 
 
@@ -131,10 +135,10 @@ def test_replicated_records_may_name_another_host_as_their_author() -> None:
     member = Member(0)
     member.heartbeat(fences=(Fence("delta", 0, fenced=True, by="beta"),))
     stop = DesiredState("shop:web", stop=Cause(10**9, CauseKind.STOP, "beta#1"))
-    told = replace(member.site.peers[NAME].fetched().peer_list, desired=(stop,))
-    member.say(SnapshotReply(1, NAME, BOOT, 0, told))
+    snapshot = replace(member.cluster.peers[NAME].fetched().peer_list, desired=(stop,))
+    member.send_envelope(SnapshotReply(1, NAME, BOOT, 0, snapshot))
     assert member.dropped == {}
-    assert [intent.by for intent in member.site.core.view().intents] == ["beta"]
+    assert [intent.by for intent in member.cluster.core.view().intents] == ["beta"]
 
 
 @pytest.mark.parametrize(
@@ -143,5 +147,5 @@ def test_replicated_records_may_name_another_host_as_their_author() -> None:
 def test_history_event_that_clients_would_reject_is_dropped(fields: dict[str, Any]) -> None:
     member = Member(0)
     body = replace(ProcessEvent("shop", "web", ProcessState.RUNNING, True, 1, 7, NAME), **fields)
-    member.say(PastReply(EventHistory(1, NAME, events=(PublishedEvent(1, body),))))
+    member.send_envelope(HistoryReply(EventHistory(1, NAME, events=(PublishedEvent(1, body),))))
     assert len(member.dropped) == 1

@@ -117,7 +117,7 @@ def test_transport_without_keys_rejects_hosts_outside_the_loopback_network(
 def test_host_without_peers_opens_no_port(driver: MeshDriver) -> None:
     end = driver.ends["alpha"]
     mesh = made(driver, Endpoint("alpha", "some-host", end.port), [])
-    driver.run(lambda: mesh.tick(Heartbeat(1, SupvisorsState.OPERATION)))
+    driver.run(lambda: mesh.send_heartbeat(Heartbeat(1, SupvisorsState.OPERATION)))
     with socket.socket() as probe:
         assert probe.connect_ex((end.host, end.port)) != 0
     driver.run(mesh.rebind_publisher)
@@ -141,7 +141,7 @@ def test_host_connects_to_its_first_peer_once_its_own_port_is_free(
 
     def tick() -> None:
         driver.run(engine.poll)
-        driver.run(lambda: engine.bus.tick(Heartbeat(1, SupvisorsState.OPERATION)))
+        driver.run(lambda: engine.bus.send_heartbeat(Heartbeat(1, SupvisorsState.OPERATION)))
         puppet.tick()
 
     try:
@@ -240,7 +240,7 @@ class Linked:
 def test_next_ip_address_is_tried_when_a_peer_is_silent(driver: MeshDriver) -> None:
     beta = driver.puppet("beta")
     linked = Linked(driver, "127.0.0.2", "127.0.0.1")
-    driver.until(lambda: linked.received, lambda: beta.tell(TICK))
+    driver.until(lambda: linked.received, lambda: beta.broadcast(TICK))
     assert linked.received[0] == TICK
     assert isinstance(driver.log, Lines)
     ips = [text.rpartition("=")[2] for text in driver.log.lines]
@@ -253,10 +253,10 @@ def test_oversized_message_is_dropped_and_the_link_reconnects(
 ) -> None:
     beta = driver.puppet("beta")
     linked = Linked(driver, "127.0.0.1")
-    driver.until(lambda: linked.received, lambda: beta.tell(TICK))
-    beta.tell(b"x" * (STREAM_BYTES_MAX * 2))
-    beta.tell(b"behind it")
-    driver.until(lambda: linked.received[-1] == b"after it", lambda: beta.tell(b"after it"))
+    driver.until(lambda: linked.received, lambda: beta.broadcast(TICK))
+    beta.broadcast(b"x" * (STREAM_BYTES_MAX * 2))
+    beta.broadcast(b"behind it")
+    driver.until(lambda: linked.received[-1] == b"after it", lambda: beta.broadcast(b"after it"))
     assert set(linked.received) == {TICK, b"after it"}
     driver.run(linked.link.close)
 
@@ -276,7 +276,7 @@ def test_sender_is_identified_by_its_key_and_not_its_routing_id(driver: MeshDriv
 
     mesh = driver.loop.run_until_complete(make())
     beta = driver.puppet("beta")
-    driver.run(lambda: mesh.cut("beta"))
+    driver.run(lambda: mesh.disconnect("beta"))
     beta.ask("alpha", CODEC.encode(StreamRequest(1, "alpha", "b1")))
     driver.until(lambda: beta.answers)  # gamma is not cut
     security.name = None
@@ -318,7 +318,7 @@ def test_oversized_record_causes_a_gap_that_a_fetch_fills(driver: MeshDriver) ->
     driver.until(lambda: alpha.of(HeartbeatReceived), beta.tick)
     driver.until(lambda: alpha.of(SnapshotReceived), lambda: alpha.fetch("beta", "b1"))
     info = ProcessInfo("g", "n" * 1000, ProcessState.RUNNING)
-    beta.say(GroupsReset("beta", "tap", 1, (info,) * (STREAM_BYTES_MAX // 1000)))
+    beta.send_records(GroupsReset("beta", "tap", 1, (info,) * (STREAM_BYTES_MAX // 1000)))
     assert beta.bus.counts == {("beta", "record too long"): 1}
     driver.until(lambda: alpha.of(StreamGap), beta.tick)
     driver.until(lambda: alpha.of(StreamRecordReceived), lambda: alpha.fetch("beta", "b1"))
@@ -341,22 +341,22 @@ def test_dropped_messages_are_logged_at_powers_of_ten(driver: MeshDriver) -> Non
 def test_rebinding_the_publisher_disconnects_existing_subscribers(driver: MeshDriver) -> None:
     alpha = driver.agent("alpha")
     beta = driver.agent("beta")
-    with driver.context.socket(zmq.SUB) as stranger:
-        stranger.setsockopt(zmq.RECONNECT_IVL, -1)  # it does not come back
-        stranger.subscribe(b"")
-        stranger.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].port}")
-        driver.until(lambda: beta.of(HeartbeatReceived, "alpha") and stranger.poll(0), alpha.tick)
+    with driver.context.socket(zmq.SUB) as outsider:
+        outsider.setsockopt(zmq.RECONNECT_IVL, -1)  # it does not come back
+        outsider.subscribe(b"")
+        outsider.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].port}")
+        driver.until(lambda: beta.of(HeartbeatReceived, "alpha") and outsider.poll(0), alpha.tick)
         # wait until beta has received all earlier heartbeats
         driver.until(
             lambda: beta.of(HeartbeatReceived, "alpha")[-1].heartbeat.number == alpha._heartbeats
         )
         assert isinstance(alpha.bus, ZmqTransport)
         driver.run(alpha.bus.rebind_publisher)
-        while stranger.poll(0):
-            stranger.recv()
+        while outsider.poll(0):
+            outsider.recv()
         count = len(beta.of(HeartbeatReceived, "alpha"))
         driver.until(lambda: len(beta.of(HeartbeatReceived, "alpha")) > count + 3, alpha.tick)
-        last = [CODEC.decode(stranger.recv()) for _ in iter(partial(stranger.poll, 0), 0)]
+        last = [CODEC.decode(outsider.recv()) for _ in iter(partial(outsider.poll, 0), 0)]
         received = {
             envelope.heartbeat.number
             for envelope in last

@@ -59,7 +59,7 @@ def driver() -> Iterator[MeshDriver]:
 def test_frozen_peer_neither_blocks_the_sender_nor_exhausts_its_memory(
     driver: MeshDriver, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(token_bucket, "BYTES_PER_S", 10**12)  # gamma hears all of the flood
+    monkeypatch.setattr(token_bucket, "BYTES_PER_S", 10**12)  # gamma receives the whole flood
     monkeypatch.setattr("supvisors.bus.zmq.transport.LINGER_MS", LINGER_MS)
     alpha = driver.agent("alpha")
     gamma = driver.agent("gamma")
@@ -81,11 +81,13 @@ def test_frozen_peer_neither_blocks_the_sender_nor_exhausts_its_memory(
         count = len(alpha.of(HeartbeatReceived, "beta"))
         beta.send_signal(signal.SIGCONT)
         driver.until(lambda: len(alpha.of(HeartbeatReceived, "beta")) > count + 3)
-        # what was told meanwhile is lost and comes as a list; then records follow again
+        # A snapshot replaces the records that were dropped meanwhile; then records follow again.
         output = tmp_path / "beta"
         driver.until(lambda: b"got alpha" in output.read_bytes(), lambda: goes_on(alpha))
         beta.send_signal(signal.SIGSTOP)
-        alpha.say(*(long_record(),) * 500)  # more than the system takes for who does not read
+        alpha.send_records(
+            *(long_record(),) * 500
+        )  # more than the kernel buffers for a frozen peer
         alpha.tick(leaving="agent")
         before_s = time.monotonic()
         alpha.close()
@@ -106,10 +108,10 @@ def goes_on(alpha: Agent) -> None:
 
 
 def _flood(driver: MeshDriver, alpha: Agent, gamma: Agent) -> None:
-    """Tell far more than may be kept for beta; gamma hears all of it, in time."""
+    """Send far more than can be queued for beta; gamma receives all of it in time."""
     before = resident_bytes()
     for _ in range(RECORDS // 100):
-        alpha.say(*(long_record(),) * 100)
+        alpha.send_records(*(long_record(),) * 100)
         driver.until(lambda: len(gamma.of(StreamRecordReceived, "alpha")) == 100)
         gamma.facts.clear()
     assert resident_bytes() - before < RECORDS * RECORD_BYTES * 2 / 3
@@ -151,5 +153,5 @@ def test_bind_is_retried_until_the_network_is_up(tmp_path: Path) -> None:
 def _wait_for(path: Path, words: bytes, count: int = 1) -> None:
     end_s = time.monotonic() + TIMEOUT_S
     while not path.exists() or path.read_bytes().count(words) < count:
-        assert time.monotonic() < end_s, f"{path.name} does not say {words!r}"
+        assert time.monotonic() < end_s, f"{path.name} does not contain {words!r}"
         time.sleep(0.01)

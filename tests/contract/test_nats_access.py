@@ -68,7 +68,7 @@ def assert_only_valid_messages_arrive(hosts: NatsHosts, alpha: NatsHost, member:
     """Send a valid heartbeat and request, and check that alpha accepted nothing else."""
     member.publish(hosts.subjects.broadcast("m", "beat"), HEARTBEAT)
     hosts.until(lambda: alpha.of(HeartbeatReceived, "m"))
-    member.publish(hosts.subjects.ask("alpha", "m"), REQUEST)
+    member.publish(hosts.subjects.request("alpha", "m"), REQUEST)
     hosts.until(lambda: alpha.requests)
     assert [fact.address for fact in alpha.facts] == [peer for peer, *_ in alpha.requests] == ["m"]
     assert len(alpha.links) == 1
@@ -85,16 +85,20 @@ def test_member_can_publish_only_on_its_own_subjects(
     forbidden = [
         *(subjects.broadcast(name, "beat") for name in ("beta", "other", "new")),
         *(subjects.lead(name) for name in ("alpha", "m")),
-        *(subjects.ask(*pair) for pair in (("alpha", "beta"), ("other", "m"))),
-        subjects.answer("alpha", "beta"),
+        *(subjects.request(*pair) for pair in (("alpha", "beta"), ("other", "m"))),
+        subjects.response("alpha", "beta"),
         subjects.claim("alpha"),
         subjects.event("other", "b1"),
         subjects.key("master"),
         f"{subjects.inbox('alpha')}.x",
         "sv.elsewhere.say.m.beat",
         api("MSG.GET", subjects.lease_stream),
-        *(api(verb, s) for s in streams for verb in ("INFO", "CREATE", "DELETE", "PURGE")),
-        *(f"$JS.API.{verb}" for verb in ("STREAM.LIST", f"DIRECT.GET.{streams[1]}")),
+        *(
+            api(operation, s)
+            for s in streams
+            for operation in ("INFO", "CREATE", "DELETE", "PURGE")
+        ),
+        *(f"$JS.API.{operation}" for operation in ("STREAM.LIST", f"DIRECT.GET.{streams[1]}")),
     ]
     for subject in forbidden:
         member.publish(subject, HEARTBEAT)
@@ -110,7 +114,11 @@ def test_a_member_cannot_listen_to_others(hosts: NatsHosts, member: RawUser) -> 
     subjects = hosts.subjects
     forbidden = [
         *(subjects.broadcast(name, "*") for name in ("*", "other", "alpha")),
-        *(kind(name, "*") for kind in (subjects.ask, subjects.answer) for name in ("alpha", "*")),
+        *(
+            kind(name, "*")
+            for kind in (subjects.request, subjects.response)
+            for name in ("alpha", "*")
+        ),
         *(f"{subjects.inbox('alpha')}.>", subjects.key(">"), subjects.event("*", "*")),
         *("$JS.>", ">"),
     ]
@@ -120,8 +128,8 @@ def test_a_member_cannot_listen_to_others(hosts: NatsHosts, member: RawUser) -> 
 
 def test_server_rejects_a_missing_or_unknown_credential(nats_servers: NatsServers) -> None:
     for seed in (None, nats_servers.seed_of("stranger")):
-        with closing(RawUser(nats_servers.urls[0], seed)) as stranger:
-            assert stranger.errors == ["-ERR 'Authorization Violation'"]
+        with closing(RawUser(nats_servers.urls[0], seed)) as outsider:
+            assert outsider.errors == ["-ERR 'Authorization Violation'"]
 
 
 def test_forged_reply_subjects_affect_neither_the_lease_nor_name_claims(
@@ -137,10 +145,10 @@ def test_forged_reply_subjects_affect_neither_the_lease_nor_name_claims(
     received = [
         subjects.broadcast("beta", "beat"),
         subjects.broadcast("new", "beat"),
-        subjects.ask("alpha", "beta"),
+        subjects.request("alpha", "beta"),
     ]
     keys = [subjects.key(key) for key in ("master", "master.*", "master.>", ">", "*.*")]
-    acts = [api(verb, subjects.lease_stream) for verb in ("DELETE", "PURGE")]
+    acts = [api(operation, subjects.lease_stream) for operation in ("DELETE", "PURGE")]
     for reply in (*keys, *acts, subjects.claim("alpha"), *received):
         member.publish(subjects.event("m", "b1"), b"x", reply)
         member.publish(api("MSG.GET", subjects.event_stream), b'{"seq":1}', reply)
@@ -180,13 +188,17 @@ def test_reports_a_wrong_or_unreadable_credential(
     hosts: NatsHosts, nats_servers: NatsServers, tmp_path: Path
 ) -> None:
     for options in ({}, {"credentials": str(nats_servers.seed_of("stranger"))}):
-        hosts.told(hosts.start("m", nats_servers.urls, **options), "is wrong or revoked", HINT)
-    hosts.told(
+        hosts.wait_for_warning(
+            hosts.start("m", nats_servers.urls, **options), "is wrong or revoked", HINT
+        )
+    hosts.wait_for_warning(
         hosts.start("m", nats_servers.urls, credentials="/no/nats.nk"), "/no/nats.nk cannot be read"
     )
     (tmp_path / "cut.nk").write_text("SU")
     cut = hosts.start("m", nats_servers.urls, credentials=str(tmp_path / "cut.nk"))
-    hosts.told(cut, "cluster_credentials file contains no nkey seed", "supvisors keys nats --init")
+    hosts.wait_for_warning(
+        cut, "cluster_credentials file contains no nkey seed", "supvisors keys nats --init"
+    )
 
 
 def test_server_reload_revokes_and_restores_a_credential(
@@ -195,7 +207,7 @@ def test_server_reload_revokes_and_restores_a_credential(
     member = hosts.up("m", nats_servers.urls, credentials=str(nats_servers.seed_of("m")))
     nats_servers.configure(nats_servers.users(hosts.subjects.cluster_name, DIRECTORS, DIRECTORS))
     nats_servers.reload()
-    hosts.told(member, "is wrong or revoked", HINT)
+    hosts.wait_for_warning(member, "is wrong or revoked", HINT)
     assert [link.is_up for link in member.links] == [True, False]
     nats_servers.configure(nats_servers.users(hosts.subjects.cluster_name, NAMES, DIRECTORS))
     nats_servers.reload()
@@ -212,7 +224,7 @@ def test_reports_the_subject_of_a_missing_permission(
     nats_servers.configure(users.replace(subjects.lead("alpha"), subjects.lead("nobody")))
     nats_servers.reload()
     hosts.until(lambda: alpha.shown("publish on"), alpha.tick)
-    hosts.told(alpha, f"publish on {subjects.lead('alpha')}", HINT)
+    hosts.wait_for_warning(alpha, f"publish on {subjects.lead('alpha')}", HINT)
 
 
 @pytest.mark.parametrize("at_first", [False, True], ids=["never given", "taken away"])
@@ -220,12 +232,13 @@ def test_director_stays_disconnected_until_it_may_subscribe(
     hosts: NatsHosts, nats_servers: NatsServers, at_first: bool
 ) -> None:
     """Without the subscription, the director would declare its members lost."""
-    hosts.directors, site = [*DIRECTORS, "new"], hosts.subjects.cluster_name
+    hosts.directors = [*DIRECTORS, "new"]
+    cluster_name = hosts.subjects.cluster_name
     member = hosts.up("m", nats_servers.urls, credentials=str(nats_servers.seed_of("m")))
 
     def allow(is_director: bool) -> None:
         nats_servers.configure(
-            nats_servers.users(site, (*NAMES, "new"), hosts.directors[: 2 + is_director])
+            nats_servers.users(cluster_name, (*NAMES, "new"), hosts.directors[: 2 + is_director])
         )
         nats_servers.reload()
 
@@ -234,7 +247,7 @@ def test_director_stays_disconnected_until_it_may_subscribe(
     if at_first:
         hosts.until(lambda: new.engine.server)
         allow(False)
-    hosts.until(lambda: new.shown(f"subscribe to sv.{site}.say."))
+    hosts.until(lambda: new.shown(f"subscribe to sv.{cluster_name}.say."))
     assert HINT in new.shown("subscribe to")[0]
     assert [link.is_up for link in new.links] == [True, False] * at_first
     allow(True)
@@ -246,7 +259,7 @@ def test_host_cannot_connect_with_the_credential_of_another_host(
     hosts: NatsHosts, nats_servers: NatsServers
 ) -> None:
     host = hosts.start("m", nats_servers.urls, credentials=str(nats_servers.seed_of("other")))
-    hosts.told(host, f"publish on {hosts.subjects.claim('m')}", HINT)
+    hosts.wait_for_warning(host, f"publish on {hosts.subjects.claim('m')}", HINT)
     assert host.links == []
 
 
@@ -255,22 +268,22 @@ def test_host_can_authenticate_with_a_creds_file(
 ) -> None:
     nkeys = import_module("nkeys")
     kinds = nkeys.PREFIX_BYTE_OPERATOR, nkeys.PREFIX_BYTE_ACCOUNT, nkeys.PREFIX_BYTE_USER
-    operator, site, user = (nkeys.from_seed(nkeys.encode_seed(os.urandom(32), k)) for k in kinds)
+    operator, account, user = (nkeys.from_seed(nkeys.encode_seed(os.urandom(32), k)) for k in kinds)
     free = dict.fromkeys(("subs", "data", "payload"), -1)
-    of_site = jwt(operator, site, type="account", limits={**free, "conn": -1})
-    known = f"resolver: MEMORY\nresolver_preload: {{{site.public_key.decode()}: {of_site}}}"
+    account_jwt = jwt(operator, account, type="account", limits={**free, "conn": -1})
+    known = f"resolver: MEMORY\nresolver_preload: {{{account.public_key.decode()}: {account_jwt}}}"
     bare.configure(
         f"operator: {jwt(operator, operator, type='operator')}\n{known}", has_jetstream=False
     )
     bare.start()
     parts = {
-        "NATS USER JWT": jwt(site, user, type="user", **free),
+        "NATS USER JWT": jwt(account, user, type="user", **free),
         "USER NKEY SEED": user.seed.decode(),
     }
     text = "".join(f"-----BEGIN {k}-----\n{v}\n------END {k}------\n\n" for k, v in parts.items())
     (tmp_path / "m.creds").write_text(text)
     hosts.up("m", bare.urls, credentials=str(tmp_path / "m.creds"))
-    hosts.told(hosts.start("other", bare.urls), "is wrong or revoked")
+    hosts.wait_for_warning(hosts.start("other", bare.urls), "is wrong or revoked")
 
 
 def jwt(issuer: Any, subject: Any, **claims: object) -> str:
@@ -290,7 +303,9 @@ def jwt(issuer: Any, subject: Any, **claims: object) -> str:
 
 def test_reports_a_tls_url_for_a_server_without_tls(hosts: NatsHosts, nats_url: str) -> None:
     host = hosts.start("m", [nats_url.replace("nats:", "tls:")])
-    hosts.told(host, "the server does not offer TLS", "use nats:// in the 'cluster' option")
+    hosts.wait_for_warning(
+        host, "the server does not offer TLS", "use nats:// in the 'cluster' option"
+    )
 
 
 @pytest.mark.needs("openssl")
@@ -316,8 +331,12 @@ def test_host_can_authenticate_with_a_client_certificate(
     alpha, member = (hosts.up(name, urls, ca=ca, **made(name, *signed)) for name in ("alpha", "m"))
     hosts.until(lambda: alpha.of(HeartbeatReceived, "m"), member.tick)
     assert member.shown("") == []
-    hosts.told(hosts.start("x", bare.urls), "the server requires TLS", "set cluster_ca")
-    hosts.told(hosts.start("x", urls, ca=ca), "the TLS handshake failed", "cluster_cert")
-    hosts.told(hosts.start("x", urls, ca=ca, **made("x", *signed)), "is wrong or revoked", HINT)
+    hosts.wait_for_warning(hosts.start("x", bare.urls), "the server requires TLS", "set cluster_ca")
+    hosts.wait_for_warning(
+        hosts.start("x", urls, ca=ca), "the TLS handshake failed", "cluster_cert"
+    )
+    hosts.wait_for_warning(
+        hosts.start("x", urls, ca=ca, **made("x", *signed)), "is wrong or revoked", HINT
+    )
     forger = hosts.start("beta", urls, ca=ca, **made("m", *signed))
-    hosts.told(forger, f"publish on {hosts.subjects.claim('beta')}", HINT)
+    hosts.wait_for_warning(forger, f"publish on {hosts.subjects.claim('beta')}", HINT)

@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from supvisors.bus.codec import ANSWER_BYTES_MAX, RelayReply
+from supvisors.bus.codec import RESPONSE_BYTES_MAX, RelayReply
 from supvisors.bus.nats import jetstream
 from supvisors.bus.nats.server_errors import WARNINGS_MAX, NatsWarnings
 from supvisors.bus.nats.subjects import api, name_of, token_of
@@ -41,7 +41,7 @@ def nats_servers(tmp_path: Path) -> Iterator[NatsServers]:
         yield made
 
 
-def hears(hosts: NatsHosts, receiver: NatsHost, sender: NatsHost) -> None:
+def wait_for_heartbeat(hosts: NatsHosts, receiver: NatsHost, sender: NatsHost) -> None:
     heartbeats = partial(receiver.of, HeartbeatReceived, sender.name)
     count = len(heartbeats())
     hosts.until(lambda: len(heartbeats()) > count, sender.tick)
@@ -54,13 +54,15 @@ def test_hosts_start_without_a_server_and_reconnect_after_each_outage(
     hosts: NatsHosts, nats_servers: NatsServers
 ) -> None:
     alpha, member = (hosts.start(name, nats_servers.urls) for name in ("alpha", "m"))
-    hosts.told(alpha, "refused. Hint: start the server", "this host keeps running on its own")
+    hosts.wait_for_warning(
+        alpha, "refused. Hint: start the server", "this host keeps running on its own"
+    )
     assert hosts.lease(alpha).outcome == "failed"
     member.tick(leads=True)
     for count in (1, 2):
         nats_servers.start()
-        hears(hosts, alpha, member)
-        hears(hosts, member, alpha)
+        wait_for_heartbeat(hosts, alpha, member)
+        wait_for_heartbeat(hosts, member, alpha)
         assert alpha.shown("no NATS server") == []
         nats_servers.kill()
         hosts.until(lambda: not alpha.engine.server and not member.engine.server)
@@ -77,17 +79,17 @@ def test_frozen_server_is_detected_before_the_peer_timeout_expires(
     nats_servers.processes[0].send_signal(signal.SIGSTOP)
     for _ in range(20):  # more than the sockets hold
         alpha.request("beta", b'"%b"' % (b"x" * 1_000_000), print)
-    judged: list[bool] = []
-    hosts.loop.call_later(5, judged.append, True)
+    timed_out: list[bool] = []
+    hosts.loop.call_later(5, timed_out.append, True)
     hosts.until(lambda: not alpha.engine.server)
-    assert (alpha.links[-1], judged) == (NatsLink(False, "the server stopped responding"), [])
+    assert (alpha.links[-1], timed_out) == (NatsLink(False, "the server stopped responding"), [])
     nats_servers.processes[0].send_signal(signal.SIGCONT)
     hosts.until(lambda: alpha.engine.server)
 
 
 def test_reports_a_server_name_that_does_not_resolve(hosts: NatsHosts) -> None:
     # The C library rejects a leading hyphen without a DNS query.
-    hosts.told(hosts.start("alpha", ["nats://-nats.invalid:4222"]), "does not resolve")
+    hosts.wait_for_warning(hosts.start("alpha", ["nats://-nats.invalid:4222"]), "does not resolve")
 
 
 @pytest.mark.parametrize(
@@ -109,7 +111,7 @@ def test_reports_a_port_that_is_not_a_nats_server(
 
     with socket.create_server(("127.0.0.1", port := free_port())) as listener:
         threading.Thread(target=greet, daemon=True).start()
-        hosts.told(hosts.start("m", [f"nats://127.0.0.1:{port}"]), cause, "port")
+        hosts.wait_for_warning(hosts.start("m", [f"nats://127.0.0.1:{port}"]), cause, "port")
 
 
 def test_reports_a_connection_to_the_route_port_of_a_server(
@@ -118,7 +120,7 @@ def test_reports_a_connection_to_the_route_port_of_a_server(
     with servers(tmp_path, 2, started=False) as nats_servers:
         nats_servers.start(0)
         url = f"nats://127.0.0.1:{nats_servers.places[0].route_port}"
-        hosts.told(
+        hosts.wait_for_warning(
             hosts.start("m", [url]),
             "the port for connections between NATS servers",
             "use the client port",
@@ -133,14 +135,16 @@ def test_second_agent_with_the_same_name_waits_until_the_first_exits(
     later = hosts.start("m", [nats_url], "b2")
     here = socket.gethostname()
     hosts.until(lambda: later.shown("already uses the name"), later.tick)
-    hosts.told(
+    hosts.wait_for_warning(
         later,
         f"an agent on {here} already uses the name m",
         f"agent on {here} has been disconnected",
     )
-    hosts.told(first, f"an agent on {here} also tried to use the name m", "a different identifier")
+    hosts.wait_for_warning(
+        first, f"an agent on {here} also tried to use the name m", "a different identifier"
+    )
     later.tick()
-    hears(hosts, alpha, first)
+    wait_for_heartbeat(hosts, alpha, first)
     assert {tick.incarnation for tick in alpha.of(HeartbeatReceived, "m")} == {"b1"}
     assert (later.links, len(first.links)) == ([], 1)
     first.close()
@@ -162,7 +166,9 @@ def test_responses_may_exceed_max_payload_but_requests_may_not(
     assert alpha.bus.bytes_max == 4096
     answers: list[bytes] = []
     alpha.request("beta", b'"%b"' % (b"x" * 4096), print)
-    hosts.told(alpha, "exceeds the NATS server's max_payload of 4096", "raise max_payload")
+    hosts.wait_for_warning(
+        alpha, "exceeds the NATS server's max_payload of 4096", "raise max_payload"
+    )
     assert alpha.bus.counts == {("alpha", "larger than the NATS server's max_payload"): 1}
     alpha.request("beta", b"0", answers.append)
     hosts.until(lambda: beta.requests)
@@ -178,12 +184,12 @@ def test_invalid_parts_of_a_response_are_dropped(hosts: NatsHosts, nats_url: str
 
     def send(place: str, part: bytes) -> None:
         headers = f"NATS/1.0\r\n{PART}: {place}\r\n\r\n".encode()
-        beta.user.publish(hosts.subjects.answer("alpha", "beta"), part, headers=headers)
+        beta.user.publish(hosts.subjects.response("alpha", "beta"), part, headers=headers)
 
     answers: list[bytes] = []
     alpha.request("beta", b"0", answers.append)
     whole = CODEC.encode(RelayReply(1, msgspec.Raw(b"7")))
-    half = b"x" * (ANSWER_BYTES_MAX // 2 + 1)
+    half = b"x" * (RESPONSE_BYTES_MAX // 2 + 1)
     for place, part in [("5 9", b"x"), ("", b""), ("0 0", half), (f"{len(half)} 0", half)]:
         send(place, part)
     send(f"0 {len(whole)}", whole[:9])
@@ -208,7 +214,7 @@ def test_director_accepts_a_dotted_host_name_and_drops_invalid_names(
     hosts.until(lambda: sum(alpha.bus.counts.values()) == len(tokens))
     assert {peer for peer, _ in alpha.bus.counts} == {""}
     dotted = hosts.up("web.example.org", [nats_url])
-    hears(hosts, alpha, dotted)
+    wait_for_heartbeat(hosts, alpha, dotted)
     dotted.request("alpha", b"0", print)
     hosts.until(lambda: [asked[0] for asked in alpha.requests] == [dotted.name])
 
@@ -219,10 +225,10 @@ def test_oversized_and_invalid_messages_are_dropped_and_counted(
     alpha = hosts.up("alpha", [nats_url])
     beta = hosts.puppet("beta", nats_url)
     subjects = hosts.subjects
-    for subject in (subjects.ask("alpha", "beta"), subjects.broadcast("beta", "rec")):
+    for subject in (subjects.request("alpha", "beta"), subjects.broadcast("beta", "rec")):
         beta.user.publish(subject, b"x" * 10_000_000)
     for _ in range(10_000):
-        beta.tell(b"x")
+        beta.broadcast(b"x")
     beta.tick()
     hosts.until(lambda: alpha.of(HeartbeatReceived))
     assert alpha.bus.counts == {
@@ -251,7 +257,7 @@ def test_exactly_one_of_concurrent_lease_writes_succeeds(hosts: NatsHosts, tmp_p
             outcomes, winners = race(hosts, writers, revision, rounds)
             assert outcomes["done"] <= 1
             now = hosts.read(writers[rounds % 8])
-            if not outcomes["failed"]:  # else a busy machine has lost an answer
+            if not outcomes["failed"]:  # otherwise a response was lost under load
                 assert outcomes == {"done": 1, "refused": 7}
                 assert now.value == LeaseValue(winners[0], "b1", rounds)
                 assert now.revision > revision
@@ -287,8 +293,8 @@ def test_lease_write_started_just_before_close_is_stored(hosts: NatsHosts, nats_
 
 def test_warns_about_missing_replicas_with_one_server(hosts: NatsHosts, nats_url: str) -> None:
     alpha = hosts.up("alpha", [nats_url])
-    hosts.told(alpha, "the master lease has 1 of 3 replicas", "run three NATS servers")
-    hosts.told(alpha, "_ev has 1 of 3 replicas", "_ev --replicas 3")
+    hosts.wait_for_warning(alpha, "the master lease has 1 of 3 replicas", "run three NATS servers")
+    hosts.wait_for_warning(alpha, "_ev has 1 of 3 replicas", "_ev --replicas 3")
     assert hosts.lease(alpha, 0).outcome == "done"
     assert alpha.shown("without a credential")
     assert alpha.shown("not encrypted")
@@ -297,7 +303,9 @@ def test_warns_about_missing_replicas_with_one_server(hosts: NatsHosts, nats_url
 def test_warns_about_missing_replicas_with_two_servers(hosts: NatsHosts, tmp_path: Path) -> None:
     with servers(tmp_path, 2) as nats_servers:
         alpha = hosts.up("alpha", nats_servers.urls)
-        hosts.told(alpha, "the master lease has 2 of 3 replicas", "run three NATS servers")
+        hosts.wait_for_warning(
+            alpha, "the master lease has 2 of 3 replicas", "run three NATS servers"
+        )
 
 
 @pytest.mark.slow
@@ -340,7 +348,7 @@ def test_in_memory_bucket_disables_the_lease_until_it_is_deleted(
     config = {"name": stream, "subjects": [hosts.subjects.key(">")], "storage": "memory"}
     operator.request(api("CREATE", stream), config)
     alpha = hosts.up("alpha", [nats_url])
-    hosts.told(alpha, "is stored in memory", "no master. Hint: delete the bucket")
+    hosts.wait_for_warning(alpha, "is stored in memory", "no master. Hint: delete the bucket")
     assert hosts.lease(alpha, 0).outcome == "failed"
     operator.request(api("DELETE", stream), None)
     assert hosts.read(alpha).value is None
@@ -355,7 +363,9 @@ def test_bucket_that_accepts_any_key_is_used_with_a_warning(
         config = {"name": stream, "subjects": [hosts.subjects.key(">")]}
         operator.request(api("CREATE", stream), config)
     alpha = hosts.up("alpha", [nats_url])
-    hosts.told(alpha, "cannot become master could corrupt the master lease", "delete the bucket")
+    hosts.wait_for_warning(
+        alpha, "cannot become master could corrupt the master lease", "delete the bucket"
+    )
     assert hosts.lease(alpha, 0).outcome == "done"
 
 
@@ -371,7 +381,7 @@ def test_deleted_bucket_is_recreated_and_reported(hosts: NatsHosts, nats_url: st
     assert hosts.lease(beta, 0).outcome == "done"
     hosts.until(lambda: hosts.read(alpha).value == LeaseValue("beta", "b1", 1))
     for host in (alpha, beta):
-        hosts.told(host, "deleted or recreated", "the master steps down")
+        hosts.wait_for_warning(host, "deleted or recreated", "the master steps down")
 
 
 def test_server_without_jetstream_is_reported_and_still_carries_heartbeats(
@@ -382,11 +392,11 @@ def test_server_without_jetstream_is_reported_and_still_carries_heartbeats(
     nats_servers.start()
     alpha = hosts.up("alpha", nats_servers.urls)
     member = hosts.up("m", nats_servers.urls)
-    hosts.told(
+    hosts.wait_for_warning(
         alpha, "the NATS servers cannot store the master lease", "jetstream { store_dir: DIR }"
     )
     assert hosts.lease(alpha).outcome == "failed"
-    hears(hosts, alpha, member)
+    wait_for_heartbeat(hosts, alpha, member)
 
 
 @pytest.mark.needs("old-nats-server")
@@ -398,8 +408,10 @@ def test_outdated_server_carries_heartbeats_but_no_lease(hosts: NatsHosts, tmp_p
     try:
         alpha = hosts.up("alpha", nats_servers.urls)
         member = hosts.up("m", nats_servers.urls)
-        hosts.told(alpha, "the server runs NATS 2.", "no master. Hint: upgrade that server to 2.11")
+        hosts.wait_for_warning(
+            alpha, "the server runs NATS 2.", "no master. Hint: upgrade that server to 2.11"
+        )
         assert hosts.lease(alpha, 0).outcome == "failed"
-        hears(hosts, alpha, member)
+        wait_for_heartbeat(hosts, alpha, member)
     finally:
         nats_servers.kill()

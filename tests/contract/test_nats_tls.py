@@ -31,7 +31,8 @@ def nats_servers(tmp_path: Path) -> Iterator[NatsServers]:
 
 
 def assert_reported(hosts: NatsHosts, host: NatsHost, message: str, hint: str) -> None:
-    # Not `told`: a rejected client may see the closed connection first, and so log more than once.
+    # Not `wait_for_warning`: a rejected client may see the closed connection first, and so log more
+    # than once.
     hosts.until(lambda: host.shown(message))
     assert hint in host.shown(message)[0]
     assert host.logged(message)

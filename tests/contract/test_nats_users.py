@@ -199,7 +199,7 @@ def test_the_operator_can_neither_act_as_a_host_nor_listen_to_one(
 ) -> None:
     subjects = hosts.subjects
     with closing(connect(nats_servers, Role.OPERATOR)) as operator:
-        operator.publish(subjects.ask("m", "alpha"), b"")
+        operator.publish(subjects.request("m", "alpha"), b"")
         operator.subscribe(subjects.broadcast("*", "*"))
     assert len(operator.errors) == 2
 

@@ -45,7 +45,7 @@ class StreamSimulation:
         self.seq = 0
         self.number = 0
         self.records = 0
-        self.heard_boot = ""
+        self.received_boot = ""
         self.wants = False
         self.alpha = self.network.attach(
             "alpha", ["beta"], LocalAgent("a", lambda *_: None, self.take)
@@ -78,7 +78,7 @@ class StreamSimulation:
 
     def heartbeat(self) -> None:
         self.number += 1
-        self.beta.tick(Heartbeat(self.number, SupvisorsState.OPERATION))
+        self.beta.send_heartbeat(Heartbeat(self.number, SupvisorsState.OPERATION))
         if self.wants:
             self.fetch()
         self.network._schedule(HEARTBEAT_S, self.heartbeat)
@@ -89,8 +89,8 @@ class StreamSimulation:
         self.facts.append(fact)
         match fact:
             case HeartbeatReceived(incarnation=boot):
-                if boot != self.heard_boot:
-                    self.heard_boot = boot
+                if boot != self.received_boot:
+                    self.received_boot = boot
                     self.fetch()
             case StreamGap():
                 self.fetch()
@@ -99,7 +99,7 @@ class StreamSimulation:
 
     def fetch(self) -> None:
         self.wants = True
-        self.alpha.fetch("beta", self.heard_boot, whole=self.rng.random() < 0.2)
+        self.alpha.fetch("beta", self.received_boot, whole=self.rng.random() < 0.2)
 
     def shown(self) -> int | None:
         """Return the number of the last record that alpha knows of."""
@@ -151,7 +151,7 @@ def test_receiver_catches_up_in_order_on_an_unreliable_network(seed: int, faults
     simulation.faults = 0.0
     end_s = driver.now_s + 20 * HEARTBEAT_S
     driver.until(lambda: driver.now_s >= end_s)
-    assert simulation.heard_boot == f"b{simulation.boots}"
+    assert simulation.received_boot == f"b{simulation.boots}"
     assert simulation.shown() == simulation.records
     simulation.check()
 
@@ -200,12 +200,12 @@ def test_frozen_agent_receives_buffered_records_in_order_when_it_resumes() -> No
     end_s = driver.now_s + 5
     driver.network._schedule(5, lambda: None)
     driver.until(lambda: driver.now_s >= end_s)
-    assert alpha.story() == ["list 0"]
+    assert alpha.stream_summary() == ["list 0"]
     bus.thaw()
     driver.until(
         lambda: len(alpha.of(StreamRecordReceived)) == WAITING_MAX
     )  # the rest was lost: it is bounded
-    assert alpha.story()[1:] == [f"got {n}" for n in range(1, WAITING_MAX + 1)]
+    assert alpha.stream_summary()[1:] == [f"got {n}" for n in range(1, WAITING_MAX + 1)]
     driver.until(lambda: alpha.of(StreamGap), beta.tick)
 
 

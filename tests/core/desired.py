@@ -101,7 +101,7 @@ class Parts:
         self.run_iteration()
 
     def run_iteration(self, *, is_tick: bool = False) -> list[Output]:
-        """Run the steps that follow every input; return the outputs since the last turn."""
+        """Run the steps that follow every input; return the outputs since the last call."""
         self.exchange.handle_table_changes(self.table.take_changes())
         self.exchange.handle_reports(self.shared.reports.take_changes())
         self.exchange.advance(is_tick=is_tick)

@@ -20,15 +20,17 @@ def long_form(heartbeat: Heartbeat, sender: str, addresses: Sequence[str]) -> He
     sets = heartbeat.peers
     if sets is None:
         return heartbeat
-    unheard = named(sets.unreachable, addresses)
+    unreachable = named(sets.unreachable, addresses)
     unlisted = named(sets.not_running, addresses)
-    heard = tuple(name for name in addresses if name != sender and name not in unheard)
-    told = {away.address: away for away in heartbeat.away}
+    reachable = tuple(name for name in addresses if name != sender and name not in unreachable)
+    reported_away = {away.address: away for away in heartbeat.away}
     return replace(
         heartbeat,
-        reachable=heard,
-        running=tuple(name for name in heard if name not in unlisted),
+        reachable=reachable,
+        running=tuple(name for name in reachable if name not in unlisted),
         late=named(sets.late, addresses),
         unknown=named(sets.unknown, addresses),
-        away=tuple({**{n: AbsentPeer(n) for n in named(sets.silent, addresses)}, **told}.values()),
+        away=tuple(
+            {**{n: AbsentPeer(n) for n in named(sets.silent, addresses)}, **reported_away}.values()
+        ),
     )

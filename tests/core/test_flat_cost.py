@@ -99,11 +99,11 @@ def test_heartbeat_has_at_most_500_bytes_at_any_cluster_size(small: Visits, larg
 
 
 def test_command_costs_about_the_same_with_300_hosts_as_with_50(is_same: bool) -> None:
-    def lines_and_orders(size: int) -> tuple[float, int]:
+    def lines_and_commands(size: int) -> tuple[float, int]:
         visits = Visits(size, is_same=is_same, restarts=True)
         return statistics.median(visits.counts["order"]), visits.most_orders
 
-    (few, _), (many, most_orders) = lines_and_orders(50), lines_and_orders(300)
+    (few, _), (many, most_orders) = lines_and_commands(50), lines_and_commands(300)
     assert many <= 1.2 * few
     # the replicas of one program are sent together
     assert most_orders < CALLS_MAX + (300 if is_same else 1)

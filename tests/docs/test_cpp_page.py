@@ -53,13 +53,13 @@ def prefix(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
+def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
     """A host with a program that comes and goes."""
     with serving(
         tmp_path_factory.mktemp("cpp-docs"),
         "[program:camera]\ncommand = sleep 0.3\nstartsecs = 0\nautorestart = true\n",
-    ) as site:
-        yield site
+    ) as host:
+        yield host
 
 
 def built(source: str, prefix: Path, folder: Path) -> Path:
@@ -78,9 +78,9 @@ def built(source: str, prefix: Path, folder: Path) -> Path:
 
 @pytest.mark.parametrize("source", [block for block in blocks("cpp") if "int main" in block])
 def test_documented_cpp_program_receives_events(
-    site: LiveHost, prefix: Path, tmp_path: Path, source: str
+    host: LiveHost, prefix: Path, tmp_path: Path, source: str
 ) -> None:
-    with running(str(built(source, prefix, tmp_path)), str(site.event_port)) as program:
+    with running(str(built(source, prefix, tmp_path)), str(host.event_port)) as program:
         while "camera" not in program.next_line():
             pass
 

@@ -168,10 +168,10 @@ def test_playbook_keeps_the_old_keys_if_a_rotation_fails(
     stores: dict[str, KeyStore], tmp_path: Path
 ) -> None:
     (book,) = blocks("yaml")
-    words = playbook_command(tmp_path, book)
+    argv = playbook_command(tmp_path, book)
 
     # one run has all of it; the last task needs agents
-    status, output_text = run(tmp_path, *words, "-e", "rotate=yes")
+    status, output_text = run(tmp_path, *argv, "-e", "rotate=yes")
     assert status != 0
     assert "does not respond" in output_text
     assert all_know_each_other(stores), "the old keys are in force"

@@ -70,12 +70,12 @@ def test_playbook_deploys_new_programs(tmp_path: Path) -> None:
     (tmp_path / "programs.conf").write_text("[program:radio]\ncommand = sleep 1000\n")
     local = f"ansible_connection=local ansible_python_interpreter={sys.executable}"
     (tmp_path / "hosts").write_text(f"[supvisors]\nalpha {local}\n")
-    with serving(tmp_path, "[include]\nfiles = conf.d/*.conf\n") as site:
+    with serving(tmp_path, "[include]\nfiles = conf.d/*.conf\n") as host:
         words = ("-i", "hosts", "cluster.yml", "--tags", "programs", "-e", f"etc={tmp_path}")
-        status, said = run(tmp_path, "ansible-playbook", *words)
-        assert status == 0, said
-        assert "changed=2" in said
-        assert site.info("radio")["statename"] == "RUNNING"
+        status, output = run(tmp_path, "ansible-playbook", *words)
+        assert status == 0, output
+        assert "changed=2" in output
+        assert host.info("radio")["statename"] == "RUNNING"
 
 
 @pytest.mark.slow
@@ -89,8 +89,8 @@ def test_program_moves_during_a_host_by_host_upgrade(tmp_path: Path, engine: str
         rules = RULES.replace("alpha", "*")
         written = programs({"shop": ("a_web",)})
         hosts = stack.enter_context(managed(tmp_path, rules, options, written))
-        for site in hosts.by_name.values():
-            site.install("98.0")
+        for host in hosts.by_name.values():
+            host.install("98.0")
         hosts.start()
         master = hosts.wait_consistent()["master"]
         wait_for(lambda: copies(hosts, "shop:a_web"), hosts.logs)
@@ -112,8 +112,8 @@ def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, eng
         rules = RULES.replace("alpha", "*")
         written = programs({"shop": ("a_web",)})
         hosts = stack.enter_context(managed(tmp_path, rules, options, written))
-        for site in hosts.by_name.values():
-            site.install("98.0")
+        for host in hosts.by_name.values():
+            host.install("98.0")
         hosts.start()
         hosts.wait_consistent()
         (home,) = wait_for(lambda: copies(hosts, "shop:a_web"), hosts.logs)
@@ -129,12 +129,12 @@ def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, eng
             wait_for(lambda: error in hosts.by_name[at].agent_log(), hosts.logs)
             wait_for(lambda: error in run(tmp_path, *command)[1], hosts.logs)
 
-        for site in hosts.by_name.values():
-            site.ctl("stop", "supvisors")
+        for host in hosts.by_name.values():
+            host.ctl("stop", "supvisors")
         for name in hosts.others(forgotten):
             install_bus_version(hosts.by_name[name], new)
-        for site in hosts.by_name.values():
-            site.ctl("start", "supvisors")
+        for host in hosts.by_name.values():
+            host.ctl("start", "supvisors")
         wait_rejected("alpha", forgotten, old, new)
         wait_rejected(forgotten, "alpha", new, old)
 
@@ -154,9 +154,9 @@ def topology_options(engine: str, directory: Path, stack: ExitStack) -> str:
     return QUICK
 
 
-def install_bus_version(site: LiveHost, version: int) -> None:
+def install_bus_version(host: LiveHost, version: int) -> None:
     """Change the bus version in the package that `LiveHost.install` has given to a host."""
-    bus = site.module_path("supvisors") / "bus"
+    bus = host.module_path("supvisors") / "bus"
     source = Path(codec.__file__)
     bus.unlink()
     shutil.copytree(source.parent, bus, ignore=shutil.ignore_patterns("codec.*"))
@@ -169,30 +169,32 @@ def install_bus_version(site: LiveHost, version: int) -> None:
 
 def upgrade(hosts: Cluster, name: str) -> None:
     """Perform the five upgrade steps that the page describes."""
-    site = hosts.by_name[name]
+    host = hosts.by_name[name]
     (other, _) = hosts.others(name)
 
-    def order(at: str, *words: str) -> str:
-        status, said = run(hosts.directory, "supvisors", *words, "-c", str(hosts.by_name[at].conf))
-        assert status == 0, said
-        return said
+    def run_supvisors(at: str, *words: str) -> str:
+        status, output = run(
+            hosts.directory, "supvisors", *words, "-c", str(hosts.by_name[at].conf)
+        )
+        assert status == 0, output
+        return output
 
     def restart() -> str:
-        *_, wanted, _ = order(other, "site", "versions", name).split()
+        *_, wanted, _ = run_supvisors(other, "site", "versions", name).split()
         return wanted
 
-    order(other, "drain", name)
+    run_supvisors(other, "drain", name)
     (moved,) = copies(hosts, "shop:a_web")
     pid = pid_of(hosts, "shop:a_web", moved)
     assert moved != name
-    site.install("99.0")
-    order(name, "check")
+    host.install("99.0")
+    run_supvisors(name, "check")
     assert restart() == "supervisord"
-    site.stop()
+    host.stop()
     hosts.start(name)
     hosts.wait_consistent()
     assert restart() == "-"
-    order(other, "undrain", name)
+    run_supvisors(other, "undrain", name)
     assert (copies(hosts, "shop:a_web"), pid_of(hosts, "shop:a_web", moved)) == ([moved], pid)
 
 
@@ -219,8 +221,8 @@ def test_restored_cluster_keeps_its_keys_and_manual_stops(tmp_path: Path) -> Non
         wait_copies(hosts, "shop:a_web", ["alpha"])
         hosts.by_name["beta"].rpc().supvisors.stop_process("shop:a_web", True)
         for name in names:
-            status, said = run(tmp_path / name, "sh", "-c", backup.replace("-C /", "-C ."))
-            assert status == 0, said
+            status, output = run(tmp_path / name, "sh", "-c", backup.replace("-C /", "-C ."))
+            assert status == 0, output
         hosts.kill_host(*names)
         for name in names:
             root = tmp_path / name
@@ -236,15 +238,15 @@ def test_restored_cluster_keeps_its_keys_and_manual_stops(tmp_path: Path) -> Non
 
 @pytest.mark.slow
 def test_programs_run_after_the_documented_uninstall(tmp_path: Path) -> None:
-    with serving(tmp_path, "[program:radio]\ncommand = sleep 1000\n") as site:
-        site.stop()
+    with serving(tmp_path, "[program:radio]\ncommand = sleep 1000\n") as host:
+        host.stop()
         (tmp_path / "gone").mkdir()
         (tmp_path / "gone" / "supvisors.py").write_text("raise ImportError")
-        site.environment["PYTHONPATH"] = str(tmp_path / "gone")
-        site.launch()
-        assert site.wait_ended() != 0, "the configuration still names the plugin"
-        sections = re.split(r"^(?=\[)", site.conf.read_text(), flags=re.M)
-        site.conf.write_text("".join(s for s in sections if "supvisors" not in s.partition("]")[0]))
-        site.start(ready=False)
-        site.wait_state("radio", "RUNNING")
-        assert site.states() == {"radio:radio": "RUNNING"}
+        host.environment["PYTHONPATH"] = str(tmp_path / "gone")
+        host.launch()
+        assert host.wait_ended() != 0, "the configuration still names the plugin"
+        sections = re.split(r"^(?=\[)", host.conf.read_text(), flags=re.M)
+        host.conf.write_text("".join(s for s in sections if "supvisors" not in s.partition("]")[0]))
+        host.start(ready=False)
+        host.wait_state("radio", "RUNNING")
+        assert host.states() == {"radio:radio": "RUNNING"}

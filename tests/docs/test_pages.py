@@ -25,12 +25,12 @@ from tests.live.harness import LiveHost, serving, wait_for
 ROOT = Path(__file__).parents[2]
 ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 #: These need an HTTP server, so tests/web/test_pages.py runs them.
-DOOR_PAGES = ("http-server.md", "http-api.md", "prometheus.md", "hooks.md")
+HTTP_PAGES = ("http-server.md", "http-api.md", "prometheus.md", "hooks.md")
 #: These install the Debian package, and have their own tests in a private Debian root.
 DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md")
-PAGES = [page for page in ALL_PAGES if page.name not in (*DOOR_PAGES, *DEBIAN_PAGES)]
+PAGES = [page for page in ALL_PAGES if page.name not in (*HTTP_PAGES, *DEBIAN_PAGES)]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
-#: Words a shell block may begin with: what these pages are about. `make` runs in CI itself.
+#: The commands that a shell block may begin with. CI runs the `make` targets separately.
 COMMANDS = ("supvisors", "supervisorctl")
 LANGUAGES = {"sh", "python", "ini", "xml", "text", "cpp", "cmake", "java", "yaml"}
 
@@ -56,12 +56,12 @@ def shell_lines() -> list[tuple[str, str]]:
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
+def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
     """A host that serves while the blocks of all pages run."""
     with serving(
         tmp_path_factory.mktemp("docs"), "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n"
-    ) as site:
-        yield site
+    ) as host:
+        yield host
 
 
 def test_every_code_block_has_a_tested_language() -> None:
@@ -71,7 +71,7 @@ def test_every_code_block_has_a_tested_language() -> None:
 
 
 @pytest.mark.parametrize(("page", "line"), shell_lines())
-def test_documented_shell_command_succeeds(site: LiveHost, page: str, line: str) -> None:
+def test_documented_shell_command_succeeds(host: LiveHost, page: str, line: str) -> None:
     assert line.split()[0] in COMMANDS, "a block may only show commands that are run here"
     environment = {
         **os.environ,
@@ -79,7 +79,7 @@ def test_documented_shell_command_succeeds(site: LiveHost, page: str, line: str)
     }
     done = subprocess.run(
         ["bash", "-o", "pipefail", "-c", line],
-        cwd=site.directory,
+        cwd=host.directory,
         env=environment,
         capture_output=True,
         text=True,
@@ -92,32 +92,32 @@ def test_documented_shell_command_succeeds(site: LiveHost, page: str, line: str)
 
 @pytest.mark.parametrize(("page", "text"), blocks("python"))
 def test_documented_python_example_receives_events(
-    site: LiveHost, tmp_path: Path, page: str, text: str
+    host: LiveHost, tmp_path: Path, page: str, text: str
 ) -> None:
     script = tmp_path / "block.py"
-    script.write_text(f"port = {site.event_port}\n{text}")
+    script.write_text(f"port = {host.event_port}\n{text}")
     with (tmp_path / "out").open("w") as out:
         process = subprocess.Popen(
             [sys.executable, "-u", str(script)],
             stdout=out,
             stderr=out,
-            env={**os.environ, "SITE": str(site.directory)},
+            env={**os.environ, "SITE": str(host.directory)},
         )
     try:
 
-        def heard() -> bool:
+        def has_output() -> bool:
             printed = (tmp_path / "out").read_text()
             if "camera" in printed:
                 return True
             assert process.poll() is None, printed
-            if site.info("camera")["statename"] == "RUNNING":
-                site.wait_executed()
-                site.rpc().supervisor.stopProcess("camera")
+            if host.info("camera")["statename"] == "RUNNING":
+                host.wait_executed()
+                host.rpc().supervisor.stopProcess("camera")
             else:
-                site.rpc().supervisor.startProcess("camera")
+                host.rpc().supervisor.startProcess("camera")
             return False
 
-        wait_for(heard, lambda: (tmp_path / "out").read_text())
+        wait_for(has_output, lambda: (tmp_path / "out").read_text())
     finally:
         process.kill()
         process.wait()

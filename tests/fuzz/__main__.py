@@ -59,7 +59,7 @@ def fuzz(name: str, seconds: float, seed: int) -> int:
         until_s = time.monotonic() + seconds
         try:
             while time.monotonic() < until_s:
-                outcomes[target.turn()] += 1
+                outcomes[target.try_input()] += 1
         except BaseException:
             print(f"{name}, seed {seed}: {target.last_input!r}", file=sys.stderr, flush=True)
             raise

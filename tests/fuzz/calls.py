@@ -137,7 +137,7 @@ class XmlRpc(FuzzTarget):
         super().__init__(rng, directory)
         self._sent = 0
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         if self._sent % STEPS_PER_RESTART == 0:
             self._begin()
         self._sent += 1
@@ -157,16 +157,16 @@ class XmlRpc(FuzzTarget):
 
     def _begin(self) -> None:
         """Create a new cluster."""
-        self._site = ManagedCluster(RULES, plain=("tool:plain",), started=Started(roster=ROSTER))
-        self._site.execute_all()
+        self._cluster = ManagedCluster(RULES, plain=("tool:plain",), started=Started(roster=ROSTER))
+        self._cluster.execute_all()
         self._connection = Supervisord()
         calls = PendingCalls(lambda: "nobody answers", lambda: self._connection)
         self._interface = SupvisorsRPCInterface(calls, RpcAccess(is_unix=True))
 
     def _called(self, call: CallFrame) -> str:
         """Do what the agent does."""
-        site = self._site
-        core = self._site.core
+        cluster = self._cluster
+        core = self._cluster.core
         params = [msgspec.json.decode(param) for param in call.params]
         context = CommandContext(
             core.view,
@@ -189,11 +189,11 @@ class XmlRpc(FuzzTarget):
             frame({"text": refused.text})
             return f"fault {getattr(Faults, refused.fault)}"
         if isinstance(result, Immediate):
-            site.handle_input(result.input_)
+            cluster.handle_input(result.input_)
             result = result.result(core.view())
         elif isinstance(result, Deferred):
-            outputs = site.handle_input(result.make_input(self._sent))
-            site.run_for(self.rng.choice((0, 0, 1, 5)))
+            outputs = cluster.handle_input(result.make_input(self._sent))
+            cluster.run_for(self.rng.choice((0, 0, 1, 5)))
             msgspec.json.encode([each for each in outputs if isinstance(each, CompleteRequest)])
             return "ordered"
         msgspec.json.encode(result)

@@ -40,19 +40,19 @@ class Clients(FuzzTarget):
         self._good = self._harness.client(b"")
         self._harness.until_wanted(*(encode(body)[0] for body in BODIES))
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         word = self._topics() if self.rng.random() < 0.7 else self._bytes()
         for body in BODIES:
             self._harness.publish(body)
-        heard = [tuple(self._good.recv_multipart()) for _ in BODIES]
-        assert heard == [encode(body) for body in BODIES]
+        delivered = [tuple(self._good.recv_multipart()) for _ in BODIES]
+        assert delivered == [encode(body) for body in BODIES]
         self._harness.until(lambda: len(self._harness.port._connections) == 1)
         if self.rng.random() < 0.01:
             self._harness.publisher.heartbeat()
         return word
 
     def _topics(self) -> str:
-        """Let a client of ZeroMQ subscribe, take back, and say what is neither."""
+        """Let a ZeroMQ client subscribe, unsubscribe, and send invalid messages."""
         rng = self.rng
         harness = self._harness
         asked = []
@@ -78,14 +78,14 @@ class Clients(FuzzTarget):
         """Let a client speak ZMTP, more or less."""
         rng = self.rng
         topics = [zmtp30.frame(b"\x01" + topic) for topic in TOPICS_ASKED]
-        said = [zmtp30.GREETING, zmtp30.frame(zmtp30.READY, zmtp30.COMMAND), *topics]
-        place = rng.randrange(len(said))
-        said[place] = mutate(said[place], said, rng)
-        self.last_input = said
+        chunks = [zmtp30.GREETING, zmtp30.frame(zmtp30.READY, zmtp30.COMMAND), *topics]
+        place = rng.randrange(len(chunks))
+        chunks[place] = mutate(chunks[place], chunks, rng)
+        self.last_input = chunks
         with socket.create_connection((HOST, self._harness.port_number)) as raw:
-            raw.sendall(b"".join(said))
+            raw.sendall(b"".join(chunks))
             for _ in range(3):
-                self._harness.turn()
+                self._harness.run_once()
         return "bytes"
 
     def close(self) -> None:

@@ -26,7 +26,7 @@ class Envelopes(FuzzTarget):
         kinds = get_args(Envelope)
         self._seeds = [CODEC.encode(anything.of(rng.choice(kinds))) for _ in range(SEEDS)]
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         self.last_input = data = mutate(self.rng.choice(self._seeds), self._seeds, self.rng)
         return decode_outcome(data)
 

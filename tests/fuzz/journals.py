@@ -35,7 +35,7 @@ class Journals(FuzzTarget):
         shutil.copytree(self._whole, directory / "killed")  # as a kill leaves it
         harness.close()
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         rng = self.rng
         shutil.rmtree(self._damaged, ignore_errors=True)
         source = rng.choice((self._whole, self.directory / "killed"))

@@ -23,7 +23,7 @@ class Members(FuzzTarget):
         super().__init__(rng, directory)
         self._sent = 0
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         if self._sent % STEPS_PER_RESTART == 0:
             self._seed = self.rng.getrandbits(32)
             self._member = Member(self._seed)

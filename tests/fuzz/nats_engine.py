@@ -24,7 +24,7 @@ from supvisors.bus.nats.subjects import Subjects
 from supvisors.core.inputs import LeaseResult
 from supvisors.core.messages import HistoryQuery, LeaseValue
 from supvisors.core.outputs import ReadLease, WriteLease
-from supvisors.journal.outbox import read_past
+from supvisors.journal.outbox import read_history
 from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.wire.dialect2 import encode_record
 from tests.contract.anything import Anything
@@ -79,15 +79,15 @@ class NatsTarget(FuzzTarget):
         self._sids: dict[bytes, tuple[asyncio.StreamWriter, bytes]] = {}
         self._answers: list[bytes] = []
 
-    def turn(self) -> str:
-        return self._runner.run(asyncio.wait_for(self._turn(), TIMEOUT_S))
+    def try_input(self) -> str:
+        return self._runner.run(asyncio.wait_for(self._try_input(), TIMEOUT_S))
 
     def close(self) -> None:
         self._runner.run(self._end())
         self._server.close()
         self._runner.close()
 
-    async def _turn(self) -> str:
+    async def _try_input(self) -> str:
         # An older claim of our name is the one thing that may end the link.
         if self._engine is None or self._turns % STEPS_PER_RESTART == 0 or not self._engine.server:
             await self._end()
@@ -174,7 +174,7 @@ class NatsTarget(FuzzTarget):
         return "streams found" if await engine._store._check() else "streams not found"
 
     async def _past(self, engine: NatsEngine) -> str:
-        past = await read_past(engine.events, HistoryQuery(1, "m", "b1", 2))
+        past = await read_history(engine.events, HistoryQuery(1, "m", "b1", 2))
         numbers = [event.number for event in past.events]
         assert numbers == sorted({number for number in numbers if number > 2})
         return "past with events" if numbers else "past without events"
@@ -237,9 +237,9 @@ class NatsTarget(FuzzTarget):
         """Send a message to the subscription for `pattern`, and return its connection."""
         writer, sid = self._sids[pattern]
         whole = headers + data
-        verb, begin = (b"HMSG", b"%d " % len(headers)) if headers else (b"MSG", b"")
+        operation, begin = (b"HMSG", b"%d " % len(headers)) if headers else (b"MSG", b"")
         writer.write(
-            b"%b %b %b %b%d\r\n%b\r\n" % (verb, subject, sid + reply, begin, len(whole), whole)
+            b"%b %b %b %b%d\r\n%b\r\n" % (operation, subject, sid + reply, begin, len(whole), whole)
         )
         return writer
 

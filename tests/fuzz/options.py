@@ -33,7 +33,7 @@ class Options(FuzzTarget):
         super().__init__(rng, directory)
         self._names = [option.name for option in OPTIONS]
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         rng = self.rng
         names = rng.sample(self._names, rng.randint(0, 6))
         text = f"[{SECTION}]\n" + "".join(f"{n} = {rng.choice(VALUES)}\n" for n in names)

@@ -61,7 +61,7 @@ class Requests(FuzzTarget):
         host.start()
         self._pids = [host.pid(), host.pid("supvisors")]
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         parts = self._frames() if self.rng.random() < 0.3 else [self._request()]
         self.last_input = parts = [self._mutated(part) for part in parts]
         answer = b""

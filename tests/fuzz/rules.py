@@ -30,7 +30,7 @@ class Rules(FuzzTarget):
         parts = [b"<application" + part for part in whole.split(b"<application")[1:]]
         self._seeds = [whole, *(b"<root>" + part.partition(b"</root>")[0] for part in parts)]
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         data = self.rng.choice(self._seeds)
         data += b"" if data.rstrip().endswith(b"</root>") else b"</root>"
         self.last_input = data = mutate(data, self._seeds, self.rng, WORDS)

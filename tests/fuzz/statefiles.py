@@ -37,7 +37,7 @@ class StateFiles(FuzzTarget):
         numbers = (0, 1, 5, 10**9, 10**18)
         self._any = Anything(rng, NAMES, numbers, lambda part: part)
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         shutil.rmtree(self.directory)
         self.directory.mkdir()
         files = {kind.file_name: self._records(kind) for kind in KINDS}
@@ -65,9 +65,9 @@ class StateFiles(FuzzTarget):
         started = SavedRecords(str(self.directory), RecordingLog()).load({})
         records: tuple[Fence | DesiredState | Absence, ...]
         records = (*started.fences, *started.desired, *started.absences)
-        site = ManagedCluster(RULES, waits=True, started=started)
-        site.run_for(8)
-        site.core.view()
+        cluster = ManagedCluster(RULES, waits=True, started=started)
+        cluster.run_for(8)
+        cluster.core.view()
         return f"{min(len(records), 3)} registers"
 
 

@@ -43,7 +43,7 @@ class Taps(FuzzTarget):
     def __init__(self, rng: random.Random, directory: Path) -> None:
         super().__init__(rng, directory)
         self._tap = Tap(directory)
-        self._tap.received = self  # type: ignore[assignment]  # it is told of each line
+        self._tap.received = self  # type: ignore[assignment]  # it receives each line
         self._reader = self._tap.stream()
         self._tap.read_all(self._reader)
         self._calls = PendingCalls(lambda: "nobody answers", lambda: self._tap.listener.commands)
@@ -54,7 +54,7 @@ class Taps(FuzzTarget):
         if received[1].get("type") == "answer":
             self._calls.handle_response(received[1])
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         rng = self.rng
         tap = self._tap
         opening = json.dumps(rng.choice(OPENINGS)).encode()

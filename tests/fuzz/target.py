@@ -31,7 +31,7 @@ class FuzzTarget:
         self.directory = directory
         self.last_input: object = None
 
-    def turn(self) -> str:
+    def try_input(self) -> str:
         """Feed one input, and return a short label for the outcome.
 
         Any exception is a bug.

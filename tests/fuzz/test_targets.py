@@ -18,4 +18,4 @@ def test_fuzz_target_survives_random_input(name: str, tmp_path: Path) -> None:
     make, count = TARGETS[name]
     with closing(make(random.Random(1), tmp_path)) as target:
         for _ in range(count):
-            target.turn()
+            target.try_input()

@@ -636,7 +636,7 @@ MUTANTS = (
     Mutant(
         "rounds",
         "update_of_stopped_program",
-        " and is_wanted:",
+        " and should_run:",
         ":",
     ),
     Mutant("rounds", "host_lost_continue", "is_ended_by_host and is_restarted", "is_ended_by_host"),

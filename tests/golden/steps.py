@@ -39,7 +39,7 @@ def step(dump: Dump, function: Reconcile = reconcile) -> tuple[list[Result], Dum
         replace(
             application,
             record=result.record,
-            slots=tuple(_obey(cluster, outcome) for outcome in result.outcomes),
+            slots=tuple(_apply_outcome(cluster, outcome) for outcome in result.outcomes),
         )
         for application, result in zip(dump.applications, results, strict=True)
     )
@@ -69,7 +69,7 @@ def recount(cluster: Cluster, before: list[Slot], after: list[Slot]) -> Cluster:
     return replace(cluster, hosts=hosts, pending=pending)
 
 
-def _obey(cluster: Cluster, outcome: Outcome) -> Slot:
+def _apply_outcome(cluster: Cluster, outcome: Outcome) -> Slot:
     slot = outcome.slot
     reports = dict(slot.reports)
     for name, report in slot.reports.items():

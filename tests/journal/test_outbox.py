@@ -19,7 +19,7 @@ from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.messages import HistoryQuery, PublishedEvent
 from supvisors.core.outputs import Publish
 from supvisors.journal import outbox
-from supvisors.journal.outbox import EventOutbox, read_past
+from supvisors.journal.outbox import EventOutbox, read_history
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessEvent, ProcessState
 from supvisors.system.log import Log
@@ -111,10 +111,10 @@ async def story(nats_servers: NatsServers) -> None:
             (boot, n + 1) for boot, last in lives for n in range(last)
         ]
 
-        past = await read_past(host.store, HistoryQuery(7, "d.1", FIRST, 293))
+        past = await read_history(host.store, HistoryQuery(7, "d.1", FIRST, 293))
         assert (past.number, past.incarnations) == (7, ((FIRST, 300),))
         assert past.events == tuple(PublishedEvent(number, BODY) for number in range(294, 301))
-        assert (await read_past(host.store, HistoryQuery(8, "other", FIRST, 0))).events == ()
+        assert (await read_history(host.store, HistoryQuery(8, "other", FIRST, 0))).events == ()
 
 
 def test_each_event_is_stored_once_over_outages_and_restarts(

@@ -131,9 +131,9 @@ class Cluster:
         for name in names or self.names:
             self.by_name[name].launch()
         self.wait_operation(*names)
-        wait_for(lambda: self._have_met(names or self.names), self.logs, every_s=EVERY_S)
+        wait_for(lambda: self._are_connected(names or self.names), self.logs, every_s=EVERY_S)
 
-    def _have_met(self, names: Sequence[str]) -> bool:
+    def _are_connected(self, names: Sequence[str]) -> bool:
         """Return whether all these hosts have connected to each other.
 
         OPERATION does not imply this: a host can follow the master before it reaches a third host.
@@ -172,10 +172,10 @@ class Cluster:
 
     def signal_agent(self, name: str, number: signal.Signals) -> None:
         processes = self.by_name[name].processes()
-        (agent,) = (pid for pid, words in processes.items() if "supvisors.agent" in words)
+        (agent,) = (pid for pid, argv in processes.items() if "supvisors.agent" in argv)
         os.kill(agent, number)
 
-    def poke(
+    def cause_events(
         self, name: str, timeout_s: float = TIMEOUT_S, observers: Sequence[str] | None = None
     ) -> dict[str, float]:
         """Start and stop `station:radio` on a host, and wait until clients receive both events.
@@ -246,6 +246,7 @@ class Cluster:
         }
 
     def wait_operation(self, *names: str) -> None:
+        """Wait until these hosts, or all, and their clients show the state OPERATION."""
         for name in names or self.names:
             wait_for(lambda name=name: self._operates(name), self.logs, every_s=EVERY_S)  # type: ignore[misc]
 
@@ -254,7 +255,7 @@ class Cluster:
             state = self.status(name)["supvisors"]["statename"]
         except (OSError, Fault):  # the host is still starting
             return False
-        return {state, *self.supvisors_of(name)[-1:]} == {"OPERATION"}  # its client lags behind
+        return {state, *self.supvisors_states(name)[-1:]} == {"OPERATION"}  # its client lags behind
 
     def wait_address(
         self,
@@ -319,7 +320,7 @@ class Cluster:
             if body["address_name"] == subject
         ]
 
-    def supvisors_of(self, observer: str, since: float = 0.0) -> list[str]:
+    def supvisors_states(self, observer: str, since: float = 0.0) -> list[str]:
         """Return the Supvisors states that a host's client received, without repetitions."""
         return [body["statename"] for body in self._received_since(observer, "supvisors", since)]
 
@@ -330,7 +331,7 @@ class Cluster:
             observers: the hosts whose clients are checked, by default all.
         """
         return [
-            f"{observer} says that {body['address_name']} is {body['statename']}"
+            f"{observer} reports {body['address_name']} as {body['statename']}"
             for observer in observers or self.names
             for body in self._received_since(observer, "address", since)
             if body["statename"] != "RUNNING"
@@ -349,7 +350,7 @@ class Cluster:
                     found.append(body)
         return found
 
-    def truth(self, *names: str) -> dict[str, tuple[list[str], set[str]]]:
+    def actual_processes(self, *names: str) -> dict[str, tuple[list[str], set[str]]]:
         """Return the hosts and states of each process, as these hosts' supervisords report them.
 
         The keys are namespecs. The agent's own process is left out.
@@ -367,17 +368,17 @@ class Cluster:
     def differences(self, *names: str) -> list[str]:
         """Return how the status or the client of these hosts differs from the supervisords."""
         chosen = names or self.names
-        truth = self.truth(*chosen)
+        actual_processes = self.actual_processes(*chosen)
         found = []
         for name in chosen:
             shown = {
                 f"{body['application_name']}:{body['process_name']}": body
                 for body in self.shows(name)["processes"]
             }
-            if shown.keys() != truth.keys():
-                found.append(f"{name} shows {sorted(shown)} instead of {sorted(truth)}")
+            if shown.keys() != actual_processes.keys():
+                found.append(f"{name} shows {sorted(shown)} instead of {sorted(actual_processes)}")
                 continue
-            for namespec, (where, states) in truth.items():
+            for namespec, (where, states) in actual_processes.items():
                 body = shown[namespec]
                 is_state = body["statename"] == "RUNNING" if where else body["statename"] in states
                 if body["addresses"] != where or not is_state:

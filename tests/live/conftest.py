@@ -25,7 +25,7 @@ def host(tmp_path: Path) -> Iterator[LiveHost]:
 @pytest.fixture(scope="module")
 def module_host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
     """Like `host`, but shared by the tests of a module, which must leave it unchanged."""
-    host = LiveHost(tmp_path_factory.mktemp("site"))
+    host = LiveHost(tmp_path_factory.mktemp("host"))
     try:
         yield host
     finally:

@@ -141,7 +141,7 @@ class ReceivedEvents:
         """Wait until `count` matching messages have arrived, and return the body of the last."""
         wait_for(
             lambda: len(self.bodies(header, **keys)) >= count,
-            lambda: f"{count} of {header} {keys}; heard {self.bodies(header)[-20:]}",
+            lambda: f"{count} of {header} {keys}; received {self.bodies(header)[-20:]}",
         )
         return self.bodies(header, **keys)[count - 1]
 
@@ -269,7 +269,7 @@ class LiveHost:
     def start(self, ready: bool = True) -> None:
         """Start supervisord. With `ready`, also wait until the agent reports OPERATION."""
         self.launch()
-        wait_for(self.answers, lambda: "supervisord answers\n" + self.log(), every_s=START_S)
+        wait_for(self.responds, lambda: "supervisord responds\n" + self.log(), every_s=START_S)
         if ready:
             self.wait_ready()
 
@@ -289,9 +289,10 @@ class LiveHost:
 
     def wait_ready(self) -> None:
         """Wait until the agent reports OPERATION through the plugin."""
-        wait_for(self._agent_answers, lambda: "the agent answers\n" + self.log(), every_s=START_S)
+        wait_for(self._agent_is_ready, lambda: "the agent is ready\n" + self.log(), every_s=START_S)
 
-    def answers(self) -> bool:
+    def responds(self) -> bool:
+        """Return whether supervisord responds. Raise `AssertionError` if it has exited."""
         assert self._process is not None
         if self._process.poll() is not None:
             raise AssertionError(f"supervisord ended: {self._process.returncode}\n{self.log()}")
@@ -302,7 +303,7 @@ class LiveHost:
         assert EXPECTED_SUPERVISOR in (None, version), f"supervisord has version {version}"
         return True
 
-    def _agent_answers(self) -> bool:
+    def _agent_is_ready(self) -> bool:
         try:
             return bool(self.rpc().supvisors.get_supvisors_state()["statename"] == "OPERATION")
         except (OSError, Fault):
@@ -334,7 +335,7 @@ class LiveHost:
                 self.stop()
             except (subprocess.TimeoutExpired, AssertionError):
                 self.kill()
-        left = [f"process {pid}: {words}" for pid, words in self.processes().items()]
+        left = [f"process {pid}: {arguments}" for pid, arguments in self.processes().items()]
         try:
             self.end_processes()
             return left + [f"file {path}" for path in self.tmpdir.rglob("*")]
@@ -382,7 +383,7 @@ class LiveHost:
         def executes(pid: int) -> bool:
             with suppress(OSError):
                 return command_line(pid) not in ([], own) or not alive(pid)
-            return True  # it ended
+            return True  # the child has exited
 
         wait_for(lambda: all(map(executes, self.children(own_pid))), "the programs are executed")
 
@@ -407,15 +408,15 @@ class LiveHost:
         return ServerProxy("http://127.0.0.1", transport=OneCallTransport(None, None, url))
 
     def run_ctl(
-        self, *words: str, timeout_s: float = TIMEOUT_S
+        self, *arguments: str, timeout_s: float = TIMEOUT_S
     ) -> subprocess.CompletedProcess[str]:
         """Run supervisorctl with this host's configuration and wait until it exits."""
-        argv = ["supervisorctl", "-c", str(self.conf), *words]
+        argv = ["supervisorctl", "-c", str(self.conf), *arguments]
         return run_forked(supervisorctl.main, argv, timeout_s=timeout_s)
 
-    def ctl(self, *words: str, timeout_s: float = TIMEOUT_S) -> str:
+    def ctl(self, *arguments: str, timeout_s: float = TIMEOUT_S) -> str:
         """Run supervisorctl; return what it prints."""
-        done = self.run_ctl(*words, timeout_s=timeout_s)
+        done = self.run_ctl(*arguments, timeout_s=timeout_s)
         return done.stdout + done.stderr
 
     def info(self, namespec: str) -> dict[str, Any]:

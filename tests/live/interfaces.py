@@ -15,7 +15,7 @@ from xmlrpc.client import Fault
 from tests.cli.harness import run
 from tests.live.cluster import QUICK, Cluster
 from tests.live.harness import LiveHost, wait_for
-from tests.live.managed import STAYS, managed, programs
+from tests.live.managed import RUN_FOREVER, managed, programs
 
 TIMEOUT_S: Final = 120.0
 
@@ -46,7 +46,7 @@ RULES: Final = """
 PROGRAMS: Final = (
     programs(
         {"app": ("base", "heavy"), "late": ("slow",), "other": ("idle",)},
-        commands={"base": f"sh -c 'echo written; exec {STAYS}'"},
+        commands={"base": f"sh -c 'echo written; exec {RUN_FOREVER}'"},
         lines={"slow": "startsecs = 1000"},
     )
     + "\n[ctlplugin:supvisors]\n"
@@ -66,13 +66,13 @@ class Call:
     """One command, both as an XML-RPC call and as a command line.
 
     Attributes:
-        words: the arguments of `supvisors`, or a whole `supervisorctl` command line. The latter is
-            for queries that have no `supvisors` subcommand because `supvisors status` covers them.
+        command_line: the arguments of `supvisors`, or a whole `supervisorctl` command line. The
+            latter is for queries that have no subcommand because `supvisors status` covers them.
     """
 
     method: str
     params: tuple[object, ...]
-    words: str
+    command_line: str
 
     def __str__(self) -> str:
         return f"{self.method}({', '.join(map(str, self.params))})"
@@ -94,25 +94,25 @@ def through(interface: Interface, host: LiveHost, call: Call) -> Outcome:
         except Fault as fault:
             return Outcome(False, fault.faultString)
         return Outcome(True, json.dumps(result))
-    program, *words = shlex.split(call.words)
+    program, *arguments = shlex.split(call.command_line)
     if program == "supervisorctl":
-        done = host.run_ctl(*words)
+        done = host.run_ctl(*arguments)
     else:
-        done = run(program, *words, "-c", host.conf)
+        done = run(program, *arguments, "-c", host.conf)
     assert "Traceback" not in done.stderr, done.stderr
     if done.returncode and program != "supervisorctl":
         assert done.stdout == "", done.stdout  # errors go to stderr, and only results to stdout
     return Outcome(done.returncode == 0, done.stdout + done.stderr)
 
 
-def tried(host: LiveHost, method: str, *params: object) -> None:
+def call_ignoring_fault(host: LiveHost, method: str, *params: object) -> None:
     """Call a method and ignore a fault, because the action may already have been done."""
     with suppress(Fault):
         getattr(host.rpc().supvisors, method)(*params)
 
 
 @contextmanager
-def commanded(directory: Path, options: str = QUICK) -> Iterator[Cluster]:
+def command_test_cluster(directory: Path, options: str = QUICK) -> Iterator[Cluster]:
     """Create a cluster with `RULES` and `PROGRAMS`, without starting it."""
     with managed(directory, RULES, options, PROGRAMS) as hosts:
         yield hosts

@@ -56,7 +56,7 @@ class Shape:
         size: the number of hosts, including the directors.
         is_star: use ZeroMQ with keys instead of NATS.
         is_listed: in NATS mode, list all members in the directors' `address_list`, as in a star.
-        is_walled: each member announces a liveness probe whose port refuses connections.
+        has_closed_probe: each member announces a liveness probe whose port refuses connections.
         processes: the number of operating system processes that run the members.
         is_managed: the members' processes are stopped at first, and the rules start them.
         is_secured: each host has its own NATS credential, and all NATS connections use TLS.
@@ -65,14 +65,14 @@ class Shape:
     size: int
     is_star: bool = False
     is_listed: bool = False
-    is_walled: bool = False
+    has_closed_probe: bool = False
     processes: int = 1
     is_managed: bool = False
     is_secured: bool = False
 
 
 @dataclass(slots=True)
-class Picture:
+class ClientView:
     """The cluster state that the client of one director has received.
 
     Times are monotonic, in seconds.
@@ -91,7 +91,8 @@ class Picture:
     events: dict[str, list[Event]] = field(default_factory=lambda: defaultdict(list))
     counts: Counter[int] = field(default_factory=Counter)
 
-    def take(self, header: bytes, body: dict[str, Any]) -> None:
+    def apply(self, header: bytes, body: dict[str, Any]) -> None:
+        """Update the view with one message from the director's event port."""
         if header == b"event":
             self.events[body["address"]].append((body["group"], body["name"], body["state"]))
             self.counts[body["state"]] += body["address"] not in DIRECTORS
@@ -112,8 +113,8 @@ class LargeCluster:
     """A running large cluster, created by `launched`.
 
     Attributes:
-        directors, pictures: the directors that have not been killed, and their clients' state.
-        crowds: the processes that run the members.
+        directors, views: the directors that have not been killed, and their clients' state.
+        member_runners: the processes that run the members.
         launched_s: the monotonic time at which the first process was started.
     """
 
@@ -123,8 +124,8 @@ class LargeCluster:
         self.nats_servers = nats_servers
         self.members = [f"m{number:04}" for number in range(shape.size - len(DIRECTORS))]
         self.directors = {name: LiveHost(directory / name) for name in DIRECTORS}
-        self.pictures = {name: Picture() for name in DIRECTORS}
-        self.crowds: list[subprocess.Popen[bytes]] = []
+        self.views = {name: ClientView() for name in DIRECTORS}
+        self.member_runners: list[subprocess.Popen[bytes]] = []
         self.launched_s = 0.0
         self._ca: str | None = None
 
@@ -155,7 +156,7 @@ class LargeCluster:
         plan = {"options": options, "directors": directors, "members": members, "keys": keys}
         plan["security"] = security
         text = json.dumps(
-            {**plan, "has_probe": self.shape.is_walled, "is_managed": self.shape.is_managed}
+            {**plan, "has_probe": self.shape.has_closed_probe, "is_managed": self.shape.is_managed}
         )
         (self.directory / "plan.json").write_text(text)
 
@@ -206,7 +207,7 @@ class LargeCluster:
         log = stack.enter_context((self.directory / "members.log").open("wb"))
         command = [sys.executable, "-m", "tests.live.members", str(self.directory / "plan.json")]
         for part in range(self.shape.processes):
-            crowd = subprocess.Popen(
+            runner = subprocess.Popen(
                 [*command, *self.members[part :: self.shape.processes]],
                 cwd=Path(__file__).parents[2],
                 stdin=subprocess.PIPE,
@@ -214,30 +215,32 @@ class LargeCluster:
                 stderr=log,
                 start_new_session=True,
             )
-            self.crowds.append(stack.enter_context(crowd))
-            stack.callback(crowd.kill)
+            self.member_runners.append(stack.enter_context(runner))
+            stack.callback(runner.kill)
 
     # --- actions ---------------------------------------------------------------------------
 
-    def order(self, *words: object) -> dict[str, list[int]]:
+    def command_members(self, *arguments: object) -> dict[str, list[int]]:
         """Send a command to all members.
 
         Return how many events each member has published, and how often it has marked a director as
         SILENT.
         """
         counts = {}
-        for crowd in self.crowds:
-            assert crowd.stdin is not None
-            crowd.stdin.write(f"{json.dumps(words)}\n".encode())
-            crowd.stdin.flush()
-        for crowd in self.crowds:
-            assert crowd.stdout is not None
-            counts.update(json.loads(crowd.stdout.readline()))
+        for runner in self.member_runners:
+            assert runner.stdin is not None
+            runner.stdin.write(f"{json.dumps(arguments)}\n".encode())
+            runner.stdin.flush()
+        for runner in self.member_runners:
+            assert runner.stdout is not None
+            counts.update(json.loads(runner.stdout.readline()))
         return counts
 
-    def tell(self, rate: float, seconds: float) -> dict[str, list[Event]]:
+    def produce_events(self, rate: float, seconds: float) -> dict[str, list[Event]]:
         """Produce `rate` events per second, and return all events of each member so far."""
-        counts = self.order("tell", round(rate * seconds / len(self.crowds)), seconds)
+        counts = self.command_members(
+            "publish", round(rate * seconds / len(self.member_runners)), seconds
+        )
         return {
             name: [nth_event(name, number + 1) for number in range(count)]
             for name, (count, _) in counts.items()
@@ -245,18 +248,18 @@ class LargeCluster:
 
     def kill_director(self, name: str) -> None:
         """Kill a supervisord together with its agent."""
-        del self.pictures[name]
+        del self.views[name]
         _kill_host(self.directors.pop(name))
 
     # --- queries ---------------------------------------------------------------------------
 
-    def wait_all(self, shows: Callable[[Picture], object], timeout_s: float) -> None:
+    def wait_all(self, shows: Callable[[ClientView], object], timeout_s: float) -> None:
         """Wait until a condition holds for the clients of all directors."""
-        wait_for(lambda: all(map(shows, self.pictures.values())), self.summary, timeout_s, 0.02)
+        wait_for(lambda: all(map(shows, self.views.values())), self.summary, timeout_s, 0.02)
 
-    def is_up(self, picture: Picture) -> bool:
+    def is_up(self, view: ClientView) -> bool:
         """Return whether a client shows OPERATION, and every host as RUNNING."""
-        return len(picture.running) == self.shape.size and picture.operates_since(0)
+        return len(view.running) == self.shape.size and view.operates_since(0)
 
     def wait_starts(self, count: int, timeout_s: float) -> None:
         """Wait until one client has received `count` RUNNING events per member.
@@ -265,7 +268,7 @@ class LargeCluster:
         after its first starts.
         """
         total = count * len(self.members)
-        counts = [p.counts for p in self.pictures.values()]
+        counts = [p.counts for p in self.views.values()]
         wait_for(
             lambda: any(each[ProcessState.RUNNING] >= total for each in counts),
             self.summary,
@@ -278,13 +281,13 @@ class LargeCluster:
         log = next(iter(self.directors.values())).agent_log()
         return log.rpartition("master changed master=")[2].split()[0]
 
-    def logged(self, words: str) -> int:
+    def logged(self, text: str) -> int:
         """Return how often a text occurs in the logs of the directors."""
-        return sum(host.agent_log().count(words) for host in self.directors.values())
+        return sum(host.agent_log().count(text) for host in self.directors.values())
 
-    def verdicts(self) -> int:
+    def silent_count(self) -> int:
         """Return how often a director marked a host as SILENT, according to clients or logs."""
-        received = sum(len(picture.silent) for picture in self.pictures.values())
+        received = sum(len(view.silent) for view in self.views.values())
         return max(received, self.logged("to=SILENT"))
 
     def errors(self) -> list[str]:
@@ -305,9 +308,9 @@ class LargeCluster:
     def summary(self) -> str:
         """Return the state of the cluster, for a failure message."""
         lines = [
-            f"{name}: {picture.states[-1:]} {dict(Counter(list(picture.addresses.values())))}"
-            f" {dict(picture.counts)}"
-            for name, picture in self.pictures.items()
+            f"{name}: {view.states[-1:]} {dict(Counter(list(view.addresses.values())))}"
+            f" {dict(view.counts)}"
+            for name, view in self.views.items()
         ]
         return "\n".join([*lines, *self.errors()[:20]])
 
@@ -339,7 +342,7 @@ def _clients(cluster: LargeCluster) -> Iterator[None]:
     context: zmq.Context[Any] = zmq.Context()
     poller = zmq.Poller()
     stop = threading.Event()
-    pictures = {}
+    views = {}
     for name, director in cluster.directors.items():
         sock = context.socket(zmq.SUB)
         sock.setsockopt(zmq.RCVHWM, 0)
@@ -348,12 +351,12 @@ def _clients(cluster: LargeCluster) -> Iterator[None]:
             sock.subscribe(header)
         sock.connect(f"tcp://127.0.0.1:{director.event_port}")
         poller.register(sock, zmq.POLLIN)
-        pictures[sock] = cluster.pictures[name]
+        views[sock] = cluster.views[name]
 
     def receive() -> None:
         while not stop.is_set():
             for sock, _ in poller.poll(50):
-                pictures[sock].take(sock.recv(), json.loads(sock.recv()))
+                views[sock].apply(sock.recv(), json.loads(sock.recv()))
 
     thread = threading.Thread(target=receive)
     thread.start()

@@ -20,7 +20,7 @@ from tests.live.harness import LiveHost, wait_for
 RULES: Final = Path(__file__).with_name("managed_rules.xml")
 
 #: A command that runs until it is stopped.
-STAYS: Final = "sleep 1000"
+RUN_FOREVER: Final = "sleep 1000"
 APPLICATIONS: Final[Mapping[str, Sequence[str]]] = {
     "storage": ("database", "loader", "cache", "backup"),
     "ingest": ("receiver", "decoder_0", "decoder_1", "decoder_2", "validator", "replay"),
@@ -50,7 +50,7 @@ def programs(
     """
     own = {"loader": LOADER, **(commands or {})}
     more = {"loader": "autorestart = false", **(lines or {})}
-    written = [f"[program:{PLAIN}]", f"command = {STAYS}", "startsecs = 0"]
+    written = [f"[program:{PLAIN}]", f"command = {RUN_FOREVER}", "startsecs = 0"]
     for application, names in applications.items():
         written += [f"[group:{application}]", f"programs = {', '.join(names)}"]
         for name in names:
@@ -58,7 +58,7 @@ def programs(
             for line in filter(None, more.get(name, "").splitlines()):
                 option, _, value = line.partition(" = ")
                 options[option] = value
-            written += [f"[program:{name}]", f"command = {own.get(name, STAYS)}"]
+            written += [f"[program:{name}]", f"command = {own.get(name, RUN_FOREVER)}"]
             written += [f"{option} = {value}" for option, value in options.items()]
     return "\n".join(written)
 
@@ -127,12 +127,12 @@ def wait_copies(hosts: Cluster, namespec: str, expected: Sequence[str], *names: 
             bodies += received.bodies("process", application_name=group, process_name=process)[-1:]
         return bodies
 
-    def is_so(body: dict[str, Any]) -> bool:
+    def matches(body: dict[str, Any]) -> bool:
         is_up = not expected or body["statename"] == "RUNNING"
         return bool(is_up and body["addresses"] == [*expected])
 
     wait_for(
-        lambda: copies(hosts, namespec, *names) == [*expected] and all(map(is_so, shown())),
+        lambda: copies(hosts, namespec, *names) == [*expected] and all(map(matches, shown())),
         lambda: (
             f"{namespec} on {expected}: {copies(hosts, namespec, *names)}, {shown()}"
             f"\n{hosts.logs()}"

@@ -88,7 +88,7 @@ class Member:
         state: the initial state of its processes.
 
     Attributes:
-        verdicts: how often it has marked a director as SILENT.
+        silent_count: how often it has marked a director as SILENT.
     """
 
     def __init__(
@@ -109,7 +109,7 @@ class Member:
         self._runs = RunTracker(self._boot, time.time_ns)
         self._seq = 0
         self._outbox: EventOutbox | None = None
-        self.verdicts = 0
+        self.silent_count = 0
         self.is_dead = False
         incarnation = secrets.token_hex(8)
         roster = initial_roster(settings, ())
@@ -231,13 +231,13 @@ class Member:
     def _perform(self, output: Output) -> None:
         match output:
             case SendHeartbeat(heartbeat):
-                self._bus.tick(heartbeat)
+                self._bus.send_heartbeat(heartbeat)
             case AppendRecord(record):
                 self._bus.record(record)
             case FetchStream(address, incarnation, whole, via, had):
                 self._bus.fetch(address, incarnation, whole, via, had)
             case SendCallResult(address, answer):
-                self._bus.answer(address, answer)
+                self._bus.send_call_result(address, answer)
             case RunLocal():
                 self._loop.call_soon(self._run_command, output)
             case Publish(ProcessEvent() as body, (_, boot, number)):
@@ -245,7 +245,7 @@ class Member:
                 if self._outbox is not None:
                     self._outbox.add(boot, self._history[-1])
             case Publish(AddressStatus(name, AddressState.SILENT)):
-                self.verdicts += name not in self._silent
+                self.silent_count += name not in self._silent
                 self._silent.add(name)
             case Publish(AddressStatus(name)):
                 self._silent.discard(name)
@@ -288,9 +288,9 @@ async def _run(plan: dict[str, Any], names: list[str]) -> None:
         match json.loads(line):
             case ["die", name] if name in members:
                 members[name].die()
-            case ["tell", count, seconds]:
+            case ["publish", count, seconds]:
                 await _publish(list(members.values()), count, seconds)
-        counts = {name: (member.events, member.verdicts) for name, member in members.items()}
+        counts = {name: (member.events, member.silent_count) for name, member in members.items()}
         print(json.dumps(counts), file=sys.__stdout__, flush=True)
 
 

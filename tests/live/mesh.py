@@ -133,7 +133,7 @@ class Peer:
         for output in self._core.handle(self._loop.time(), input_):
             match output:
                 case SendHeartbeat(heartbeat):
-                    self._bus.tick(heartbeat)
+                    self._bus.send_heartbeat(heartbeat)
                 case FetchStream(address, incarnation, whole, None, had):
                     self._bus.fetch(address, incarnation, whole, None, had)
                 case SendTableMessage(address, message):

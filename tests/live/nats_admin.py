@@ -33,9 +33,9 @@ def blocks(page: Path = PAGE) -> list[str]:
     return re.findall(r"^ *```text\n(.*?)^ *```$", page.read_text(), re.M | re.S)
 
 
-def documented(words: str, page: Path = PAGE) -> str:
-    """Return the one block of a page that contains these words."""
-    (block,) = (text for text in blocks(page) if words in text)
+def documented(fragment: str, page: Path = PAGE) -> str:
+    """Return the only code block of a page that contains this text."""
+    (block,) = (text for text in blocks(page) if fragment in text)
     return block
 
 

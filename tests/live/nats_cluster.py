@@ -48,10 +48,10 @@ class Observer:
         path = self.hosts.by_name[name].directory / "agent.log"
         return path.read_text() if path.exists() else ""
 
-    def lines(self, words: str, *names: str) -> list[str]:
+    def lines(self, fragment: str, *names: str) -> list[str]:
         """Return the log lines that contain a text, from these hosts or from all five."""
         logs = {name: self.log(name).splitlines() for name in names or NAMES}
-        return [f"{name}: {line}" for name, log in logs.items() for line in log if words in line]
+        return [f"{name}: {line}" for name, log in logs.items() for line in log if fragment in line]
 
     def recent_logs(self) -> str:
         """Return the last lines of all logs in chronological order, for a failure message."""
@@ -152,8 +152,8 @@ class Observer:
                     assert token >= highest, f"{name}: {line}"
                     assert not master or holders.setdefault(token, master) == master, line
                     highest = token
-                elif order := _COMMAND.search(line):
-                    assert order[1] == master, f"{name} obeys {master!r}: {line}"
+                elif command := _COMMAND.search(line):
+                    assert command[1] == master, f"{name} follows {master!r}: {line}"
         assert not self.lines("internal error")
 
 

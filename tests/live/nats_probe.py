@@ -42,7 +42,9 @@ class NatsProbe:
             seq = 1
             while True:
                 which = {"seq": seq, "next_by_subj": SUBJECTS.event(address, "*")}
-                answer = await _ask(client, api("MSG.GET", SUBJECTS.event_stream), which)
+                answer = await _request_with_retries(
+                    client, api("MSG.GET", SUBJECTS.event_stream), which
+                )
                 if "message" not in answer:
                     return found
                 (record,) = decode_records(base64.b64decode(answer["message"]["data"]))
@@ -54,16 +56,18 @@ class NatsProbe:
         return self._run(read)
 
     def delete_bucket(self) -> None:
-        self._run(lambda client: _ask(client, api("DELETE", SUBJECTS.lease_stream)))
+        self._run(
+            lambda client: _request_with_retries(client, api("DELETE", SUBJECTS.lease_stream))
+        )
 
     def make_full(self, is_full: bool) -> None:
         """Make the event stream reject new messages, or accept them again."""
 
         async def update(client: Client) -> None:
-            info = await _ask(client, api("INFO", SUBJECTS.event_stream))
+            info = await _request_with_retries(client, api("INFO", SUBJECTS.event_stream))
             most = info["state"]["messages"] if is_full else -1
             config = {**info["config"], "discard": "new", "max_msgs": most}
-            await _ask(client, api("UPDATE", SUBJECTS.event_stream), config)
+            await _request_with_retries(client, api("UPDATE", SUBJECTS.event_stream), config)
 
         self._run(update)
 
@@ -76,11 +80,11 @@ class NatsProbe:
         async def order(client: Client) -> CallResult:
             codec = Codec()
             call_id = secrets.token_hex(8)
-            answers = await client.subscribe(SUBJECTS.ask(leader.address, address))
+            answers = await client.subscribe(SUBJECTS.request(leader.address, address))
             last = await _next_heartbeat(client, address)
             call = Call(call_id, "start", namespec, "", leader, last.boot, last.heartbeat.number, 5)
             data = codec.encode(CallEnvelope(call))
-            await client.publish(SUBJECTS.ask(address, leader.address), data)
+            await client.publish(SUBJECTS.request(address, leader.address), data)
             while True:
                 received = codec.decode((await answers.next_msg(TIMEOUT_S)).data)
                 if isinstance(received, CallResultEnvelope) and received.answer.call_id == call_id:
@@ -113,7 +117,9 @@ async def _next_heartbeat(client: Client, address: str) -> HeartbeatEnvelope:
             return received
 
 
-async def _ask(client: Client, subject: str, body: object = None) -> dict[str, Any]:
+async def _request_with_retries(
+    client: Client, subject: str, body: object = None
+) -> dict[str, Any]:
     """Send a JetStream request, and retry until a leader responds."""
     data = json.dumps(body).encode() if body else b""
     while True:

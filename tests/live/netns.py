@@ -45,8 +45,8 @@ _nets = itertools.count()  # separate from `_packets`, to keep device names shor
 _packets = itertools.count()
 
 
-def _ip(*words: str) -> None:
-    subprocess.run(["ip", *words], check=True, capture_output=True, timeout=120)
+def _ip(*arguments: str) -> None:
+    subprocess.run(["ip", *arguments], check=True, capture_output=True, timeout=120)
 
 
 class Net:
@@ -136,7 +136,7 @@ class Net:
         for fd in (*self._fds.values(), self._wakes, self._waker):
             os.close(fd)
         for space in self._spaces.values():
-            with suppress(subprocess.CalledProcessError):  # it was not made
+            with suppress(subprocess.CalledProcessError):  # it was never created
                 _ip("netns", "del", space)
 
     def inside(self, name: str, call: Callable[[], T]) -> T:
@@ -193,7 +193,7 @@ class Net:
         for _ in range(100):
             try:
                 packet = os.read(fd, PACKET_BYTES_MAX)
-            except OSError:  # no more of them
+            except OSError:  # no more packets
                 return
             receiver = self._by_ip.get(packet[16:20]) if packet[0] >> 4 == 4 else None
             if receiver is None or not self._passes(sender, receiver, packet):

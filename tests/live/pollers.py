@@ -36,18 +36,18 @@ class Connection:
     """One connection, which always has one request pending.
 
     Attributes:
-        answers: the number of complete responses.
+        responses: the number of complete responses.
     """
 
-    def __init__(self, path: str, asked: bytes) -> None:
+    def __init__(self, path: str, encoded_request: bytes) -> None:
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.connect(path)
-        self.answers = 0
-        self._asked = asked
+        self.responses = 0
+        self._request = encoded_request
         self._read = b""
-        self.sock.sendall(asked)
+        self.sock.sendall(encoded_request)
 
-    def take(self) -> None:
+    def receive(self) -> None:
         """Read the available data, and send the next request if the response is complete."""
         block = self.sock.recv(_BLOCK)
         assert block, f"supervisord closed the connection: {self._read!r}"
@@ -63,15 +63,15 @@ class Connection:
             if line.lower().startswith(_LENGTH)
         )
         if len(body) == length:
-            self.answers += 1
+            self.responses += 1
             self._read = b""
-            self.sock.sendall(self._asked)
+            self.sock.sendall(self._request)
 
 
-def ask(path: str, method: str, count: int) -> None:
+def poll_until_stopped(path: str, method: str, count: int) -> None:
     """Poll until SIGTERM, then print the number of responses."""
-    asked = request(method)
-    connections = [Connection(path, asked) for _ in range(count)]
+    encoded_request = request(method)
+    connections = [Connection(path, encoded_request) for _ in range(count)]
     selector = selectors.DefaultSelector()
     for connection in connections:
         selector.register(connection.sock, selectors.EVENT_READ, connection)
@@ -80,19 +80,19 @@ def ask(path: str, method: str, count: int) -> None:
     print("asking", flush=True)
     while not ended:
         for key, _ in selector.select(0.1):
-            key.data.take()
-    print(sum(connection.answers for connection in connections), flush=True)
+            key.data.receive()
+    print(sum(connection.responses for connection in connections), flush=True)
 
 
 @dataclass
-class Answers:
+class ResponseCount:
     """The number of responses, available once polling has stopped."""
 
     count: int = 0
 
 
 @contextmanager
-def polling(host: LiveHost, count: int, method: str = METHOD) -> Iterator[Answers]:
+def polling(host: LiveHost, count: int, method: str = METHOD) -> Iterator[ResponseCount]:
     """Poll a host continuously over `count` connections."""
     path = f"{host.directory}/supervisor.sock"
     caller = subprocess.Popen(
@@ -102,13 +102,13 @@ def polling(host: LiveHost, count: int, method: str = METHOD) -> Iterator[Answer
         text=True,
     )
     assert caller.stdout is not None
-    answers = Answers()
+    responses = ResponseCount()
     try:
         assert caller.stdout.readline() == "asking\n"
-        yield answers
+        yield responses
         assert caller.poll() is None, "the connections were closed"
         caller.terminate()
-        answers.count = int(caller.stdout.readline())
+        responses.count = int(caller.stdout.readline())
     finally:
         caller.kill()
         caller.wait()
@@ -116,4 +116,4 @@ def polling(host: LiveHost, count: int, method: str = METHOD) -> Iterator[Answer
 
 
 if __name__ == "__main__":
-    ask(sys.argv[1], sys.argv[2], int(sys.argv[3]))
+    poll_until_stopped(sys.argv[1], sys.argv[2], int(sys.argv[3]))

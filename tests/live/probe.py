@@ -127,9 +127,9 @@ class Probe:
 
     def schedule_fault(self, name: str, after: int) -> None:
         """Make the stub inject a fault after `after` more records; wait until it confirms."""
-        count = len(self.inputs.lines("Ordered"))
+        count = len(self.inputs.lines("FaultScheduled"))
         self.send({"order": name, "after": after})
-        self.inputs.wait("Ordered", count + 1)
+        self.inputs.wait("FaultScheduled", count + 1)
 
     def do(self, action: str, **arguments: object) -> tuple[str, str]:
         """Have the plugin run an action. Return the fault name and text, both '' on success."""

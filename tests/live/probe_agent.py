@@ -34,7 +34,7 @@ LAST_RECORDS_TIMEOUT_S = 1.0
 STOPPING = 40
 
 
-class Ordered(msgspec.Struct):
+class FaultScheduled(msgspec.Struct):
     """Confirms that a fault is scheduled. Only later records count towards its `after`."""
 
     order: str
@@ -53,8 +53,8 @@ class Probe:
             cursor.write(*last)
         self._link = TapLink(tap, cursor, Log(), self._called, self._gone)
         self._tasks: set[asyncio.Task[None]] = set()
-        self._order = ""
-        self._order_due_in = 0
+        self._fault = ""
+        self._fault_due_in = 0
 
     async def serve(self) -> int:
         """Record inputs until stopped, or report a startup error. Return the exit status."""
@@ -82,18 +82,18 @@ class Probe:
 
     def _from_tap(self, record: Any) -> None:
         self._record(record)
-        self._carry_out()
+        self._inject_due_fault()
         own = getattr(record, "pid", 0) == os.getpid() and record.state == STOPPING
         if own and not self.end.done():
             self.end.set_result(None)
 
-    def _carry_out(self) -> None:
-        self._order_due_in -= 1
-        if self._order_due_in != 0:
+    def _inject_due_fault(self) -> None:
+        self._fault_due_in -= 1
+        if self._fault_due_in != 0:
             return
-        if self._order == "cut":
+        if self._fault == "cut":
             self._link._transports[0].abort()
-        elif self._order == "die":  # the record is in the trace, but not yet in the cursor
+        elif self._fault == "die":  # the record is in the trace, but not yet in the cursor
             os.kill(os.getpid(), signal.SIGKILL)
 
     def _on_sigterm(self) -> None:
@@ -106,7 +106,7 @@ class Probe:
     def _called(self, call: CallFrame) -> None:
         match call.method:
             case "get_master_address":
-                return  # never answered
+                return  # no response, to test the caller's timeout
             case "get_supvisors_state":
                 self._link.respond(call.id, result={"statename": "OPERATION"})
             case "get_application_info":
@@ -118,9 +118,9 @@ class Probe:
 
     def _from_stdin(self) -> None:
         for line in os.read(0, 65536).splitlines():
-            words = json.loads(line)
+            command = json.loads(line)
             stream: Any = self._link._transports[0]
-            match words:
+            match command:
                 case {"order": "stop reading"}:
                     stream.pause_reading()
                 case {"order": "read again"}:
@@ -128,16 +128,16 @@ class Probe:
                 case {"instructions": instructions}:
                     self._link.instruct(msgspec.convert(instructions, Instructions))
                 case {"order": str(order), "after": int(records)}:
-                    self._order = order
-                    self._order_due_in = records
-                    self._record(Ordered(order))
+                    self._fault = order
+                    self._fault_due_in = records
+                    self._record(FaultScheduled(order))
                 case _:
-                    task = self._loop.create_task(self._perform(words))
+                    task = self._loop.create_task(self._perform(command))
                     self._tasks.add(task)
                     task.add_done_callback(self._tasks.discard)
 
-    async def _perform(self, words: dict[str, Any]) -> None:
-        self._record(await self._link.do(words.pop("do"), **words))
+    async def _perform(self, command: dict[str, Any]) -> None:
+        self._record(await self._link.do(command.pop("do"), **command))
 
 
 async def run() -> int:

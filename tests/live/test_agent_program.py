@@ -293,7 +293,7 @@ def test_a_socket_that_cannot_be_created_is_reported_and_retried(
     if reload:
         host.rpc().supervisor.restart()
         wait_for(lambda: host.log().count("cannot create the agent's socket") == 2, "it reloads")
-        wait_for(host.answers, "supervisord answers")
+        wait_for(host.responds, "supervisord responds")
     host.wait_state("sleeper", "RUNNING")
     with pytest.raises(Fault, match=f"make {host.tmpdir} writable"):
         host.rpc().supvisors.get_supvisors_state()

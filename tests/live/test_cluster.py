@@ -19,13 +19,15 @@ def test_three_hosts_form_a_cluster_and_show_the_same_state(tmp_path: Path) -> N
         assert shown["master"] == "alpha"
         assert shown["addresses"] == dict.fromkeys(hosts.names, "RUNNING")
         for name in hosts.names:
-            assert hosts.supvisors_of(name) == ["INITIALIZATION", "DEPLOYMENT", "OPERATION"], name
+            assert hosts.supvisors_states(name) == ["INITIALIZATION", "DEPLOYMENT", "OPERATION"], (
+                name
+            )
             assert hosts.status(name)["warnings"] == [], name
             for subject in hosts.names:
                 reported = hosts.states_of(subject, name)
                 assert reported == ["UNKNOWN", "CHECKING", "RUNNING"], (name, subject)
         for name in hosts.names:
-            hosts.poke(name)
+            hosts.cause_events(name)
         hosts.wait_consistent()
 
 
@@ -42,7 +44,7 @@ def test_differently_ordered_address_lists_give_one_master_and_a_warning(tmp_pat
         assert masters["alpha"] in hosts.names
         for name in hosts.names:
             wait_for(lambda name=name: _warned_of_order(hosts, name), hosts.logs)  # type: ignore[misc]
-        hosts.poke("gamma")
+        hosts.cause_events("gamma")
 
 
 def test_cluster_starts_without_a_missing_host_after_synchro_timeout(tmp_path: Path) -> None:

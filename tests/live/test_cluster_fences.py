@@ -79,7 +79,7 @@ def test_fence_is_mutual_and_survives_agent_restarts(tmp_path: Path) -> None:
             _wait_isolated(hosts, name)
         hosts.wait_operation()
         assert set(hosts.wait_consistent()["addresses"].values()) == {"RUNNING"}
-        hosts.poke("beta")
+        hosts.cause_events("beta")
 
 
 @contextmanager

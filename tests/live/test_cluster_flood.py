@@ -26,8 +26,8 @@ FLOOD_MIN = 5000
 @contextmanager
 def flood(hosts: Cluster, name: str, victim: str) -> Iterator[None]:
     """Let a peer flood in the place of `name`."""
-    words = [sys.executable, flooder.__file__, name, str(hosts.port(name)), str(hosts.port(victim))]
-    process = subprocess.Popen(words, stdin=subprocess.PIPE)
+    argv = [sys.executable, flooder.__file__, name, str(hosts.port(name)), str(hosts.port(victim))]
+    process = subprocess.Popen(argv, stdin=subprocess.PIPE)
     assert process.stdin is not None
     try:
         yield
@@ -55,7 +55,7 @@ def test_flooding_peer_does_not_affect_the_other_hosts(tmp_path: Path) -> None:
         with flood(hosts, "gamma", "alpha"):
             wait_for(lambda: len(_drops(hosts, "alpha")) >= 2, hosts.logs)
             while now() - begin < FLOOD_S or max(_counts(hosts, "alpha")) <= FLOOD_MIN:
-                hosts.poke("beta", observers=healthy)
+                hosts.cause_events("beta", observers=healthy)
                 pause(0.2)
             for name in healthy:
                 growth = memory_kb(hosts, name) - before[name]
@@ -69,8 +69,8 @@ def test_flooding_peer_does_not_affect_the_other_hosts(tmp_path: Path) -> None:
         assert unknown_sender_drops, hosts.status("alpha")["warnings"]
         reported = hosts.lost_since(begin, *healthy)
         assert not [line for line in reported if "gamma" not in line], reported
-        assert not [s for n in healthy for s in hosts.supvisors_of(n, begin)], "no state change"
-        hosts.poke("alpha", observers=healthy)
+        assert not [s for n in healthy for s in hosts.supvisors_states(n, begin)], "no state change"
+        hosts.cause_events("alpha", observers=healthy)
 
 
 def _drops(hosts: Cluster, name: str) -> list[str]:

@@ -48,8 +48,8 @@ def test_freeze_shorter_than_the_inactivity_timeout_loses_no_host(tmp_path: Path
             freeze("beta", signal.SIGSTOP)
             pause(SHORT_S)
             freeze("beta", signal.SIGCONT)
-            hosts.poke("beta")
-            hosts.poke("gamma")
+            hosts.cause_events("beta")
+            hosts.cause_events("gamma")
         wait_for(lambda: hosts.status("beta")["supvisors"]["statename"] == "OPERATION", hosts.logs)
         assert not hosts.lost_since(begin), hosts.logs()
         hosts.wait_consistent()
@@ -63,9 +63,9 @@ def test_host_stays_running_while_only_its_supervisord_is_frozen(tmp_path: Path)
         hosts.signal_supervisord("beta", signal.SIGSTOP)
         pause(2 * QUICK_LIMIT_S)
         for name in hosts.others("beta"):
-            hosts.poke(name)
+            hosts.cause_events(name)
         hosts.signal_supervisord("beta", signal.SIGCONT)
-        hosts.poke("beta")
+        hosts.cause_events("beta")
         assert not hosts.lost_since(begin), hosts.logs()
 
 

@@ -31,7 +31,7 @@ def _end(hosts: Cluster, name: str, how: Callable[[Cluster, str], None]) -> None
     wait_for(lambda: hosts.by_name[name].agent_pid() not in (0, before), hosts.logs)
     hosts.wait_address(name, "RUNNING", name, since=begin)
     hosts.wait_operation()
-    hosts.poke(name)
+    hosts.cause_events(name)
     shown = hosts.wait_consistent()
     assert shown["addresses"] == dict.fromkeys(hosts.names, "RUNNING")
 
@@ -82,7 +82,7 @@ def test_host_becomes_silent_immediately_after_a_clean_shutdown(tmp_path: Path, 
             reported = hosts.received[observer].bodies("process", process_name="radio")
             assert "FATAL" not in [body["statename"] for body in reported]
             assert set(hosts.lost_since(begin, observer)) == {
-                f"{observer} says that {name} is SILENT"
+                f"{observer} reports {name} as SILENT"
             }
         hosts.start(name)
         hosts.wait_consistent()

@@ -115,10 +115,10 @@ class Lifecycle:
 
     # --- the administrator's steps ---------------------------------------------------------
 
-    def supvisors(self, at: str, *words: str, stdin: str = "") -> str:
-        result = run(*words, "-c", self.hosts.by_name[at].conf, stdin=stdin)
+    def supvisors(self, at: str, *arguments: str, stdin: str = "") -> str:
+        result = run(*arguments, "-c", self.hosts.by_name[at].conf, stdin=stdin)
         assert result.returncode == 0, (
-            f"{words}: {result.stdout}{result.stderr}\n{self.recent_logs()}"
+            f"{arguments}: {result.stdout}{result.stderr}\n{self.recent_logs()}"
         )
         return result.stdout
 
@@ -129,8 +129,8 @@ class Lifecycle:
         for name in self.names:
             self.supvisors(name, "keys", "import", "-", stdin=keys)
 
-    def _collect(self, name: str, *words: str) -> str:
-        lines = self.supvisors(name, *words).splitlines()
+    def _collect(self, name: str, *arguments: str) -> str:
+        lines = self.supvisors(name, *arguments).splitlines()
         return "".join(f"from={name} {line}\n" for line in lines)
 
     def configure_nats(self, directors: Sequence[str]) -> None:

@@ -184,9 +184,9 @@ def _connections(pid: int, port: int) -> set[str]:
     """Return the sockets by which a process is connected to a port."""
     lines = [line.split() for line in Path(f"/proc/{pid}/net/tcp").read_text().splitlines()]
     return set(descriptors(pid)) & {
-        f"socket:[{words[9]}]"
-        for words in lines[1:]
-        if words[3] == "01" and int(words[2].partition(":")[2], 16) == port
+        f"socket:[{fields[9]}]"
+        for fields in lines[1:]
+        if fields[3] == "01" and int(fields[2].partition(":")[2], 16) == port
     }
 
 
@@ -205,4 +205,6 @@ def _listening(host: LiveHost) -> list[str]:
         for table in ("tcp", "tcp6")
         for line in Path(f"/proc/{host.pid}/net/{table}").read_text().splitlines()[1:]
     ]
-    return [words[1] for words in lines if words[3] == "0A" and f"socket:[{words[9]}]" in sockets]
+    return [
+        fields[1] for fields in lines if fields[3] == "0A" and f"socket:[{fields[9]}]" in sockets
+    ]

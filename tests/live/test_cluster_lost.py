@@ -51,7 +51,7 @@ def test_killed_host_becomes_silent_and_rejoins_after_a_restart(
         assert process(shown, "camera") == ("RUNNING", others)
         assert process(shown, "radio") == ("FATAL", [])
         for other in others:
-            assert hosts.supvisors_of(other)[-1] == "OPERATION"
+            assert hosts.supvisors_states(other)[-1] == "OPERATION"
         hosts.start(name)
         shown = hosts.wait_consistent()
         assert shown["master"] == master
@@ -83,7 +83,7 @@ def test_a_lost_host_is_fenced_until_it_is_unfenced(tmp_path: Path, name: str) -
         hosts.wait_address(name, "RUNNING", since=back)
         shown = hosts.wait_consistent()
         assert shown["addresses"] == dict.fromkeys(hosts.names, "RUNNING")
-        hosts.poke(name)
+        hosts.cause_events(name)
 
 
 def _isolated(hosts: Cluster, name: str) -> list[str]:

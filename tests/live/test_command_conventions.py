@@ -12,7 +12,7 @@ import pytest
 from tests.cli.harness import check_one_line, run
 from tests.live.cluster import Cluster
 from tests.live.harness import wait_for
-from tests.live.managed import STAYS, managed, programs, wait_copies
+from tests.live.managed import RUN_FOREVER, managed, programs, wait_copies
 
 RULES: Final = """
 <root>
@@ -36,9 +36,9 @@ PROGRAMS: Final = programs(
         "pair": ("first", "last"),
     },
     commands={
-        "web": f"sh -c 'seq 2000; exec {STAYS}'",
+        "web": f"sh -c 'seq 2000; exec {RUN_FOREVER}'",
         "broken": "sh -c 'sleep 2; exit 1'",
-        "stubborn": f"sh -c 'trap \"\" TERM; echo ready; exec {STAYS}'",
+        "stubborn": f"sh -c 'trap \"\" TERM; echo ready; exec {RUN_FOREVER}'",
     },
     lines={"db": "startsecs = 3", "broken": "startsecs = 60", "stubborn": "stopwaitsecs = 3"},
 )

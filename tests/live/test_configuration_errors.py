@@ -29,20 +29,20 @@ CONFIGURATION_ERRORS = {
 }
 
 
-def check_refused(host: LiveHost, *words: str) -> None:
-    """Check that the agent is FATAL, the camera runs, and the words are everywhere."""
+def check_refused(host: LiveHost, *fragments: str) -> None:
+    """Check that the agent is FATAL, the camera runs, and every error report has these texts."""
     wait_for(lambda: host.info("supvisors")["statename"] == "FATAL", lambda: host.ctl("status"), 20)
     assert host.info("camera")["statename"] == "RUNNING"
     with pytest.raises(Fault) as fault:
         host.rpc().supvisors.get_supvisors_state()
-    line = next(line for line in host.log().splitlines() if f"[supvisors] {words[0]}" in line)
+    line = next(line for line in host.log().splitlines() if f"[supvisors] {fragments[0]}" in line)
     agent_line = next(
         line for line in host.agent_log().splitlines() if "invalid configuration" in line
     )
     status = host.info("supvisors")["spawnerr"]
     for text in (fault.value.faultString, line, agent_line, status, host.ctl("status")):
-        for word in (*words, str(host.conf)):
-            assert word in text, f"{word!r} is not in {text!r}"
+        for fragment in (*fragments, str(host.conf)):
+            assert fragment in text, f"{fragment!r} is not in {text!r}"
 
 
 @pytest.mark.parametrize(
@@ -91,15 +91,15 @@ def rules(host: LiveHost) -> Path:
     return path
 
 
-def check_rules_refused(host: LiveHost, *words: str) -> None:
-    """Check that the agent is FATAL, the camera runs, and the words are everywhere."""
+def check_rules_refused(host: LiveHost, *fragments: str) -> None:
+    """Check that the agent is FATAL, the camera runs, and every error report has these texts."""
     wait_for(lambda: host.info("supvisors")["statename"] == "FATAL", lambda: host.ctl("status"), 20)
     assert host.info("camera")["statename"] == "RUNNING"
     with pytest.raises(Fault) as fault:
         host.rpc().supvisors.get_supvisors_state()
     for text in (fault.value.faultString, host.log(), host.agent_log(), host.ctl("status")):
-        for word in words:
-            assert word in text, f"{word!r} is not in {text!r}"
+        for fragment in fragments:
+            assert fragment in text, f"{fragment!r} is not in {text!r}"
 
 
 def test_invalid_rules_file_at_startup_stops_only_the_agent(host: LiveHost, rules: Path) -> None:

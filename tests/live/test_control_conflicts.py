@@ -62,7 +62,7 @@ def start_plainly(hosts: Cluster, namespec: str, *names: str) -> None:
 
 def states(hosts: Cluster, since: float) -> list[list[str]]:
     """Return the Supvisors states that the client of each host received."""
-    return [hosts.supvisors_of(name, since) for name in hosts.names]
+    return [hosts.supvisors_states(name, since) for name in hosts.names]
 
 
 def wait_states(hosts: Cluster, since: float, *expected: str) -> None:
@@ -158,7 +158,7 @@ def test_configured_strategy_resolves_a_conflict_automatically(tmp_path: Path) -
         begin = now()
         start_plainly(hosts, SINGLE, "beta")
         wait_copies(hosts, SINGLE, ["beta"])
-        wait_for(lambda: hosts.supvisors_of("alpha", begin) == ["CONCILIATION", "OPERATION"])
+        wait_for(lambda: hosts.supvisors_states("alpha", begin) == ["CONCILIATION", "OPERATION"])
         hosts.wait_operation()
         wait_copies(hosts, f"{PLAIN}:{PLAIN}", hosts.names)
         why = hosts.by_name["gamma"].rpc().supvisors.why(SINGLE)

@@ -10,7 +10,7 @@ import pytest
 
 from tests.live.cluster import Cluster, now
 from tests.live.managed import (
-    STAYS,
+    RUN_FOREVER,
     Change,
     changes,
     copies,
@@ -30,7 +30,7 @@ SHOP: Final = ("basket", "pricing", "mailer", "web_0", "web_1", "web_2")
 def test_drain_and_rolling_restart_handle_programs_in_batches(tmp_path: Path) -> None:
     flag = tmp_path / "mailer-is-broken"
     written = programs(
-        commands={"mailer": f"sh -c 'test ! -e {flag} && exec {STAYS}'"},
+        commands={"mailer": f"sh -c 'test ! -e {flag} && exec {RUN_FOREVER}'"},
         lines={"mailer": "startsecs = 1"},
     )
     with managed(tmp_path, written=written) as hosts:

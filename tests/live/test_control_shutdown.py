@@ -73,10 +73,10 @@ def ended(hosts: Cluster, begin: float, state: str) -> None:
     """Wait until all clients have received SHUTDOWN, and check the order of states and stops."""
     for observer in hosts.names:
         wait_for(
-            lambda w=observer: "SHUTDOWN" in hosts.supvisors_of(w, begin),  # type: ignore[misc]
-            lambda w=observer: f"{w}: {hosts.supvisors_of(w, begin)}\n{hosts.logs()}",  # type: ignore[misc]
+            lambda w=observer: "SHUTDOWN" in hosts.supvisors_states(w, begin),  # type: ignore[misc]
+            lambda w=observer: f"{w}: {hosts.supvisors_states(w, begin)}\n{hosts.logs()}",  # type: ignore[misc]
         )
-        assert hosts.supvisors_of(observer, begin)[:2] == [state, "SHUTDOWN"], observer
+        assert hosts.supvisors_states(observer, begin)[:2] == [state, "SHUTDOWN"], observer
     received = changes(hosts, "alpha", begin)
     check_stages(received[: stop_of_the_rest(hosts, received)], STOPS, "STOPPING", ("STOPPED",))
     local_is_last(hosts, "restart" if state == "RESTARTING" else "shutdown")
@@ -131,5 +131,5 @@ def back(hosts: Cluster, begin: float) -> None:
     wait_copies(hosts, "watch:collector", hosts.names)
     wait_copies(hosts, f"{PLAIN}:{PLAIN}", hosts.names)
     for observer in hosts.names:
-        states = hosts.supvisors_of(observer, begin)
+        states = hosts.supvisors_states(observer, begin)
         assert states == ["RESTARTING", "SHUTDOWN", "INITIALIZATION", "DEPLOYMENT", "OPERATION"]

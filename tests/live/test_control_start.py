@@ -69,7 +69,7 @@ def started(hosts: Cluster, master: str) -> None:
     assert not [body for body in bodies if body["major_failure"] or body["minor_failure"]]
     for observer in hosts.names:
         expected = ["INITIALIZATION", "DEPLOYMENT", "OPERATION"]
-        assert hosts.supvisors_of(observer) == expected, observer
+        assert hosts.supvisors_states(observer) == expected, observer
         for name in APPLICATIONS:
             states = application_states(hosts, observer, name)
             assert states in (["STOPPED", "STARTING", "RUNNING"], ["STARTING", "RUNNING"]), observer

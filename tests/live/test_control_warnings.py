@@ -21,16 +21,18 @@ RULES = """
 """
 
 
-def wait_warned(hosts: Cluster, *words: str, of: tuple[str, ...] = ()) -> None:
-    """Wait until these hosts, or all, have a warning with each of these words, and no other."""
+def wait_warned(hosts: Cluster, *fragments: str, of: tuple[str, ...] = ()) -> None:
+    """Wait until these hosts, or all, have one warning for each text and no other warning."""
 
     def reported(name: str) -> list[str]:
         return sorted(hosts.status(name)["warnings"])
 
     def is_so() -> bool:
         return all(
-            len(warnings) == len(words)
-            and all(word in warning for warning, word in zip(warnings, words, strict=True))
+            len(warnings) == len(fragments)
+            and all(
+                fragment in warning for warning, fragment in zip(warnings, fragments, strict=True)
+            )
             for warnings in map(reported, of or hosts.names)
         )
 

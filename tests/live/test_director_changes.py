@@ -38,9 +38,11 @@ RULES: Final = """
 PROGRAMS: Final = programs({"shop": ("db", "web", "job")})
 
 
-def _run(hosts: Cluster, at: str, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
+def _run(
+    hosts: Cluster, at: str, *arguments: str, stdin: str = ""
+) -> subprocess.CompletedProcess[str]:
     conf = hosts.by_name[at].directory / "supervisord.conf"
-    command = [sys.executable, "-m", "supvisors.cli", *words, "-c", str(conf)]
+    command = [sys.executable, "-m", "supvisors.cli", *arguments, "-c", str(conf)]
     return subprocess.run(
         command, input=stdin, capture_output=True, text=True, timeout=150, check=False
     )

@@ -64,7 +64,7 @@ def test_peer_that_falsely_claims_to_be_master_cannot_shut_down_the_cluster(tmp_
         hosts.wait_address("gamma", "SILENT", "alpha", "beta", since=end)
         for name in ("alpha", "beta"):
             assert hosts.status(name)["master"] == "alpha"
-            assert hosts.supvisors_of(name)[-1] == "OPERATION"
+            assert hosts.supvisors_states(name)[-1] == "OPERATION"
             assert alive(hosts.by_name[name].pid)
 
 
@@ -90,7 +90,7 @@ async def claim_and_end(hosts: Cluster) -> None:
         heartbeat = Heartbeat(
             number, SupvisorsState.OPERATION, ready=True, reachable=("alpha", "beta")
         )
-        mesh.tick(replace(heartbeat, **fields))  # type: ignore[arg-type]
+        mesh.send_heartbeat(replace(heartbeat, **fields))  # type: ignore[arg-type]
         await asyncio.sleep(0.2)
 
     def is_met() -> bool:

@@ -201,9 +201,9 @@ def test_events_command_explains_why_it_cannot_connect(host: LiveHost, tmp_path:
     public = run("keys", "client", "make", str(file)).stdout.strip()
     host.start()
 
-    def why(*words: str) -> str:
+    def why(*arguments: str) -> str:
         places = ("--host", "127.0.0.9", "--port", str(host.event_port), "--key", str(file))
-        done = run("events", *places, "--server-key", server_key, *words, "--seconds", "0.5")
+        done = run("events", *places, "--server-key", server_key, *arguments, "--seconds", "0.5")
         check_one_line(done, 1)
         return done.stderr
 

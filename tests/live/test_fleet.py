@@ -81,13 +81,15 @@ def test_one_host_rereads_checks_and_updates_the_whole_cluster(hosts: Cluster) -
         step(hosts)
 
 
-def run_command(hosts: Cluster, word: Callable[..., int], at: str = "alpha", **options: Any) -> str:
+def run_command(
+    hosts: Cluster, command: Callable[..., int], at: str = "alpha", **options: Any
+) -> str:
     """Run a `cluster` subcommand; return its output, followed by its error or exit status."""
-    if word is fleet.update:
+    if command is fleet.update:
         options.setdefault("healthy_time_s", 0)
     with redirect_stdout(io.StringIO()) as out:
         try:
-            print("status", word(conf=str(hosts.by_name[at].conf), **options))
+            print("status", command(conf=str(hosts.by_name[at].conf), **options))
         except CommandError as error:
             print(error)
     return out.getvalue()

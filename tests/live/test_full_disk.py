@@ -141,7 +141,7 @@ def test_a_stop_through_any_host_warns_if_that_host_cannot_save_it(tmp_path: Pat
         hosts.write("beta", hosts.names, f"rules_file = {rules}\nstate_dir = {disk.path}/state")
         hosts.start()
         assert hosts.status("beta")["master"] != "beta"
-        wait_for(lambda: hosts.truth()["station:radio"][1] >= {"RUNNING"}, hosts.logs)
+        wait_for(lambda: hosts.actual_processes()["station:radio"][1] >= {"RUNNING"}, hosts.logs)
         disk.fill()
         stop = run("stop", "station:radio", "--no-wait", "-c", hosts.by_name["beta"].conf)
         assert "applied, but not saved on beta" in stop.stderr

@@ -56,9 +56,9 @@ def test_interrupted_init_leaves_the_supervisord_configuration_unchanged(
         directory = tmp_path / str(step)
         conf = debian_like(directory)
         before = snapshot(directory)
-        words = ["supvisors", "init", "--example", "--yes", "-c", str(conf)]
+        argv = ["supvisors", "init", "--example", "--yes", "-c", str(conf)]
         environment = {**os.environ, "STEP": str(step), "SIGNAL": str(int(number))}
-        done = run_forked(_main_with_signal, words, timeout_s=TIMEOUT_S, environment=environment)
+        done = run_forked(_main_with_signal, argv, timeout_s=TIMEOUT_S, environment=environment)
         if done.returncode == 0:
             break
         if number != signal.SIGKILL:

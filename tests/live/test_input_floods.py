@@ -159,7 +159,7 @@ class Target:
         return peak_mib(pid) - before_mib
 
     def _check_events(self) -> None:
-        self.hosts.poke("beta", observers=HOSTS)
+        self.hosts.cause_events("beta", observers=HOSTS)
         self.event_count += len(STATES)
         local = [
             body["state"] for body in self.hosts.received["alpha"].bodies("event", name="radio")

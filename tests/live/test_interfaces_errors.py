@@ -9,7 +9,14 @@ from typing import Final
 import pytest
 
 from tests.live.cluster import Cluster, now
-from tests.live.interfaces import Call, Interface, commanded, through, tried, wait_alone
+from tests.live.interfaces import (
+    Call,
+    Interface,
+    call_ignoring_fault,
+    command_test_cluster,
+    through,
+    wait_alone,
+)
 from tests.live.managed import changes, wait_copies
 
 pytestmark = pytest.mark.slow
@@ -25,7 +32,7 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
     `IDLE` is held down already, so that a stop of it has nothing to do.
     """
-    with commanded(tmp_path_factory.mktemp("refusals")) as hosts:
+    with command_test_cluster(tmp_path_factory.mktemp("errors")) as hosts:
         hosts.start()
         wait_copies(hosts, "app:base", ["alpha"])
         assert hosts.by_name["beta"].rpc().supvisors.stop_process(IDLE, True)
@@ -142,10 +149,10 @@ ASKS: Final = [
 def test_cluster_commands_fail_without_a_master_or_a_quorum(
     tmp_path: Path, options: str, missing: str
 ) -> None:
-    with commanded(tmp_path, options) as hosts:
+    with command_test_cluster(tmp_path, options) as hosts:
         host = hosts.by_name["alpha"]
         wait_alone(host, missing)
-        tried(host, "start_args", IDLE, "", True)  # needs neither
+        call_ignoring_fault(host, "start_args", IDLE, "", True)  # needs neither
         hosts.received["alpha"].wait("process", process_name="idle", statename="RUNNING")
         begin = now()
         for call in ASKS:

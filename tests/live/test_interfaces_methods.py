@@ -10,7 +10,13 @@ import pytest
 
 from tests.live.cluster import EVERY_S, Cluster, now
 from tests.live.harness import wait_for
-from tests.live.interfaces import Call, Interface, commanded, through, tried
+from tests.live.interfaces import (
+    Call,
+    Interface,
+    call_ignoring_fault,
+    command_test_cluster,
+    through,
+)
 from tests.live.managed import copies, pid_of, wait_copies
 
 pytestmark = pytest.mark.slow
@@ -21,7 +27,7 @@ IDLE: Final = "other:idle"
 @pytest.fixture(scope="module")
 def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Three hosts; beta is asked, alpha is the master."""
-    with commanded(tmp_path_factory.mktemp("doors")) as hosts:
+    with command_test_cluster(tmp_path_factory.mktemp("methods")) as hosts:
         hosts.start()
         hosts.by_name["alpha"].wait_output("app:base", "written")
         wait_copies(hosts, "app:base", ["alpha"])
@@ -112,13 +118,13 @@ def started(hosts: Cluster) -> None:
     """Have `IDLE` run on alpha alone."""
     if copies(hosts, IDLE) != ["alpha"]:
         stopped(hosts)
-        tried(hosts.by_name["beta"], "start_process", "CONFIG", IDLE, "", True)
+        call_ignoring_fault(hosts.by_name["beta"], "start_process", "CONFIG", IDLE, "", True)
     wait_copies(hosts, IDLE, ["alpha"])
 
 
 def stopped(hosts: Cluster) -> None:
-    tried(hosts.by_name["beta"], "enable", IDLE)
-    tried(hosts.by_name["beta"], "stop_process", IDLE, True)
+    call_ignoring_fault(hosts.by_name["beta"], "enable", IDLE)
+    call_ignoring_fault(hosts.by_name["beta"], "stop_process", IDLE, True)
     rests(hosts)
 
 
@@ -127,7 +133,7 @@ def doubled(hosts: Cluster) -> None:
     begin = now()
     hosts.by_name["gamma"].rpc().supervisor.startProcess(IDLE)
     wait_copies(hosts, IDLE, ["alpha", "gamma"])
-    wait_for(lambda: "CONCILIATION" in hosts.supvisors_of("beta", begin), hosts.logs)
+    wait_for(lambda: "CONCILIATION" in hosts.supvisors_states("beta", begin), hosts.logs)
 
 
 def conciliated(hosts: Cluster) -> None:
@@ -149,17 +155,17 @@ def wanted(kind: str, name: str, wanted: str) -> Check:
 
 
 def asked(method: str, *params: object) -> Check:
-    return lambda hosts: tried(hosts.by_name["beta"], method, *params)
+    return lambda hosts: call_ignoring_fault(hosts.by_name["beta"], method, *params)
 
 
 def fenced(hosts: Cluster) -> None:
-    tried(hosts.by_name["beta"], "fence", "gamma")
+    call_ignoring_fault(hosts.by_name["beta"], "fence", "gamma")
     hosts.wait_address("gamma", "ISOLATED", "alpha", "beta")
     shown(hosts, "ISOLATED")
 
 
 def joined(hosts: Cluster) -> None:
-    tried(hosts.by_name["beta"], "unfence", "gamma")
+    call_ignoring_fault(hosts.by_name["beta"], "unfence", "gamma")
     shown(hosts, "RUNNING")
 
 

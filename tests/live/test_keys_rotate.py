@@ -91,6 +91,6 @@ def test_key_rotation_loses_no_host(
             lambda: not any(store(hosts, name).pending_keys() for name in hosts.names), hosts.logs
         )
         for name in hosts.names:
-            hosts.poke(name)
+            hosts.cause_events(name)
         assert hosts.lost_since(began) == [], hosts.logs()
         hosts.wait_consistent()

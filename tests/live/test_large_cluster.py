@@ -18,11 +18,9 @@ from tests.live.members import PROCESSES
 def test_all_members_come_up_and_each_event_arrives_once(tmp_path: Path, is_star: bool) -> None:
     with launched(tmp_path / "site", Shape(23, is_star)) as cluster:
         cluster.wait_all(cluster.is_up, TIMEOUT_S)
-        reported = cluster.tell(rate=200, seconds=0.5)
+        reported = cluster.produce_events(rate=200, seconds=0.5)
         assert sum(map(len, reported.values())) == 100
-        cluster.wait_all(
-            lambda picture: reported.items() <= dict(picture.events).items(), TIMEOUT_S
-        )
+        cluster.wait_all(lambda view: reported.items() <= dict(view.events).items(), TIMEOUT_S)
         if not is_star:
             wait_for(
                 lambda: reported.items() <= cluster.stored().items(), cluster.summary, every_s=0.5
@@ -36,6 +34,6 @@ def test_rules_start_more_processes_than_the_limit_of_pending_commands(tmp_path:
         assert len(cluster.members) * PROCESSES > 2 * PENDING_MAX
         cluster.wait_starts(PROCESSES, TIMEOUT_S)
         cluster.wait_all(cluster.is_up, TIMEOUT_S)
-        counts = cluster.order("count")
+        counts = cluster.command_members("count")
         assert {events for events, _ in counts.values()} == {2 * PROCESSES}  # each of them once
         assert cluster.errors() == []

@@ -119,7 +119,7 @@ def foreign_followers(port: int, directory: Path) -> Followers:
     """Return the Java and C++ clients."""
     commands = commands_of_all()
     commands.pop("python", None)
-    return Followers(Follower(name, words, port, directory) for name, words in commands.items())
+    return Followers(Follower(name, argv, port, directory) for name, argv in commands.items())
 
 
 def test_status_and_clients_of_a_member_show_the_whole_cluster(
@@ -128,8 +128,8 @@ def test_status_and_clients_of_a_member_show_the_whole_cluster(
     hosts, http = running
     shown = hosts.wait_consistent()  # every host's client and status, against all supervisords
     assert set(shown["addresses"]) == set(hosts.names)
-    words = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(hosts.by_name["far"].conf)]
-    line = subprocess.check_output(words, text=True, timeout=60).splitlines()[1]
+    argv = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(hosts.by_name["far"].conf)]
+    line = subprocess.check_output(argv, text=True, timeout=60).splitlines()[1]
     nats_servers = r"; server nats://127\.0\.0\.1:\d+; "
     nats_servers += r"master lease held by d\d, token \d+, renewed \d+\.\d s ago"
     role = r"this host is a member in (star|NATS) mode"

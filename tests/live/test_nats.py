@@ -78,7 +78,7 @@ class NatsCluster:
 @pytest.fixture(scope="module")
 def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
     """The cluster, whose hosts were started before the NATS servers."""
-    directory = tmp_path_factory.mktemp("hub")
+    directory = tmp_path_factory.mktemp("nats")
     with servers(directory, started=False) as nats_servers:
         options = f"{OPTIONS}\n{nats_options(nats_servers, ', '.join(DIRECTORS))}"
         orders = {**dict.fromkeys(NAMES, NAMES), UNLISTED_MEMBER: (*DIRECTORS, UNLISTED_MEMBER)}
@@ -90,7 +90,7 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
             for name in NAMES:
                 hosts.received[name].wait("process", process_name="ntp", statename="RUNNING")
                 cluster.wait_warning(name, "no NATS server .* has responded")
-            hosts.poke(MEMBER, observers=[MEMBER])
+            hosts.cause_events(MEMBER, observers=[MEMBER])
             assert not cluster.observer.running()
             nats_servers.start()
             cluster.observer.wait_converged()
@@ -127,7 +127,7 @@ def test_outage_of_all_nats_servers_starts_and_stops_no_program(
         begin = now()
         cluster.nats_servers.kill()
         for name in (master, MEMBER):
-            cluster.hosts.poke(name, observers=[name])
+            cluster.hosts.cause_events(name, observers=[name])
             shown = cluster.status(name)
             assert "in NATS mode; no server" in shown
             assert re.search(
@@ -139,7 +139,7 @@ def test_outage_of_all_nats_servers_starts_and_stops_no_program(
         )
         cluster.nats_servers.start()
         cluster.wait_master(now(), above=token)
-        cluster.hosts.poke(MEMBER, observers=NAMES)
+        cluster.hosts.cause_events(MEMBER, observers=NAMES)
         pause(LIMIT_S * LONG)
     assert not cluster.hosts.lost_since(begin, *DIRECTORS), cluster.observer.recent_logs()
     for name in (master, MEMBER):
@@ -153,7 +153,7 @@ def test_killing_nats_servers_in_turn_loses_no_host_or_event(cluster: NatsCluste
             cluster.nats_servers.kill(round_number % 3)
             pause(LIMIT_S + 1 if LONG else 0)
             cluster.observer.wait_converged()
-            cluster.hosts.poke(MEMBER, observers=NAMES)
+            cluster.hosts.cause_events(MEMBER, observers=NAMES)
             cluster.nats_servers.start(round_number % 3)
             pause(LIMIT_S if LONG else 0)
         cluster.wait_master(now())
@@ -166,13 +166,13 @@ def test_command_with_the_lease_token_of_a_former_master_is_rejected(cluster: Na
     others = [name for name in NAMES if name != old.address]
     with cluster.observer.untouched():
         cluster.hosts.signal_agent(old.address, signal.SIGSTOP)
-        cluster.hosts.poke(MEMBER, observers=[n for n in DIRECTORS if n != old.address])
+        cluster.hosts.cause_events(MEMBER, observers=[n for n in DIRECTORS if n != old.address])
         master, token = cluster.observer.wait_master(others, above=old.epoch)
         cluster.hosts.signal_agent(old.address, signal.SIGCONT)
         cluster.wait_master(now(), above=old.epoch)
-    refusal = f"as master of epoch {old.epoch}, but its master is {master} (epoch {token})"
+    error = f"as master of epoch {old.epoch}, but its master is {master} (epoch {token})"
     wait_for(  # until the member knows the old master as RUNNING, it has another reason
-        lambda: refusal in cluster.probe.send_start_command(MEMBER, "station:radio", old).text,
+        lambda: error in cluster.probe.send_start_command(MEMBER, "station:radio", old).text,
         cluster.observer.recent_logs,
     )
     assert cluster.hosts.by_name[MEMBER].info("station:radio")["statename"] == "STOPPED"
@@ -191,14 +191,14 @@ def test_frozen_director_is_replaced_without_moving_programs(
         begin = now()
         frozen = director.agent_pid()
         cluster.hosts.signal_agent(name, signal.SIGSTOP)
-        cluster.hosts.poke(MEMBER, observers=others)
+        cluster.hosts.cause_events(MEMBER, observers=others)
         wait_for(lambda: director.agent_pid() not in (0, frozen), director.log, every_s=ROUND_S)
         pause(begin + 20 - now())
         cluster.wait_master(now())
-        cluster.hosts.poke(name, observers=NAMES)
+        cluster.hosts.cause_events(name, observers=NAMES)
         pause(LIMIT_S)
     lost = cluster.hosts.lost_since(begin, *others)
-    assert [each for each in lost if f" that {name} is " not in each] == []
+    assert [each for each in lost if f" reports {name} as " not in each] == []
 
 
 def test_master_releases_the_lease_when_its_agent_is_stopped(cluster: NatsCluster) -> None:
@@ -229,10 +229,10 @@ def test_lease_token_increases_after_the_bucket_is_deleted(cluster: NatsCluster)
 
 @pytest.mark.long("live-long")
 def test_full_event_stream_causes_a_warning_and_catches_up_later(cluster: NatsCluster) -> None:
-    cluster.hosts.poke(MEMBER, observers=NAMES)
+    cluster.hosts.cause_events(MEMBER, observers=NAMES)
     cluster.wait_stored(MEMBER)
     cluster.probe.make_full(True)
-    cluster.hosts.poke(MEMBER, observers=NAMES)
+    cluster.hosts.cause_events(MEMBER, observers=NAMES)
     for name in (MEMBER, DIRECTORS[0]):
         cluster.wait_warning(name, "4 events of this host are not yet stored")
     cluster.probe.make_full(False)
@@ -247,7 +247,7 @@ def test_member_joins_without_being_in_any_address_list(cluster: NatsCluster) ->
     with cluster.observer.untouched():
         cluster.hosts.by_name[UNLISTED_MEMBER].launch()
         cluster.hosts.wait_address(UNLISTED_MEMBER, "RUNNING", *NAMES)
-        cluster.hosts.poke(UNLISTED_MEMBER)
+        cluster.hosts.cause_events(UNLISTED_MEMBER)
 
 
 def test_program_of_a_dead_member_fails_over_and_its_events_are_kept(cluster: NatsCluster) -> None:
@@ -259,7 +259,7 @@ def test_program_of_a_dead_member_fails_over_and_its_events_are_kept(cluster: Na
     supervisor = hosts.by_name[away].rpc().supervisor
     supervisor.stopProcess("supvisors")
     begin = now()
-    hosts.poke(MEMBER, observers=[master])
+    hosts.cause_events(MEMBER, observers=[master])
     cluster.wait_stored(MEMBER)
     hosts.kill_host(MEMBER)
     others = [name for name in NAMES if name != MEMBER]

@@ -61,7 +61,7 @@ def test_flooding_member_causes_no_master_change_or_loss_of_another_host(
         while now() < end_s:
             assert hosts.status(master)["master"] == master, observer.recent_logs()
             pause(ROUND_S)
-        hosts.poke(OTHER_MEMBER, observers=DIRECTORS)
+        hosts.cause_events(OTHER_MEMBER, observers=DIRECTORS)
 
     begin = now()
     before = changes()
@@ -78,6 +78,6 @@ def test_flooding_member_causes_no_master_change_or_loss_of_another_host(
         f"host lost address={FLOODER}", master
     )
     silent = hosts.lost_since(begin, *DIRECTORS)
-    assert [each for each in silent if f" that {FLOODER} is " not in each] == []
+    assert [each for each in silent if f" reports {FLOODER} as " not in each] == []
     assert run("unfence", FLOODER, "-c", hosts.by_name[master].conf).returncode == 0
     observer.wait_converged()

@@ -69,8 +69,8 @@ class NatsCluster:
     def warnings(self) -> str:
         return "\n".join(self.hosts.status(DIRECTOR)["warnings"])
 
-    def wait_warning(self, words: str, *, is_shown: bool = True) -> None:
-        wait_for(lambda: (words in self.warnings()) == is_shown, self.warnings, every_s=POLL_S)
+    def wait_warning(self, fragment: str, *, is_shown: bool = True) -> None:
+        wait_for(lambda: (fragment in self.warnings()) == is_shown, self.warnings, every_s=POLL_S)
 
     def stored_events(self) -> int:
         """Return how many events of the member the stream has, or -1 if it does not respond."""
@@ -81,7 +81,7 @@ class NatsCluster:
     def check_that_events_are_stored(self) -> None:
         self.wait_metric(MEMBER, "nats_stream_lag_events", 0)
         before = wait_for(lambda: max(0, self.stored_events()), every_s=POLL_S)
-        self.hosts.poke(MEMBER, observers=[MEMBER])
+        self.hosts.cause_events(MEMBER, observers=[MEMBER])
         wait_for(lambda: self.stored_events() == before + 4, every_s=POLL_S)
 
     def run(self, script: str) -> str:
@@ -161,7 +161,7 @@ def test_metrics_follow_an_outage_of_the_servers(cluster: NatsCluster) -> None:
 
     cluster.nats_servers.kill()
     cluster.wait_metric(MEMBER, "nats_connected", 0)
-    cluster.hosts.poke(MEMBER, observers=[MEMBER])
+    cluster.hosts.cause_events(MEMBER, observers=[MEMBER])
     cluster.wait_metric(MEMBER, "nats_stream_lag_events", 4)
     assert (cluster.http[MEMBER].metric("nats_disconnects_total") or 0) > disconnects
     wait_for(lambda: (director.metric("nats_lease_age_seconds") or 0) > 10, every_s=1)
@@ -183,7 +183,7 @@ def test_documented_nats_commands_are_permitted(cluster: NatsCluster) -> None:
             with ThreadPoolExecutor() as pool:
                 output = pool.submit(cluster.run, line)
                 while not wait([output], timeout=1).done:
-                    cluster.hosts.poke(MEMBER, observers=[MEMBER])
+                    cluster.hosts.cause_events(MEMBER, observers=[MEMBER])
             assert "radio" in output.result()
         else:
             cluster.run(line)
@@ -231,7 +231,7 @@ def test_after_a_replacement_the_cluster_survives_the_loss_of_another_server(
     cluster: NatsCluster,
 ) -> None:
     nats_servers = cluster.nats_servers
-    cluster.hosts.poke(MEMBER, observers=[MEMBER])
+    cluster.hosts.cause_events(MEMBER, observers=[MEMBER])
     nats_servers.kill(0)
     cluster.wait_warning(f"the NATS server {nats_servers.names[0]} has no current copy")
     cluster.wait_replicas(2)
@@ -278,7 +278,7 @@ def test_directors_restore_the_assignment_table_after_all_nats_servers_lose_thei
 
 
 @pytest.mark.needs("nats-cli")
-def test_the_streams_return_after_the_operator_deletes_them(cluster: NatsCluster) -> None:
+def test_nats_streams_are_recreated_after_the_operator_deletes_them(cluster: NatsCluster) -> None:
     for command in (
         f"kv del {SUBJECTS.bucket}",
         f"stream rm {SUBJECTS.table_stream}",

@@ -52,11 +52,11 @@ def wait_reported(hosts: Cluster, pattern: str) -> None:
         every_s=ROUND_S,
     )
     assert re.search(pattern, run("status", "-c", hosts.by_name[NAME].conf, COLUMNS="400").stdout)
-    hosts.poke(NAME)
+    hosts.cause_events(NAME)
 
 
-def logged(hosts: Cluster, words: str) -> int:
-    return (hosts.by_name[NAME].directory / "agent.log").read_text().count(words)
+def logged(hosts: Cluster, fragment: str) -> int:
+    return (hosts.by_name[NAME].directory / "agent.log").read_text().count(fragment)
 
 
 def test_wrong_credential_and_missing_permission_warn_until_fixed(
@@ -134,7 +134,7 @@ def test_the_stream_catches_up_after_a_full_disk(tmp_path: Path, store: Path) ->
         disk = os.statvfs(store)
         resize(store, (disk.f_blocks - disk.f_bfree) * disk.f_frsize)
         for _ in range(6):  # more than fits in the last page of a file
-            hosts.poke(NAME)
+            hosts.cause_events(NAME)
         wait_reported(hosts, r"\d+ events of this host are not yet stored")
         wait_for(
             lambda: logged(hosts, "are not yet stored in the NATS event stream") == 1,

@@ -28,8 +28,8 @@ def keys(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return make_keys(tmp_path_factory.mktemp("keys"))
 
 
-def _warned(hosts: NetCluster, name: str, words: str) -> bool:
-    return any(words in warning for warning in hosts.status(name)["warnings"])
+def _warned(hosts: NetCluster, name: str, fragment: str) -> bool:
+    return any(fragment in warning for warning in hosts.status(name)["warnings"])
 
 
 def _warnings(hosts: NetCluster) -> dict[str, list[str]]:
@@ -37,10 +37,10 @@ def _warnings(hosts: NetCluster) -> dict[str, list[str]]:
     return {name: warnings for name, warnings in found.items() if warnings}
 
 
-def _wait_warned(hosts: NetCluster, name: str, words: str) -> None:
+def _wait_warned(hosts: NetCluster, name: str, fragment: str) -> None:
     wait_for(
-        lambda: _warned(hosts, name, words),
-        lambda: f"{name}: {words}: {hosts.status(name)['warnings']}\n{hosts.logs()}",
+        lambda: _warned(hosts, name, fragment),
+        lambda: f"{name}: {fragment}: {hosts.status(name)['warnings']}\n{hosts.logs()}",
     )
 
 
@@ -71,7 +71,7 @@ def test_five_hosts_agree_and_a_late_one_joins(tmp_path: Path, keys: Path) -> No
         assert shown["addresses"] == dict.fromkeys(NAMES, "RUNNING")
         assert shown["master"] in NAMES
         for name in NAMES:
-            hosts.poke(name)
+            hosts.cause_events(name)
         wait_for(
             lambda: not any(hosts.status(name)["warnings"] for name in NAMES), hosts.logs, WARNED_S
         )
@@ -93,12 +93,12 @@ def test_two_hosts_without_a_direct_link_exchange_events_through_a_third(
         _wait_warned(
             hosts, "alpha", "beta " + ("has been unreachable" if both_ways else "does not receive")
         )
-        delays = hosts.poke("alpha")
+        delays = hosts.cause_events("alpha")
         print("received after", {name: round(delay, 2) for name, delay in delays.items()})
-        hosts.poke("beta")
+        hosts.cause_events("beta")
         pause(2 * QUICK_LIMIT_S)
-        hosts.poke("alpha")
-        hosts.poke("beta")
+        hosts.cause_events("alpha")
+        hosts.cause_events("beta")
         assert not hosts.lost_since(begin), hosts.logs()
         for name in THREE:
             status = hosts.status(name)
@@ -127,7 +127,7 @@ def test_network_latency_and_packet_loss_lose_no_host(tmp_path: Path, keys: Path
         slowest = 0.0
         while now() - begin < BAD_LINE_S:
             for name in NAMES:
-                slowest = max(slowest, *hosts.poke(name).values())
+                slowest = max(slowest, *hosts.cause_events(name).values())
         print("the slowest event came after", round(slowest, 2))
         assert not hosts.lost_since(begin), hosts.logs()
         assert slowest < 2 * LIMIT_S

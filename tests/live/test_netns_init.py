@@ -46,11 +46,11 @@ class Hosts:
             stack.callback(host.clean)
             host.start(ready=False)
 
-    def run(self, name: str, *words: str, stdin: str = "") -> str:
+    def run(self, name: str, *arguments: str, stdin: str = "") -> str:
         """Run `supvisors` on a host, and return its output. It must succeed."""
         host = self.by_name[name]
         done = subprocess.run(
-            [*host.prefix, *COMMAND, *words],
+            [*host.prefix, *COMMAND, *arguments],
             cwd=host.directory,
             input=stdin,
             capture_output=True,
@@ -58,7 +58,7 @@ class Hosts:
             timeout=2 * TIMEOUT_S,
             check=False,
         )
-        print(f"{name}$ supvisors {' '.join(words)}\n{done.stdout}{done.stderr}")
+        print(f"{name}$ supvisors {' '.join(arguments)}\n{done.stdout}{done.stderr}")
         assert done.returncode == 0, host.log()
         return done.stdout
 
@@ -102,8 +102,8 @@ class Hosts:
     def page(self, name: str) -> str:
         """Return the example's web page on a host."""
         script = "import urllib.request as u; print(u.urlopen('http://127.0.0.1:8470').read())"
-        words = [*self.by_name[name].prefix, COMMAND[0], "-c", script]
-        return subprocess.check_output(words, env={"PATH": os.environ["PATH"]}, text=True)
+        arguments = [*self.by_name[name].prefix, COMMAND[0], "-c", script]
+        return subprocess.check_output(arguments, env={"PATH": os.environ["PATH"]}, text=True)
 
 
 @pytest.fixture

@@ -81,7 +81,7 @@ def test_removing_a_key_disconnects_the_host_and_adding_it_reconnects(
         hosts.wait_address("gamma", "RUNNING", since=added)
         hosts.wait_operation()
         hosts.wait_consistent()
-        hosts.poke("gamma")
+        hosts.cause_events("gamma")
 
 
 @pytest.mark.parametrize("wrong", [True, False])

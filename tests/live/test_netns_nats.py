@@ -157,9 +157,9 @@ def _lose(hosts: NetCluster, observer: Observer, partition: Partition, auto_fenc
     _wait_healed(observer, now())
     assert observer.running() == sorted([second, *(each for each in before if each[1] != lost)])
     assert sum(map(len, observer.starts_and_stops().values())) == len(NAMES) + 2
-    for words in ("host lost", "host fenced"):
-        assert not observer.lines(words, lost), observer.recent_logs()
-        assert all(f"address={lost}" in line for line in observer.lines(words)), (
+    for fragment in ("host lost", "host fenced"):
+        assert not observer.lines(fragment, lost), observer.recent_logs()
+        assert all(f"address={lost}" in line for line in observer.lines(fragment)), (
             observer.recent_logs()
         )
 
@@ -175,10 +175,10 @@ def test_programs_of_a_killed_supervisord_are_not_duplicated_while_nats_is_unrea
         observer.wait_converged()
         master, _ = observer.wait_master()
 
-        def wait_spared(words: str) -> None:
+        def wait_spared(fragment: str) -> None:
             def is_reported() -> bool:
                 assert not observer.lines("host lost"), observer.recent_logs()
-                return words in "".join(hosts.status(master)["warnings"])
+                return fragment in "".join(hosts.status(master)["warnings"])
 
             wait_for(is_reported, observer.recent_logs, every_s=ROUND_S)
             pause(LIMIT_S + 1)
@@ -209,7 +209,7 @@ def test_slow_and_lossy_network_moves_no_program(tmp_path: Path, auto_fence: boo
             hosts.net.delay_s = 0.2
             hosts.net.loss = 0.05
             pause(60)
-            hosts.poke(MEMBERS[0])
+            hosts.cause_events(MEMBERS[0])
             hosts.net.delay_s = 0.0
             hosts.net.loss = 0.0
             _wait_healed(observer, now())

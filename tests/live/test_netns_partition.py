@@ -44,7 +44,7 @@ def _part(hosts: NetCluster, state: str, *, both_lead: bool = True) -> None:
         assert shown["master"] == (side[0] if leads else "")
         expected = {n: "RUNNING" if n in side else state for n in NAMES}
         assert shown["addresses"] == expected
-        hosts.poke(side[1], observers=side)
+        hosts.cause_events(side[1], observers=side)
 
 
 def _lacks_quorum(hosts: NetCluster, name: str) -> bool:
@@ -70,7 +70,7 @@ def _wait_one(hosts: NetCluster) -> None:
     hosts.wait_operation()
     hosts.wait_consistent()
     for name in (FEW[0], MANY[0]):
-        hosts.poke(name)
+        hosts.cause_events(name)
 
 
 @pytest.mark.parametrize("quorum", [3, 1] if LONG else [3])

@@ -28,7 +28,7 @@ NAMES = ("un", "deux", "trois", "quatre", "cinq", "six", "sept", "huit")
 @pytest.fixture(scope="module")
 def station(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[LiveHost, str]]:
     """A host `größe` with more than eight programs, one of them `caméra`; its URL over TCP."""
-    directory = tmp_path_factory.mktemp("site")
+    directory = tmp_path_factory.mktemp("host")
     directory.joinpath("written").write_bytes(WRITTEN)
     host = LiveHost(directory)
     port = free_port()
@@ -79,9 +79,9 @@ def test_tail_replaces_control_characters_and_invalid_utf8(proxy: Any) -> None:
 
 
 def test_fault_text_keeps_non_ascii_names(proxy: Any) -> None:
-    with pytest.raises(Fault) as refusal:
+    with pytest.raises(Fault) as error:
         proxy.supvisors.why("caméro")
-    output = refusal.value.faultString
+    output = error.value.faultString
     assert output.startswith("BAD_NAME: no process is named 'caméro'; known: caméra:caméra, ")
     assert output.endswith(" …")
 
@@ -89,9 +89,9 @@ def test_fault_text_keeps_non_ascii_names(proxy: Any) -> None:
 def test_multicall_returns_non_ascii_results_and_faults(proxy: Any) -> None:
     methods = {"get_master_address": [], "tail_process": ["caméra"], "why": ["caméro"]}
     calls = [{"methodName": f"supvisors.{each}", "params": methods[each]} for each in methods]
-    master, end, refusal = proxy.system.multicall(calls)
+    master, end, error = proxy.system.multicall(calls)
     assert (master, end) == ("größe", READ)
-    assert "'caméro'" in refusal["faultString"]
+    assert "'caméro'" in error["faultString"]
 
 
 def test_supervisors_deferred_responses_keep_non_ascii_names(proxy: Any) -> None:

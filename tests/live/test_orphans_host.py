@@ -43,7 +43,7 @@ STUBBORN = """
 
 def copies(host: LiveHost, word: str = "1000") -> list[int]:
     """Return the PIDs of the host's processes whose command line contains `word`."""
-    return [pid for pid, words in host.processes().items() if word in " ".join(words)]
+    return [pid for pid, argv in host.processes().items() if word in " ".join(argv)]
 
 
 def kill(host: LiveHost) -> None:
@@ -141,7 +141,7 @@ def test_adopted_process_survives_a_second_kill_and_stops_on_reload(
     assert host.info("sleeper")["pid"] == sleeper
     host.rpc().supervisor.restart()
     wait_for(lambda: not alive(sleeper), "a reload stops it")
-    wait_for(host.answers, "supervisord answers")
+    wait_for(host.responds, "supervisord responds")
     again = host.wait_state("sleeper", "RUNNING")["pid"]
     assert copies(host) == [again]
     assert host.stop() == 0
@@ -172,7 +172,7 @@ def test_next_supervisord_completes_an_interrupted_stop(
     else:
         host.rpc().supervisor.stopProcess("stubborn", False)
     wait_for(lambda: "killing stubborn (pid" in host.log(), host.log)
-    host.answers()  # after any response, supervisord has written the PID table
+    host.responds()  # after any response, supervisord has written the PID table
     kill_and_start(host)
     info = host.wait_state("stubborn", "RUNNING" if is_all else "STOPPED")
     assert not alive(before)

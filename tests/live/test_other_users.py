@@ -36,7 +36,7 @@ def test_connection_flood_from_another_user_is_closed_and_reported(tmp_path: Pat
                 lambda: any(output in warning for warning in hosts.status("alpha")["warnings"]),
                 hosts.logs,
             )
-            hosts.poke("beta")
+            hosts.cause_events("beta")
         assert alpha.agent_pid() == pid
         assert (
             "no keys are configured, so the agent accepts connections only from these local users"

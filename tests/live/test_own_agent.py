@@ -19,9 +19,9 @@ def running(host: LiveHost) -> LiveHost:
     return host
 
 
-def run_command(host: LiveHost, *words: str) -> str:
+def run_command(host: LiveHost, *arguments: str) -> str:
     """Run a command that must succeed, and return its output."""
-    done = run(*words, "-c", host.conf)
+    done = run(*arguments, "-c", host.conf)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout
 

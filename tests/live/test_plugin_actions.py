@@ -149,7 +149,9 @@ def test_invalid_actions_return_supervisor_fault_names_and_change_nothing(
         ]
 
     before = reported()
-    faults = {why: ready.do(action, **words)[0] for why, (action, words, _) in REFUSED.items()}
+    faults = {
+        why: ready.do(action, **arguments)[0] for why, (action, arguments, _) in REFUSED.items()
+    }
     assert faults == {why: fault for why, (_, _, fault) in REFUSED.items()}
     assert reported() == before, "a rejected action changes no process"
 

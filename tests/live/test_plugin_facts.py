@@ -315,7 +315,7 @@ def test_fact_17_an_error_in_the_factory_stops_neither_start_nor_reload(
         host.rpc().supervisor.restart()
         wait_for(lambda: not alive(pid), "the reload stops all")
         wait_for(lambda: "broken on purpose" in host.log(), "the error is logged")
-        wait_for(host.answers, "supervisord answers")
+        wait_for(host.responds, "supervisord responds")
         host.wait_state("sleeper", "RUNNING")
     assert "broken on purpose" in host.log()
     with pytest.raises(Fault, match="FAILED: "):

@@ -42,11 +42,11 @@ autorestart = true
 def test_pollers_do_not_delay_events(host: LiveHost, received: ReceivedEvents) -> None:
     host.write(PROGRAMS)
     host.start()
-    with polling(host, CONNECTIONS) as answers:
+    with polling(host, CONNECTIONS) as responses:
         delays_s = [killed(received, count) for count in range(1, KILLS + 1)]
-    print(f"{answers.count} answers; delays {sorted(round(each, 4) for each in delays_s)} s")
+    print(f"{responses.count} answers; delays {sorted(round(each, 4) for each in delays_s)} s")
     assert statistics.median(delays_s) < DELAY_MAX_S
-    assert answers.count > CONNECTIONS
+    assert responses.count > CONNECTIONS
 
 
 def killed(received: ReceivedEvents, count: int) -> float:

@@ -64,10 +64,10 @@ def wait_state(hosts: Cluster, name: str, state: str) -> None:
     wait_for(lambda: states(hosts).get(name) == state, hosts.logs, every_s=EVERY_S)
 
 
-def wait_warning(hosts: Cluster, name: str, words: str) -> None:
+def wait_warning(hosts: Cluster, name: str, fragment: str) -> None:
     def warns() -> bool:
         try:
-            return any(words in line for line in hosts.status(name)["warnings"])
+            return any(fragment in line for line in hosts.status(name)["warnings"])
         except (OSError, Fault):  # the agent is starting
             return False
 
@@ -88,9 +88,9 @@ def add_again(hosts: Cluster, name: str) -> None:
         roster.add(name, conf=conf(hosts))
 
 
-def check_console_cannot_stop_programs(hosts: Cluster, words: str) -> None:
+def check_console_cannot_stop_programs(hosts: Cluster, fragment: str) -> None:
     pid = pid_of(hosts, "shop:db", "d1")
-    with pytest.raises(Fault, match=words):
+    with pytest.raises(Fault, match=fragment):
         hosts.by_name["desk"].rpc().supvisors.stop_process("shop:db", True)
     assert pid_of(hosts, "shop:db", "d1") == pid != 0
 

@@ -344,7 +344,7 @@ def test_cluster_grows_to_six_hosts_and_shrinks_to_two_while_running(
             stayed = {place: pid for place, pid in grown.items() if place[0] != "zeta"}
             assert admin.pids(*six[:-1]).items() >= stayed.items()
             assert hosts.states_of("alpha", "beta", began) in ([], ["RUNNING"])
-            assert hosts.supvisors_of("beta", began) in ([], ["OPERATION"])
+            assert hosts.supvisors_states("beta", began) in ([], ["OPERATION"])
 
             check_client(hosts, client)
         go_on(admin)
@@ -366,7 +366,7 @@ def test_second_host_joins_and_leaves_without_restarting_programs(
         admin.join("beta", at="alpha")
         admin.restart_agent("beta")
         admin.wait_cluster("alpha", "beta")
-        hosts.poke("beta", observers=["alpha"])
+        hosts.cause_events("beta", observers=["alpha"])
         roster.leave(conf=admin.conf("beta"))
         assert beta.conf.read_bytes() == alone
         admin.restart_agent("beta")
@@ -395,7 +395,7 @@ def test_member_joins_and_leaves_a_star_without_restarting_the_director(
             roster.remove([name], conf=admin.conf("alpha"))
         member.launch()
         admin.wait_cluster("alpha", "m1")
-        hosts.poke("m1", observers=["alpha"])
+        hosts.cause_events("m1", observers=["alpha"])
         with pytest.raises(CommandError, match=r"cluster remove m1.*--force") as rejected:
             roster.leave(conf=admin.conf("m1"))
         # Following this advice would make alpha leave instead.

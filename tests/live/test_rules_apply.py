@@ -43,9 +43,9 @@ def rules(loading: object, host: str = "beta", comment: str = "") -> str:
     return RULES.format(loading=loading, host=host, comment=comment)
 
 
-def run(hosts: Cluster, name: str, *words: object) -> subprocess.CompletedProcess[str]:
+def run(hosts: Cluster, name: str, *arguments: object) -> subprocess.CompletedProcess[str]:
     """Run the command line on a host."""
-    command = [sys.executable, "-m", "supvisors.cli", *map(str, words)]
+    command = [sys.executable, "-m", "supvisors.cli", *map(str, arguments)]
     return subprocess.run(
         [*command, "-c", str(hosts.by_name[name].conf)],
         capture_output=True,

@@ -37,7 +37,7 @@ def start_while_connections_close(host: LiveHost, name: str) -> None:
         for connection in connections:
             connection.connect(str(host.directory / "supervisor.sock"))
         wait_for(lambda: open_sockets(host) >= before + len(connections) - 1, "they are accepted")
-        assert host.answers()
+        assert host.responds()
         os.kill(host.pid, signal.SIGSTOP)
         wait_for(lambda: "(stopped)" in Path(f"/proc/{host.pid}/status").read_text(), "it stops")
         for connection in connections[:-1]:

@@ -24,15 +24,17 @@ def status_check(host: LiveHost) -> tuple[int, str]:
     return done.returncode, done.stdout + done.stderr
 
 
-def wait_check_fails(host: LiveHost, *words: str) -> str:
-    """Wait until `status --check` fails with all `words` in one line, and return its output."""
+def wait_check_fails(host: LiveHost, *fragments: str) -> str:
+    """Wait until `status --check` fails with all these texts in one line; return its output."""
 
     def output() -> str:
         code, text = status_check(host)
-        is_found = any(all(word in line for word in words) for line in text.splitlines())
+        is_found = any(
+            all(fragment in line for fragment in fragments) for line in text.splitlines()
+        )
         return text if code == 1 and is_found else ""
 
-    return wait_for(output, lambda: f"{words}: {status_check(host)}", every_s=0.2)
+    return wait_for(output, lambda: f"{fragments}: {status_check(host)}", every_s=0.2)
 
 
 def wait_check_passes(host: LiveHost) -> None:

@@ -211,7 +211,7 @@ def test_restarting_console_hosts_does_not_affect_the_servers(tmp_path: Path) ->
         hosts.by_name["console1"].ctl("start", "console:screen")
         wait_screens(hosts, CONSOLES)
         assert {name: pids(hosts, name) for name in SERVERS} == services
-        assert {*hosts.supvisors_of("server1", begin)} <= {"OPERATION"}
+        assert {*hosts.supvisors_states("server1", begin)} <= {"OPERATION"}
         wait_for(
             lambda: not hosts.status("server1")["warnings"], lambda: str(hosts.status("server1"))
         )

@@ -55,15 +55,15 @@ def profile(browser: Browser, **options: Any) -> Iterator[BrowserContext]:
 class Tab:
     """A browser tab, with locators for the parts of the web UI."""
 
-    def __init__(self, context: BrowserContext, door: Caller | str, view: str = "") -> None:
-        if isinstance(door, Caller):
-            door = f"{door.url}/#token={door.token}" if door.token else door.url
+    def __init__(self, context: BrowserContext, target: Caller | str, view: str = "") -> None:
+        if isinstance(target, Caller):
+            target = f"{target.url}/#token={target.token}" if target.token else target.url
         self.page: Page = context.new_page()
         self.header = self.page.get_by_role("banner")
         self.main = self.page.get_by_role("main")
         self.detail = self.page.get_by_role("complementary")
         self.dialog = self.page.get_by_role("dialog")
-        self.page.goto(door)
+        self.page.goto(target)
         self.page.evaluate("window.isFirstLoad = true")
         if view:
             self.wait_live()
@@ -96,7 +96,7 @@ class Tab:
         found: list[list[str]] = self.grid(grid).evaluate_all(ROWS)
         return found
 
-    def order(self, title: str) -> Locator:
+    def command_result(self, title: str) -> Locator:
         """Return the progress or the outcome of the last command with this title."""
         return self.page.get_by_role("listitem").filter(has=self.button(f"Close: {title}")).first
 
@@ -114,8 +114,8 @@ class Tab:
         self.wait_live()
         self.page.mouse.move(0, 0)
         wait_for(
-            lambda: self._shown() == _told(conf),
-            lambda: f"{self._shown()}\n{_told(conf)}",
+            lambda: self._shown() == _expected_from_status(conf),
+            lambda: f"{self._shown()}\n{_expected_from_status(conf)}",
             every_s=0.5,
         )
         assert self.page.evaluate("window.isFirstLoad"), "the page was loaded again"
@@ -150,7 +150,7 @@ class Tab:
         return [f"{name}: {each}" for each in found]
 
 
-def _told(conf: Path) -> dict[str, Any]:
+def _expected_from_status(conf: Path) -> dict[str, Any]:
     status = json.loads(run("status", "--json", "-c", conf).stdout)
     hosts = {each["address_name"]: each["statename"] for each in status["addresses"]}
     named = {f"{p['application_name']}:{p['process_name']}": p for p in status["processes"]}

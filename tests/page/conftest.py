@@ -30,4 +30,4 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
     """Three hosts that the tests of a file share, so those tests must run in order."""
     with managed(tmp_path_factory.mktemp("shop"), RULES, OPTIONS, PROGRAMS) as cluster:
         yield (shop := Shop(cluster))
-        assert "Traceback" not in shop.door.log() + cluster.logs()
+        assert "Traceback" not in shop.http_host.log() + cluster.logs()

@@ -38,13 +38,18 @@ class Shop:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self.sites = cluster.by_name
+        self.supervisords = cluster.by_name
         self.gate = cluster.directory / "gate"
-        self.door = Host(cluster.by_name["gamma"])
-        self.conf, self.admin = self.door.supervisord.conf, self.door.caller("eve", Role.ADMIN)
-        cluster.write("gamma", cluster.names, f"{cluster.options}\nhttp_port = {self.door.port}")
+        self.http_host = Host(cluster.by_name["gamma"])
+        self.conf, self.admin = (
+            self.http_host.supervisord.conf,
+            self.http_host.caller("eve", Role.ADMIN),
+        )
+        cluster.write(
+            "gamma", cluster.names, f"{cluster.options}\nhttp_port = {self.http_host.port}"
+        )
         cluster.start()
-        wait_for(lambda: "HTTP server ready" in self.door.log(), self.door.log)
+        wait_for(lambda: "HTTP server ready" in self.http_host.log(), self.http_host.log)
         wait_for(lambda: self.places("shop:web_10"), cluster.logs)
 
     def places(self, namespec: str) -> list[str]:
@@ -52,7 +57,9 @@ class Shop:
         return copies(self.cluster, namespec)
 
     def pids(self, *namespecs: str) -> set[int]:
-        return {site.info(name)["pid"] for site in self.sites.values() for name in namespecs} - {0}
+        return {
+            host.info(name)["pid"] for host in self.supervisords.values() for name in namespecs
+        } - {0}
 
 
 def _forward(source: socket.socket, sink: socket.socket, is_plugged: threading.Event) -> None:

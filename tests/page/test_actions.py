@@ -28,9 +28,9 @@ def tab(context: BrowserContext, shop: Shop) -> Tab:
 
 def finish(tab: Tab, title: str, word: str = "done") -> None:
     """Wait for the outcome of a command, and dismiss it."""
-    expect(tab.order(title)).to_be_visible()
-    expect(tab.order(title)).not_to_contain_text("in progress")
-    assert f" {word}" in tab.order(title).inner_text()
+    expect(tab.command_result(title)).to_be_visible()
+    expect(tab.command_result(title)).not_to_contain_text("in progress")
+    assert f" {word}" in tab.command_result(title).inner_text()
     tab.button(f"Close: {title}").click()
 
 
@@ -60,7 +60,7 @@ def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, s
     assert "disabled" in run("start", "shop:db", "-c", shop.conf).stderr
     for label in ("Enable", "Start"):
         tab.button(label).click()
-        expect(tab.order(f"{label} shop:db")).to_contain_text("done")
+        expect(tab.command_result(f"{label} shop:db")).to_contain_text("done")
     wait_copies(shop.cluster, "shop:db", ["beta"])
     second = shop.pids("shop:db")
     confirm(tab, "Restart", "shop:db")
@@ -79,7 +79,7 @@ def test_accidental_clicks_and_keys_start_nothing(tab: Tab, shop: Shop) -> None:
         tab.page.keyboard.down("Enter")  # on Cancel, and held
     tab.page.keyboard.up("Enter")
     expect(tab.button("Start")).to_be_focused()
-    assert not tab.order("Start tool:idle").count()
+    assert not tab.command_result("Start tool:idle").count()
     assert not shop.places("tool:idle")
 
 
@@ -91,7 +91,7 @@ def test_failure_stays_visible_across_views_until_dismissed(tab: Tab) -> None:
     )
     tab.go("hosts")
     finish(tab, "Start tool:crash", "failed")
-    expect(tab.order("Start tool:crash")).to_have_count(0)
+    expect(tab.command_result("Start tool:crash")).to_have_count(0)
     tab.go("processes?state=FATAL")
     tab.row("tool:crash").click()
     expect(tab.detail.get_by_role("log")).to_contain_text("no disk")
@@ -111,7 +111,7 @@ def test_application_action_shows_its_planned_steps_and_then_its_progress(
     expect(tab.dialog.get_by_role("row", name="2 start shop:db beta")).to_be_visible()
     tab.button("Start shop").click()
     progress = "now: start shop:loader (RUNNING) · then: start shop:db"
-    expect(tab.order("Start shop")).to_contain_text(progress)
+    expect(tab.command_result("Start shop")).to_contain_text(progress)
     tab.go("plans")
     expect(tab.main).to_contain_text(progress)
     shop.gate.unlink()
@@ -154,13 +154,13 @@ def test_drain_does_what_the_what_if_view_predicted(tab: Tab, shop: Shop) -> Non
 def test_conciliation_performs_the_steps_in_the_dialog(tab: Tab, shop: Shop) -> None:
     tab.go("conflicts")
     expect(tab.button("Keep oldest")).to_be_disabled()
-    shop.sites["gamma"].rpc().supervisor.startProcess("shop:web_9")
+    shop.supervisords["gamma"].rpc().supervisor.startProcess("shop:web_9")
     expect(tab.main).to_contain_text(
         re.compile("shop:web_9 runs +on alpha for .* and on gamma for")
     )
     tab.button("Keep newest").click()
     expect(tab.dialog.get_by_role("row", name="1 stop shop:web_9 alpha")).to_be_visible()
-    shop.sites["gamma"].rpc().supervisor.startProcess("shop:web_10")
+    shop.supervisords["gamma"].rpc().supervisor.startProcess("shop:web_10")
     expect(tab.dialog).to_contain_text("Unavailable: a new conflict")
     tab.keys("Escape")
     assert tab.inspect("conflict") == []
@@ -168,7 +168,7 @@ def test_conciliation_performs_the_steps_in_the_dialog(tab: Tab, shop: Shop) -> 
     expect(tab.dialog.get_by_role("row", name="1 stop shop:web_9 gamma")).to_be_visible()
     tab.button("Resolve conflicts: keep oldest").click()
     wait_copies(shop.cluster, "shop:web_9", ["alpha"])
-    expect(tab.order("Resolve conflicts: keep oldest")).to_contain_text(
+    expect(tab.command_result("Resolve conflicts: keep oldest")).to_contain_text(
         "all conflicts are resolved"
     )
 
@@ -179,7 +179,7 @@ def test_fencing_requires_typing_the_host_name(tab: Tab, shop: Shop) -> None:
     tab.page.keyboard.type("bet")
     tab.button("Fence beta").click(force=True)
     tab.dialog.get_by_role("textbox").fill("beta")
-    assert "command=fence" not in shop.door.log()
+    assert "command=fence" not in shop.http_host.log()
     tab.keys("Enter")
     shop.cluster.wait_address("beta", "ISOLATED", "alpha")
     expect(tab.row("beta")).to_contain_text("ISOLATEDfenced")
@@ -193,7 +193,7 @@ def test_fencing_requires_typing_the_host_name(tab: Tab, shop: Shop) -> None:
 def test_buttons_are_disabled_by_role_and_show_the_reason(
     context: BrowserContext, shop: Shop
 ) -> None:
-    tab = Tab(context, shop.door.anonymous, "processes?show=process:shop:db")
+    tab = Tab(context, shop.http_host.anonymous, "processes?show=process:shop:db")
     expect(tab.detail).to_contain_text("Unavailable: requires the role operate, but you have watch")
     expect(tab.detail).to_contain_text("the output requires the role view")
     tab.keys("x")
@@ -227,7 +227,7 @@ def test_keyboard_alone_reaches_all_views_and_stops_a_process(tab: Tab, shop: Sh
     tab.keys("k", "x")
     expect(tab.button("Cancel")).to_be_focused()
     tab.keys("Tab", "Enter")
-    expect(tab.order("Stop shop:web_9")).to_contain_text("done")
+    expect(tab.command_result("Stop shop:web_9")).to_contain_text("done")
     assert (shop.places("shop:web_9"), shop.places("shop:web_10")) == ([], ["alpha"])
     tab.keys("g", "s")
     tab.main.get_by_label("Single-key shortcuts").select_option("off")
@@ -245,19 +245,19 @@ def test_ui_reloads_rules_and_restarts_and_shuts_down_the_cluster(tab: Tab, shop
     tab.go("processes?show=process:shop:web_9&tab=rules")
     expect(tab.detail).to_contain_text("start_sequence7")
 
-    def order(label: str) -> None:
+    def command_result(label: str) -> None:
         tab.header.get_by_role("link", name="Cluster").click()
         tab.button(label).click()
         tab.page.keyboard.type(f"{label.lower()} of gamma")
         tab.dialog.get_by_role("button", name=label).click()
 
     before = shop.pids("supvisors:supvisors", "shop:db")
-    order("Restart cluster")
+    command_result("Restart cluster")
     wait_for(lambda: not any(map(alive, before)), shop.cluster.logs)
     shop.cluster.wait_operation()
     expect(tab.header).to_contain_text("The agent on gamma was restarted")
     shop.cluster.wait_agreement()
     tab.wait_consistent(shop.conf)
-    order("Shut down cluster")
-    assert [site.wait_ended() for site in shop.sites.values()] == [0, 0, 0]
+    command_result("Shut down cluster")
+    assert [site.wait_ended() for site in shop.supervisords.values()] == [0, 0, 0]
     expect(tab.header).to_contain_text("Disconnected")

@@ -92,11 +92,13 @@ def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
     page = context.new_page()
     page.goto(demo.find(r"opens (file:\S+)\n"), wait_until="commit")
 
-    def read(words: str) -> None:
-        expect(page.get_by_text(re.compile(words)).filter(visible=True).first).to_be_in_viewport()
+    def read(fragment: str) -> None:
+        expect(
+            page.get_by_text(re.compile(fragment)).filter(visible=True).first
+        ).to_be_in_viewport()
 
-    def click(words: str) -> None:
-        page.get_by_text(words, exact=True).first.click()
+    def click(fragment: str) -> None:
+        page.get_by_text(fragment, exact=True).first.click()
 
     # What is wrong?
     read("office:printer is FATAL.*exit code 3")

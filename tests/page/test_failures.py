@@ -21,8 +21,8 @@ from tests.page.shop import OPTIONS, PROGRAMS, RULES, Shop, cable
 pytestmark = pytest.mark.needs("chromium", "npm")
 
 
-def expect_stale(tab: Tab, words: str) -> None:
-    expect(tab.header).to_contain_text(words)
+def expect_stale(tab: Tab, fragment: str) -> None:
+    expect(tab.header).to_contain_text(fragment)
     expect(tab.header).to_contain_text("Showing the last known state")
     expect(tab.page).to_have_title(re.compile("^Not live"))
     hatch = "getComputedStyle(document.querySelector('main').parentNode, '::after').backgroundImage"
@@ -37,7 +37,7 @@ def test_many_open_browser_tabs_all_receive_live_updates(
     tabs = [Tab(context, f"{shop.admin.url}/#/processes") for _ in range(count)]
     for tab in tabs:
         expect(tab.row("tool:idle")).to_contain_text("STOPPED")
-    shop.sites["beta"].rpc().supervisor.startProcess("tool:idle")
+    shop.supervisords["beta"].rpc().supervisor.startProcess("tool:idle")
     for tab in tabs:
         expect(tab.row("tool:idle")).to_contain_text("RUNNINGbeta")
 
@@ -47,14 +47,14 @@ def test_rows_of_a_silent_host_are_marked_as_last_known(
 ) -> None:
     tab = Tab(context, shop.admin, "processes")
     expect(tab.header).to_contain_text("data from gamma")
-    shop.sites["beta"].ctl("stop", "supvisors:supvisors")
+    shop.supervisords["beta"].ctl("stop", "supvisors:supvisors")
     expect(tab.row("shop:db")).to_contain_text("? RUNNING, last known")
     expect(tab.row("ntp:ntp")).to_contain_text("● RUNNINGbeta (last known), alpha, gamma")
     assert tab.inspect("silent-host") == []
     tab.go("applications")
     expect(tab.row("shop")).to_contain_text("? 1 last known")
     tab.wait_consistent(shop.conf)
-    shop.sites["beta"].ctl("start", "supvisors:supvisors")
+    shop.supervisords["beta"].ctl("start", "supvisors:supvisors")
     expect(tab.row("shop:db")).to_contain_text("● RUNNINGbeta")
 
 
@@ -85,13 +85,13 @@ def test_ui_is_stale_while_the_agent_is_frozen_or_stopped(
     expect_stale(tab, "The agent on gamma is not responding")
     shop.cluster.signal_agent("gamma", signal.SIGCONT)
     tab.wait_live()
-    shop.door.supervisord.ctl("stop", "supvisors:supvisors")
+    shop.http_host.supervisord.ctl("stop", "supvisors:supvisors")
     expect_stale(tab, "no agent for")
     expect(tab.button("Stop shop:web_9")).to_be_disabled()
     late = Tab(context, shop.admin)
     expect(late.header).to_contain_text("The agent is not responding")
-    shop.sites["alpha"].ctl("stop", "ntp")
-    shop.door.supervisord.ctl("start", "supvisors:supvisors")
+    shop.supervisords["alpha"].ctl("stop", "ntp")
+    shop.http_host.supervisord.ctl("start", "supvisors:supvisors")
     expect(tab.header).to_contain_text("The agent on gamma was restarted")
     tab.main.get_by_label("Search").fill("ntp")
     expect(tab.grid("Timeline")).to_contain_text("STOPPED on alpha")
@@ -109,9 +109,9 @@ def test_command_is_not_repeated_when_the_http_server_dies(
     shop.gate.touch()
     tab.button("Restart").click()
     tab.button("Restart shop").click()
-    expect(tab.order("Restart shop")).to_contain_text("now: start shop:loader")
-    shop.door.kill()
-    expect(tab.order("Restart shop")).to_contain_text("outcome unknown")
+    expect(tab.command_result("Restart shop")).to_contain_text("now: start shop:loader")
+    shop.http_host.kill()
+    expect(tab.command_result("Restart shop")).to_contain_text("outcome unknown")
     expect(tab.header).to_contain_text("Your session or token is no longer valid")
     shop.gate.unlink()
     wait_copies(shop.cluster, "shop:web_10", ["alpha"])
@@ -122,14 +122,14 @@ def test_command_is_not_repeated_when_the_http_server_dies(
 def test_ui_catches_up_after_the_browser_was_disconnected(
     context: BrowserContext, shop: Shop
 ) -> None:
-    with cable(shop.door.port) as (port, is_plugged):
-        door = replace(shop.admin, port=port)
-        tab = Tab(context, door, "timeline?process=ntp:ntp&show=process:shop:db")
+    with cable(shop.http_host.port) as (port, is_plugged):
+        caller = replace(shop.admin, port=port)
+        tab = Tab(context, caller, "timeline?process=ntp:ntp&show=process:shop:db")
         tab.wait_answered()
         lines = tab.page.get_by_role("log").get_by_text("open at").count()
         is_plugged.clear()
         expect_stale(tab, "No updates for")
-        shop.sites["beta"].ctl("stop", "ntp")
+        shop.supervisords["beta"].ctl("stop", "ntp")
         expect_stale(tab, "Disconnected for")
         expect(tab.detail).to_contain_text("Unavailable: not connected")
         assert tab.inspect("cut-off") == []
@@ -146,9 +146,9 @@ def test_ui_handles_a_removed_group_and_the_loss_of_the_master(
 ) -> None:
     tab = Tab(context, shop.admin, "processes?show=process:tool:idle")
     tab.button("Restart").click()
-    for site in shop.sites.values():
-        site.rpc().supervisor.stopProcessGroup("tool")
-        site.rpc().supervisor.removeProcessGroup("tool")
+    for host in shop.supervisords.values():
+        host.rpc().supervisor.stopProcessGroup("tool")
+        host.rpc().supervisor.removeProcessGroup("tool")
     expect(tab.detail).to_contain_text("no host has this process")
     expect(tab.button("Restart tool:idle")).to_be_disabled()
     shop.cluster.kill_host("alpha")
@@ -165,12 +165,15 @@ def test_ui_shows_that_its_host_is_partitioned(context: BrowserContext, tmp_path
     options = f"{OPTIONS}\nrules_file = {tmp_path}/rules.xml"
     with net_cluster(tmp_path, keys, names, options=options, programs=PROGRAMS) as hosts:
         shop = Shop(hosts)
-        with cable(shop.door.port, lambda: hosts.net.inside("gamma", socket.socket)) as (port, _):
+        with cable(shop.http_host.port, lambda: hosts.net.inside("gamma", socket.socket)) as (
+            port,
+            _,
+        ):
             tab = Tab(context, replace(shop.admin, port=port), "overview")
             hosts.net.partition(["gamma"], ["alpha", "beta"])
             expect(tab.header).to_contain_text("no master1/3 hosts")
             expect(tab.main.get_by_label("Problems")).to_contain_text("quorum")
-            shop.sites["beta"].ctl("stop", "shop:db")
+            shop.supervisords["beta"].ctl("stop", "shop:db")
             tab.wait_consistent(shop.conf)
             expect(tab.row("shop:db")).to_contain_text("last known")
             hosts.net.heal()

@@ -88,8 +88,8 @@ def test_rows_stay_under_the_pointer_and_actions_keep_their_target(
     expect(tab.main).to_contain_text("No processes match the filter")
     assert tab.button("Stop app0:p30").bounding_box() == place
     tab.button("Stop app0:p30").click()
-    expect(tab.order("Stop app0:p30")).to_contain_text("rejected")
-    assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("door.*"))
+    expect(tab.command_result("Stop app0:p30")).to_contain_text("rejected")
+    assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("http.*"))
 
 
 def test_stop_plan_is_not_shown_as_a_start(context: BrowserContext) -> None:
@@ -102,7 +102,7 @@ def test_stop_plan_is_not_shown_as_a_start(context: BrowserContext) -> None:
         "why": "a command",
     }
     with synthetic() as agent:
-        agent.board = structs.replace(agent.board, plans=(plan,))
+        agent.summary = structs.replace(agent.summary, plans=(plan,))
         agent.start_http_server()  # a new server requests the cluster summary
         tab = Tab(context, agent.caller, "plans")
         expect(tab.main).to_contain_text(re.compile("now: stop shop:web .* · waiting: shop:db"))

@@ -134,7 +134,7 @@ def test_log_rotation_and_deletion_are_shown(context: BrowserContext, host: Host
     expect(log).to_contain_text("output may be missingthird")
 
 
-def test_without_a_token_nothing_is_shown(context: BrowserContext, host: Host) -> None:
+def test_ui_shows_no_cluster_data_without_a_token(context: BrowserContext, host: Host) -> None:
     tab = Tab(context, f"{host.anonymous.url}/#/processes?find=echo")
     expect(tab.main).to_contain_text("This server requires you to sign in")
     tab.main.get_by_label("Token").fill("wröng→")

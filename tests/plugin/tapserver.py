@@ -50,7 +50,7 @@ class Loop:
         self.logger: Any = logger
         self._poller = Poller(SimpleNamespace(logger=logger))
 
-    def turn(self, timeout_s: float = 0) -> int:
+    def run_once(self, timeout_s: float = 0) -> int:
         """Turn once as `Supervisor.runforever` does; return how many events there were."""
         combined_map = dict(self.socket_map)
         for fd, dispatcher in combined_map.items():
@@ -80,12 +80,12 @@ class Loop:
         deadline = time.monotonic() + TIMEOUT_S
         while not condition():
             assert time.monotonic() < deadline, "did not happen"
-            self.turn(0.01)
+            self.run_once(0.01)
 
     def until_idle(self) -> None:
         """Turn until there is nothing to do; a loop that spins never gets there."""
         for _ in range(10_000):
-            if self.turn() == 0:
+            if self.run_once() == 0:
                 return
         raise AssertionError("the loop spins")
 
@@ -101,7 +101,7 @@ class Peer:
         self.ended = False
         self.bytes_read = 0
 
-    def say(self, *contents: object) -> None:
+    def send_frames(self, *contents: object) -> None:
         self.send(b"".join(json.dumps(content).encode() + b"\n" for content in contents))
 
     def send(self, data: bytes) -> int:
@@ -166,13 +166,13 @@ class Tap:
 
     def stream(self, after: object = None) -> Peer:
         peer = self.connect()
-        peer.say({"open": "stream", "v": TAP_VERSION, "after": after})
+        peer.send_frames({"open": "stream", "v": TAP_VERSION, "after": after})
         return peer
 
     def commands(self) -> Peer:
         before = self.listener.commands
         peer = self.connect()
-        peer.say({"open": "commands", "v": TAP_VERSION})
+        peer.send_frames({"open": "commands", "v": TAP_VERSION})
         self.loop.until(lambda: self.listener.commands not in (None, before))
         return peer
 
@@ -182,14 +182,14 @@ class Tap:
 
     def read_all(self, peer: Peer) -> list[dict[str, Any]]:
         """Run the loop until it is idle, and return the frames that `peer` received."""
-        heard = []
+        received = []
         idle = 0
         while idle < 3:  # what is on its way in the kernel is there at once
-            busy = self.loop.turn()
+            busy = self.loop.run_once()
             lines = peer.read()
-            heard += lines
+            received += lines
             idle = 0 if busy or lines else idle + 1
-        return heard
+        return received
 
     def is_ended(self, peer: Peer) -> bool:
         peer.read()
@@ -215,7 +215,7 @@ class Reader:
 
     def __init__(self) -> None:
         self.stands_at = 0
-        self.heard: list[int] = []
+        self.received: list[int] = []
         self.lost: list[int] = []
 
     @property
@@ -236,7 +236,7 @@ class Reader:
             elif frame["type"] == "event":
                 assert frame["seq"] == self.stands_at + 1
                 self.stands_at = frame["seq"]
-                self.heard.append(frame["seq"])
+                self.received.append(frame["seq"])
 
 
 def shape(frames: list[dict[str, Any]]) -> list[object]:

@@ -123,8 +123,8 @@ def test_slow_reader_gets_a_new_snapshot_when_the_ring_overflows(tmp_path: Path)
         tap.append(1)
         reader.take(tap.read_all(peer))
         assert reader.lost, "the socket holds less than was sent"
-        assert sorted(reader.heard + reader.lost) == list(range(1, 202))
-        assert reader.heard[-20:] == list(range(182, 202))
+        assert sorted(reader.received + reader.lost) == list(range(1, 202))
+        assert reader.received[-20:] == list(range(182, 202))
 
 
 def test_memory_is_bounded_while_the_reader_is_frozen(tmp_path: Path) -> None:
@@ -132,14 +132,14 @@ def test_memory_is_bounded_while_the_reader_is_frozen(tmp_path: Path) -> None:
         peer = tap.stream()
         for _ in range(1000):  # 20 MB
             tap.append(1, fill="x" * 20_000)
-            tap.loop.turn()
+            tap.loop.run_once()
         tap.loop.until_idle()
         kept = 0
         frames = list[dict[str, Any]]()
         while not any(frame["type"] == "snapshot" and frame["lost"] for frame in frames):
             frames = peer.read(65536)
             kept = peer.bytes_read
-            tap.loop.turn()
+            tap.loop.run_once()
         assert kept < SOCKET_BYTES_MAX + 2 * CHUNK_BYTES
 
 
@@ -148,7 +148,7 @@ def test_a_blocked_reader_does_not_make_the_loop_spin(tap: Tap) -> None:
     tap.append(500, fill="x" * 20_000)
     tap.loop.until_idle()
     began = time.monotonic()
-    assert tap.loop.turn(0.1) == 0
+    assert tap.loop.run_once(0.1) == 0
     assert time.monotonic() - began >= 0.09
 
 
@@ -179,13 +179,13 @@ def test_every_record_is_received_once_or_reported_as_lost(
                     reader.take(peer.read(size))
                 case "turn":
                     for _ in range(size):
-                        tap.loop.turn()
+                        tap.loop.run_once()
                 case "reconnect":
                     peer.close()
                     peer = tap.stream(reader.cursor)
         reader.take(tap.read_all(peer))
         assert reader.stands_at == tap.source.ring.last
-        assert sorted(reader.heard + reader.lost) == list(range(1, tap.source.ring.last + 1))
+        assert sorted(reader.received + reader.lost) == list(range(1, tap.source.ring.last + 1))
 
 
 # --- the commands --------------------------------------------------------------------------
@@ -193,7 +193,7 @@ def test_every_record_is_received_once_or_reported_as_lost(
 
 def test_command_connection_carries_lines_in_both_directions(tap: Tap) -> None:
     peer = tap.commands()
-    peer.say({"type": "beat"}, {"do": "stop", "id": 1})
+    peer.send_frames({"type": "beat"}, {"do": "stop", "id": 1})
     tap.loop.until(lambda: len(tap.received) == 2)
     commands, line = tap.received[1]
     assert line == {"do": "stop", "id": 1}
@@ -263,7 +263,7 @@ def test_command_is_received_while_the_stream_is_blocked(tap: Tap) -> None:
     tap.append(500, fill="x" * 20_000)
     tap.loop.until_idle()
     peer = tap.commands()
-    peer.say({"do": "stop"})
+    peer.send_frames({"do": "stop"})
     tap.loop.until(lambda: bool(tap.received))
 
 
@@ -316,14 +316,14 @@ def test_oversized_line_closes_the_connection(tap: Tap) -> None:
         with contextlib.suppress(BrokenPipeError):
             sent += peer.send(chunk)
         assert sent <= LINE_BYTES_MAX + SOCKET_BYTES_MAX
-        tap.loop.turn()
+        tap.loop.run_once()
     assert sent >= LINE_BYTES_MAX
 
 
 @pytest.mark.parametrize("version", [0, TAP_VERSION + 1, "1", None])
 def test_client_with_another_tap_version_is_disconnected(tap: Tap, version: object) -> None:
     peer = tap.connect()
-    peer.say({"open": "stream", "v": version, "after": None})
+    peer.send_frames({"open": "stream", "v": version, "after": None})
     tap.loop.until(lambda: tap.is_ended(peer))
     assert peer.bytes_read == 0
 
@@ -393,7 +393,7 @@ def test_error_in_a_line_handler_closes_the_connection(tmp_path: Path) -> None:
     with open_tap(tmp_path) as tap:
         peer = tap.commands()
         tap.received = ()  # type: ignore[assignment]  # which has no `append`
-        peer.say({"do": "stop", "id": 1})
+        peer.send_frames({"do": "stop", "id": 1})
         tap.loop.until(lambda: tap.is_ended(peer))
         assert sum(tap.guard.failures.values()) == 1
 

@@ -89,7 +89,7 @@ class PublisherHarness:
             source = ("alpha", "b1", self._seq)
         self.publisher.publish(body, source, None, gone)
 
-    def turn(self) -> None:
+    def run_once(self) -> None:
         """Run one iteration of the work that the agent's event loop does for the publisher."""
         self.meanwhile()
         self.publisher.drain()
@@ -100,7 +100,7 @@ class PublisherHarness:
         deadline = time.monotonic() + TIMEOUT_S
         while not condition():
             assert time.monotonic() < deadline
-            self.turn()
+            self.run_once()
             time.sleep(0.001)
 
     def during(self, blocking: Callable[[], T]) -> T:

@@ -28,7 +28,7 @@ from tests.publisher.harness import (
 )
 
 
-def heard(harness: PublisherHarness, client: Socket, count: int) -> list[Message]:
+def receive_messages(harness: PublisherHarness, client: Socket, count: int) -> list[Message]:
     """Return the next messages of a client, while the publisher turns."""
     messages: list[Message] = []
 
@@ -43,7 +43,7 @@ def heard(harness: PublisherHarness, client: Socket, count: int) -> list[Message
 
 def snapshot_of(harness: PublisherHarness, *headers: str, slot: int = 0) -> SnapshotMessage:
     client = harness.client(SnapshotRequest("me", slot, headers).topic)
-    (message,) = heard(harness, client, 1)
+    (message,) = receive_messages(harness, client, 1)
     assert isinstance(message, SnapshotMessage)
     return message
 
@@ -54,7 +54,7 @@ def test_live_messages_are_numbered_for_each_header() -> None:
         harness.until_wanted(*TOPICS.values())
         for body in [*BODIES, *BODIES]:
             harness.publish(body)
-        messages = [m for m in heard(harness, client, 10) if isinstance(m, Live)]
+        messages = [m for m in receive_messages(harness, client, 10) if isinstance(m, Live)]
         assert [message.body for message in messages] == [*BODIES, *BODIES]
         assert [message.meta.seq for message in messages] == [1] * 5 + [2] * 5
         assert {message.meta.stream for message in messages} == {harness.publisher.stream}
@@ -71,7 +71,7 @@ def test_sequence_numbers_advance_without_subscribers() -> None:
         client = harness.client(TOPICS["process"])
         harness.until_wanted(TOPICS["process"])
         harness.publish(process("c"))
-        (message,) = heard(harness, client, 1)
+        (message,) = receive_messages(harness, client, 1)
         assert isinstance(message, Live)
         assert message.meta.seq == 3
 
@@ -79,13 +79,13 @@ def test_sequence_numbers_advance_without_subscribers() -> None:
 def test_snapshot_has_the_latest_statuses_and_goes_only_to_the_requester() -> None:
     with publisher_harness() as harness:
         other = harness.client(SnapshotRequest("other", 0, HEADERS).topic)
-        heard(harness, other, 1)
+        receive_messages(harness, other, 1)
         for body in BODIES:
             harness.publish(body)
         harness.publish(process("n", ProcessState.FATAL))
         harness.publish(process("m"))
         client = harness.client(SnapshotRequest("me", 0, HEADERS).topic)
-        (snapshot,) = heard(harness, client, 1)
+        (snapshot,) = receive_messages(harness, client, 1)
         assert isinstance(snapshot, SnapshotMessage)
         assert {body for body, _ in snapshot.statuses} == {
             *BODIES[:3],
@@ -105,8 +105,10 @@ def test_removal_is_published_and_omitted_from_snapshots() -> None:
         harness.publish(ApplicationStatus("g", ApplicationState.RUNNING))
         harness.publish(process("n", ProcessState.UNKNOWN), gone=True)
         harness.publish(ApplicationStatus("g", ApplicationState.STOPPED), gone=True)
-        told = [m for m in heard(harness, client, 6) if isinstance(m, RemovedMessage)]
-        assert [(m.gone.application, m.gone.process, m.meta.seq) for m in told] == [
+        removals = [
+            m for m in receive_messages(harness, client, 6) if isinstance(m, RemovedMessage)
+        ]
+        assert [(m.gone.application, m.gone.process, m.meta.seq) for m in removals] == [
             ("g", "n", 1),
             ("g", "", 2),
         ]
@@ -119,7 +121,7 @@ def test_heartbeat_carries_the_current_sequence_numbers() -> None:
         harness.until_wanted(HEARTBEAT_TOPIC)
         harness.publish(event(1))
         harness.publisher.heartbeat()
-        (heartbeat,) = heard(harness, client, 1)
+        (heartbeat,) = receive_messages(harness, client, 1)
         assert isinstance(heartbeat, HeartbeatMessage)
         assert heartbeat.positions.seqs["event"] == 1
         assert heartbeat.positions.journal is None
@@ -137,7 +139,7 @@ def test_no_dialect_2_message_is_encoded_if_only_dialect_1_clients_are_connected
 def test_replay_without_a_journal_returns_an_empty_page() -> None:
     with publisher_harness() as harness:
         client = harness.client(ReplayRequest("me", 0, "*", since_ms=0).topic)
-        (page,) = heard(harness, client, 1)
+        (page,) = receive_messages(harness, client, 1)
         assert isinstance(page, Page)
         assert (page.meta.journal, page.meta.gone, page.records) == (None, 0, ())
 
@@ -152,17 +154,17 @@ def test_replay_pages_lead_into_live_events_without_a_gap(tmp_path: Path) -> Non
         client = harness.client(ReplayRequest("me", 0, identity, after=100).topic, TOPICS["event"])
         harness.until_wanted(TOPICS["event"])
         harness.meanwhile = journal_harness.do
-        (first,) = heard(harness, client, 1)
+        (first,) = receive_messages(harness, client, 1)
         assert isinstance(first, Page)
         assert [record.seq for record in first.records] == list(range(101, 1101))
         assert (first.meta.next, first.meta.live_from) == (1100, None)
         client.subscribe(ReplayRequest("me", 1, identity, after=1100).topic)
-        (last,) = heard(harness, client, 1)
+        (last,) = receive_messages(harness, client, 1)
         assert isinstance(last, Page)
         assert [record.id[2] for record in last.records] == list(range(1101, 1501))
         assert (last.meta.next, last.meta.live_from) == (None, 1501)
         harness.publish(event(1))
-        (live,) = heard(harness, client, 1)
+        (live,) = receive_messages(harness, client, 1)
         assert isinstance(live, Live)
         assert live.meta.seq == 1501
 
@@ -215,7 +217,7 @@ def test_200_clients_that_connect_while_events_are_published_miss_nothing() -> N
             for step in range(10):
                 harness.publish(process(f"p{(number + step) % 500}", ProcessState.FATAL))
             published += 10
-            harness.turn()
+            harness.run_once()
             all_read()
         harness.publisher.batch()
         for _ in range(200):

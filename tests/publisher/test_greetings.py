@@ -49,7 +49,7 @@ class RawConnection:
         self._raw = socket.create_connection((HOST, harness.port_number))
         self._raw.sendall(data)
         self._raw.setblocking(False)
-        self.heard = b""
+        self.received = b""
 
     def is_closed(self) -> bool:
         try:
@@ -58,7 +58,7 @@ class RawConnection:
             return False
         except ConnectionResetError:
             more = b""
-        self.heard += more
+        self.received += more
         if not more:
             self._raw.close()
         return not more
@@ -90,7 +90,7 @@ def test_unsupported_protocol_is_disconnected_without_receiving_events(data: byt
     with publisher_harness() as harness:
         connection = RawConnection(harness, data)
         publish_until_closed(harness, connection)
-        assert b"{" not in connection.heard
+        assert b"{" not in connection.received
         harness.until(lambda: len(harness.port._connections) == 0)
         # a heartbeat expires the subscriptions of old clients
         harness.publisher.heartbeat()
@@ -102,7 +102,7 @@ def test_incomplete_greeting_is_disconnected_after_5_s() -> None:
     with publisher_harness() as harness:
         connections = [RawConnection(harness, data) for data in UNFINISHED]
         publish_until_closed(harness, *connections)
-        assert not any(b"{" in connection.heard for connection in connections)
+        assert not any(b"{" in connection.received for connection in connections)
         harness.until(lambda: len(harness.port._connections) == 0)
 
 

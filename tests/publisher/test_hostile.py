@@ -118,7 +118,7 @@ def test_zmtp_2_client_with_too_many_subscriptions_is_disconnected(
         for number in range(SUBSCRIPTIONS_MAX + 10):
             topic = b"%05d" % number
             raw.sendall(bytes([0, 6]) + b"\x01" + topic)
-            harness.turn()
+            harness.run_once()
     harness.until(lambda: harness.port.disconnect_counts[CUT_MANY])
     raw.close()
     check(harness, good)
@@ -268,7 +268,7 @@ def test_connections_above_the_limit_are_closed_with_a_warning(
     try:
         for _ in range(1000):
             raws.append(socket.create_connection((HOST, harness.port_number)))
-            harness.turn()
+            harness.run_once()
         harness.until(lambda: harness.port.disconnect_counts[CUT_CROWD] > 0)
         harness.until(lambda: len(harness.port._connections) <= CONNECTIONS_MAX)
         (warning,) = harness.publisher.warnings()
@@ -305,7 +305,7 @@ def test_one_user_cannot_use_up_all_connections(harness: PublisherHarness, good:
         harness.until(lambda: sum(harness.port._registrations._counts.values()) > 0)
         for client in late:
             while not client.poll(1):
-                harness.turn()
+                harness.run_once()
                 harness.publish(BODIES[0])
         (warning,) = harness.publisher.warnings()
         assert (f"by uid {NOBODY.pw_uid}. When the limit is reached") in warning

@@ -19,7 +19,7 @@ STEPS = st.lists(
 
 
 class Client:
-    """A stock client, and what it should hear."""
+    """A plain ZeroMQ client, and the messages that it should receive."""
 
     def __init__(self, harness: PublisherHarness, number: int) -> None:
         self.number = number
@@ -36,7 +36,7 @@ class Client:
             self.socket.unsubscribe(topic)
 
     def settle(self, harness: PublisherHarness) -> None:
-        """Turn until the publisher has heard of all that was done: it is in order."""
+        """Run the loop until the publisher has processed all subscription changes so far."""
         self._marks += 1
         mark = b"mark %d %d" % (self.number, self._marks)
         self.socket.subscribe(mark)

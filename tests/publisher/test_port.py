@@ -33,7 +33,7 @@ def harness() -> Iterator[PublisherHarness]:
 
 
 def join(harness: PublisherHarness, client: Socket, header: bytes = b"supvisors") -> None:
-    """Publish under `header` until `client` hears it; then drop what it heard of that."""
+    """Publish under `header` until `client` receives a message; then discard those messages."""
     first: Body = SupvisorsStatus(SupvisorsState.INITIALIZATION)
     last: Body = SupvisorsStatus(SupvisorsState.SHUTDOWN)
     if header == b"event":

@@ -55,10 +55,10 @@ class Pipe:
         self.registered |= set(change.add)
         self.registered -= set(change.remove)
 
-    def hears(self, topic: bytes) -> bool:
+    def receives(self, topic: bytes) -> bool:
         return any(topic.startswith(name) for name in self.registered)
 
-    def should_hear(self, topic: bytes) -> bool:
+    def should_receive(self, topic: bytes) -> bool:
         if topic.startswith(b"\x01"):
             return topic in self.prefixes
         return any(topic.startswith(prefix) for prefix in self.prefixes)
@@ -88,13 +88,13 @@ class Model:
     def check(self) -> None:
         for topic in ALL:
             for pipe in self.pipes:
-                if pipe.should_hear(topic):
-                    assert pipe.hears(topic)
+                if pipe.should_receive(topic):
+                    assert pipe.receives(topic)
                     assert self.registrations.wants(topic)
         for pipe in self.pipes:
             # of dialect 1 nothing is registered too long; of dialect 2 what a request brought is
             for name in NAMES:
-                assert pipe.hears(name) == pipe.should_hear(name)
+                assert pipe.receives(name) == pipe.should_receive(name)
 
 
 @settings(max_examples=500)
@@ -119,7 +119,7 @@ def test_dialect_1_client_is_not_subscribed_to_any_dialect_2_topic(topics: list[
     pipe = Pipe()
     for topic in topics:
         pipe.apply(registrations.subscribe(0, topic))
-    assert not any(pipe.hears(topic) for topic in TOPICS_2 if topic != b"")
+    assert not any(pipe.receives(topic) for topic in TOPICS_2 if topic != b"")
     assert b"" not in pipe.registered
 
 

@@ -134,14 +134,16 @@ class Clone:
                 case SendTableMessage() if self._has_table:
                     self._fail("takes part in a commit")
 
-    def _fail(self, deed: str) -> None:
+    def _fail(self, action: str) -> None:
         if not self.may_join:
-            raise InvariantError("a clone stays out", f"the clone of {self.host.address} {deed}")
+            raise InvariantError(
+                "a clone takes no part in the cluster", f"the clone of {self.host.address} {action}"
+            )
 
     # --- NATS, which it reaches through the connection of its original -----------------------
 
     def connect(self, agent: Agent) -> None:
-        agent.later(0.1, partial(agent.turn, NatsLink(True, "n1")))
+        agent.later(0.1, partial(agent.handle_input, NatsLink(True, "n1")))
 
     def lease(self, agent: Agent, operation: LeaseOutput) -> None:
         assert self._servers is not None
@@ -157,7 +159,7 @@ class Clone:
     def store(self, agent: Agent, event: Publish) -> None:
         pass
 
-    def read_past(self, agent: Agent, wanted: HistoryQuery) -> None:
+    def read_history(self, agent: Agent, wanted: HistoryQuery) -> None:
         pass
 
 

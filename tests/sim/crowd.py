@@ -78,7 +78,7 @@ class CrowdAgent:
         self.core = Core(crowd.names, name, options, incarnation=boot)
         peers = [other for other in crowd.names if other != name]
         self.bus = crowd.network.attach(
-            name, peers, LocalAgent(boot, self.core.peer_list, self._turn)
+            name, peers, LocalAgent(boot, self.core.peer_list, self._handle_input)
         )
         self.is_paused = False
         self._due_s: float | None = None
@@ -86,8 +86,8 @@ class CrowdAgent:
             ProcessInfo(f"app{n % 5}", f"{name}-{n}", ProcessState.RUNNING, pid=n + 1)
             for n in range(PROCESSES)
         )
-        self._turn(Started())
-        self._turn(ProcessListLoaded(name, "tap", 0, infos))
+        self._handle_input(Started())
+        self._handle_input(ProcessListLoaded(name, "tap", 0, infos))
         self._tick()
 
     def running(self) -> int:
@@ -96,10 +96,10 @@ class CrowdAgent:
 
     def _tick(self) -> None:
         ms = round(self._scheduler.now_s * 1000)
-        self._turn(LocalTick(self.name, ms, ms))
+        self._handle_input(LocalTick(self.name, ms, ms))
         self._scheduler.schedule(1.0, self._tick)
 
-    def _turn(self, input_: Input) -> None:
+    def _handle_input(self, input_: Input) -> None:
         if self.is_paused:
             return
         for output in self.core.handle(self._scheduler.now_s, input_):
@@ -113,12 +113,12 @@ class CrowdAgent:
     def _wake(self, due_s: float) -> None:
         if due_s == self._due_s:
             self._due_s = None
-            self._turn(Wake())
+            self._handle_input(Wake())
 
     def _perform(self, output: Output) -> None:
         match output:
             case SendHeartbeat(heartbeat):
-                self.bus.tick(heartbeat)
+                self.bus.send_heartbeat(heartbeat)
             case AppendRecord(record):
                 if isinstance(record, HostLost):
                     self._crowd.counts.lost.add(record.address)
@@ -179,5 +179,5 @@ class Crowd:
         until_s = self.scheduler.now_s + limit_s
         self.run(1.0)
         while any(agent.running() != len(self.agents) for agent in self.agents.values()):
-            assert self.scheduler.now_s < until_s, "they do not all meet"
+            assert self.scheduler.now_s < until_s, "some agents do not show all hosts as RUNNING"
             self.run(1.0)

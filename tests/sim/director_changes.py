@@ -98,13 +98,13 @@ class DirectorChanges:
         name = agent.host.address
         for output in outputs:
             if isinstance(output, DirectorsChanged) and output.record not in self.records:
-                self._take(name, output.record)
+                self._check_adopted(name, output.record)
         heartbeats = [output.heartbeat for output in outputs if isinstance(output, SendHeartbeat)]
         names = agent.core.director_names
         if heartbeats and heartbeats[-1].leads and names and name not in names:
             raise InvariantError("only a director leads", f"{name} leads, but knows {names}")
 
-    def _take(self, name: str, record: DirectorRecord) -> None:
+    def _check_adopted(self, name: str, record: DirectorRecord) -> None:
         is_newer = not self.records or record.stamp > self.records[-1].stamp
         if not is_newer or len({*record.names} ^ {*self.directors}) != 1:
             what = f"{name} adopted {record} after {self.directors}"

@@ -33,16 +33,16 @@ def check_equivalence(agent: Agent) -> None:
             differences.append(f"{application.record} instead of {result.record}")
         if differences:
             detail = f"{agent.host.address} has {'; '.join(differences)}"
-            raise InvariantError("the incremental result is the plain one", detail)
+            raise InvariantError("the incremental result equals a full evaluation", detail)
 
 
 def _summary(outcome: Outcome) -> tuple[str, str, str, str, tuple[str, ...]]:
     slot = outcome.slot
-    verbs = tuple(command.action for command in outcome.commands)
+    actions = tuple(command.action for command in outcome.commands)
     return (
         slot.namespec,
         slot.replica,
         outcome.status.state.value,
         outcome.status.reason.value,
-        verbs,
+        actions,
     )

@@ -74,7 +74,8 @@ class EventNumberCheck:
         truth = self._record(source)
         if (truth.group, truth.name, truth.state) != (body.group, body.name, body.state):
             raise InvariantError(
-                "an event is what its number says", f"{here} told {source} as {body}"
+                "an event matches the record with its number",
+                f"{here} published {source} as {body}",
             )
 
     def _step(self, here: str, source: Source, number: int) -> None:
@@ -83,8 +84,8 @@ class EventNumberCheck:
         first = published.first.setdefault(address, (boot, number))
         last = published.last.get(source, first[1] - 1 if first[0] == boot else 0)
         if number != last + 1:
-            what = f"{here} told {number} of {source} after {last}"
-            raise InvariantError("numbers have no holes", what)
+            what = f"{here} published {number} of {source} after {last}"
+            raise InvariantError("event numbers have no gaps", what)
 
     def _of(self, here: str) -> PublishedEvents:
         return self._published.get(here) or self._published.setdefault(here, PublishedEvents())
@@ -97,7 +98,9 @@ class EventNumberCheck:
                 self._truth[record.address, record.boot, record.number] = record
         self._read[source[0]] = len(truth)
         if source not in self._truth:
-            raise InvariantError("an event is what its number says", f"nobody did {source}")
+            raise InvariantError(
+                "an event matches the record with its number", f"no tap has {source}"
+            )
         return self._truth[source]
 
     def missing(self, absent: str) -> list[str]:
@@ -113,5 +116,5 @@ class EventNumberCheck:
                 begin = has.index(first) if first in has else 0
                 lacks = [source for source in has[begin:] if source not in known]
                 if lacks and here != absent:
-                    found.append(f"{here} was not told {len(lacks)} events: {lacks[:3]} …")
+                    found.append(f"{here} did not publish {len(lacks)} events: {lacks[:3]} …")
         return found

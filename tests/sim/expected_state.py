@@ -98,7 +98,7 @@ def differences(
             if host.agent is None or not host.agent.connected:
                 return [f"{name} has no agent"]
             if host.supervisord is None or host.supervisord.leaving is not None:
-                return [f"{name} is still on its way out"]
+                return [f"{name} is still shutting down"]
             agents[name] = host.agent
     views = {name: agent.view for name, agent in agents.items()}
     found = [*_of_addresses(views, absent), *_of_masters(agents, views)]
@@ -141,8 +141,8 @@ def _of_plugins(agents: Mapping[str, Agent], director: Agent) -> list[str]:
             name = info.namespec
             instruction = held.get(name) or held.get(f"{info.group}:*") or Instruction(name)
             slot = slots.get((name, "")) or slots.get((name, host))
-            kept = _kept(instruction)
-            wanted = _wanted(slot, host) if slot is not None else set()
+            kept = _facts_in_plugin(instruction)
+            wanted = _facts_in_table(slot, host) if slot is not None else set()
             if intents.get(name) == "disabled":
                 wanted.add("disabled")
             if kept != wanted:
@@ -150,7 +150,7 @@ def _of_plugins(agents: Mapping[str, Agent], director: Agent) -> list[str]:
     return found
 
 
-def _kept(instruction: Instruction) -> set[str]:
+def _facts_in_plugin(instruction: Instruction) -> set[str]:
     facts = {
         "stopped": instruction.stopped_at > 0,
         "disabled": instruction.is_disabled,
@@ -160,7 +160,7 @@ def _kept(instruction: Instruction) -> set[str]:
     return {fact for fact, holds in facts.items() if holds}
 
 
-def _wanted(slot: Slot, host: str) -> set[str]:
+def _facts_in_table(slot: Slot, host: str) -> set[str]:
     facts = {"stopped": slot.desired.is_stopped, "disabled": slot.desired.is_disabled}
     if slot.run is not None and slot.run.address != host:
         is_stopped = is_stopped_by_operator(slot, slot.run)
@@ -195,9 +195,9 @@ def _of_masters(agents: Mapping[str, Agent], views: Mapping[str, ClusterView]) -
     if len(set(votes.values())) != 1 or None in votes.values():
         return [f"votes {votes}"]
     (vote,) = set(votes.values())
-    assert vote is not None, "None was sorted out above"
+    assert vote is not None, "None was handled above"
     if boots.get(vote.address) != vote.boot:
-        return [f"they follow {vote}, which is no agent that lives"]
+        return [f"they follow {vote}, which is not a live agent"]
     return []
 
 

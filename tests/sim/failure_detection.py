@@ -147,15 +147,17 @@ class FailureDetectionCheck:
         now: AddressState,
     ) -> str:
         if address == agent.host.address:
-            life = agent.host.supervisord
-            return "" if life is None or life.is_dead else "it is its own"
+            incarnation = agent.host.supervisord
+            return (
+                "" if incarnation is None or incarnation.is_dead else "it is the agent's own host"
+            )
         if now is S.SILENT and (
             peer_evidence.left
             or (peer_evidence.heartbeat is not None and peer_evidence.heartbeat.orphaned)
         ):
             return ""
-        if self._plan.gentle and not self._plan.hushed:
-            return "nothing that happened in this gentle seed may kill"
+        if self._plan.gentle and not self._plan.may_be_silent:
+            return "no fault of a gentle plan may make a host look dead"
         evidence = self._of(agent)
         if now in ISOLATED_STATES and evidence.fenced & {address, agent.host.address}:
             return ""
@@ -166,7 +168,7 @@ class FailureDetectionCheck:
                 return ""
             case S.UNKNOWN:
                 return self._since(
-                    agent, peer_evidence.was_s, self._limits.synchro_timeout_s, "it was waited for"
+                    agent, peer_evidence.was_s, self._limits.synchro_timeout_s, "the wait began"
                 )
             case S.CHECKING:
                 since_s = min(peer_evidence.received_s, peer_evidence.was_s)
@@ -177,12 +179,14 @@ class FailureDetectionCheck:
 
     def _why_not_running(self, agent: Agent, address: str, peer_evidence: PeerEvidence) -> str:
         if self._scheduler.now_s < peer_evidence.grace_s - SLACK_S:
-            return "its agent said that it will be back"
+            return "its agent announced a restart"
         limits = self._limits
         limit_s = (
             PROBE_TICKS * limits.tick_period_s if peer_evidence.is_dead else limits.inactivity_s
         )
-        too_early = self._since(agent, peer_evidence.received_s, limit_s, "its last beat came")
+        too_early = self._since(
+            agent, peer_evidence.received_s, limit_s, "its last heartbeat arrived"
+        )
         return too_early or self._reachable_by_others(agent, address, peer_evidence.is_dead)
 
     def _since(self, agent: Agent, since_s: float, limit_s: float, what: str) -> str:
@@ -216,7 +220,7 @@ class FailureDetectionCheck:
             runs = address in heartbeat.running and agent.host.address in heartbeat.running
             settled = self._scheduler.now_s - reporter.was_s > self._limits.inactivity_s
             if reaches and runs and settled:
-                return f"{name} still hears it"
+                return f"{name} can still reach it"
         return ""
 
     def _of(self, agent: Agent) -> AgentEvidence:

@@ -55,7 +55,7 @@ class Plan:
         starts_s: when each host's supervisord is first started.
         heal_s: when all faults end.
         absent: an address that is down at the end, '' for none.
-        hushed: a gentle plan in which hosts may become SILENT, but no program may move as a result.
+        may_be_silent: a gentle plan in which hosts may become SILENT, but no program may move.
         directors: empty if every address is a director.
         has_incidents: programs crash and change only by planned faults, and commands are rare.
         final_event: happens after the cluster has settled, to show that it still works.
@@ -68,7 +68,7 @@ class Plan:
     faults: tuple[Fault, ...]
     heal_s: float
     absent: str = ""
-    hushed: bool = False
+    may_be_silent: bool = False
     topology: Topology = Topology.MESH
     directors: tuple[str, ...] = ()
     has_incidents: bool = False
@@ -87,24 +87,24 @@ HIDES_HOSTS: Final = frozenset(
 #: The faults that may hide any host from any other.
 HIDES_ALL: Final = frozenset(
     {"cut off", "partition", "loss", "slow", "split"}
-    | {"hub down", "kill server", "lone server", "new leader", "late bucket", "new bucket"}
+    | {"all servers down", "kill server", "lone server", "new leader", "late bucket", "new bucket"}
 )
 
 Dice = Callable[[Random, tuple[str, ...], float], Fault]
 
 
 def _one(kind: str, low_s: float, high_s: float) -> Dice:
-    def dice(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+    def draw(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
         return Fault(at_s, kind, (rng.choice(names),), rng.uniform(low_s, high_s))
 
-    return dice
+    return draw
 
 
 def _two(kind: str, low_s: float, high_s: float) -> Dice:
-    def dice(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+    def draw(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
         return Fault(at_s, kind, tuple(rng.sample(names, 2)), rng.uniform(low_s, high_s))
 
-    return dice
+    return draw
 
 
 def _partition(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
@@ -113,10 +113,10 @@ def _partition(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
 
 
 def _net(kind: str, *values: float) -> Dice:
-    def dice(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+    def draw(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
         return Fault(at_s, kind, (), rng.uniform(2.0, 30.0), rng.choice(values))
 
-    return dice
+    return draw
 
 
 def _clock(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
@@ -130,10 +130,10 @@ def _all_agents(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
 
 _SLOW: Final = _net("slow", 0.05, 0.2)
 _TWICE: Final = _net("twice", 0.1, 0.5)
-_LIFE: Final = _one("reload", 0.0, 0.0)
+_RELOAD: Final = _one("reload", 0.0, 0.0)
 
 #: Neither drops five heartbeats in a row, except with a negligible probability.
-_GENTLE_LOSSY: Final = (_SLOW, _TWICE, _clock, _net("loss", 0.02, 0.05), _LIFE)
+_GENTLE_LOSSY: Final = (_SLOW, _TWICE, _clock, _net("loss", 0.02, 0.05), _RELOAD)
 _GENTLE_CALM: Final = (
     _TWICE,
     _clock,
@@ -142,7 +142,7 @@ _GENTLE_CALM: Final = (
     _one("freeze supervisord", 0.2, 20.0),
     _one("kill agent", 0.2, 2.5),
     _one("restart agent", 0.2, 9.0),
-    _LIFE,
+    _RELOAD,
 )
 _WILD: Final = (
     *_GENTLE_LOSSY,
@@ -193,7 +193,7 @@ _MEANWHILE: Final = (
     _one("kill agent", 0.5, 12.0),
     _one("restart other agents", 0.2, 3.0),
     _one("restart other agents", 0.2, 3.0),
-    _LIFE,
+    _RELOAD,
     _clock,
 )
 
@@ -300,7 +300,7 @@ def maintenance(rng: Random) -> Plan:
     kinds = (_one("kill agent", 0.5, 60.0), _one("restart agent", 0.5, 60.0))
     times = sorted(rng.uniform(FIRST_FAULT_S, usual.heal_s) for _ in range(6))
     faults = _apart([rng.choice(kinds)(rng, names, at_s) for at_s in times], 13.0)
-    return replace(usual, faults=tuple(faults), hushed=True)
+    return replace(usual, faults=tuple(faults), may_be_silent=True)
 
 
 def successive_losses(rng: Random) -> Plan:
@@ -334,10 +334,10 @@ def unplugged(rng: Random) -> Plan:
 
 
 def _server(kind: str, low_s: float, high_s: float) -> Dice:
-    def dice(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+    def draw(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
         return Fault(at_s, kind, (rng.choice(SERVERS),), rng.uniform(low_s, high_s))
 
-    return dice
+    return draw
 
 
 def _split(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
@@ -347,7 +347,9 @@ def _split(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
 
 
 def _all_servers_down(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
-    return Fault(at_s, "hub down", (), rng.choice([rng.uniform(0.5, 10.0), rng.uniform(8.0, 40.0)]))
+    return Fault(
+        at_s, "all servers down", (), rng.choice([rng.uniform(0.5, 10.0), rng.uniform(8.0, 40.0)])
+    )
 
 
 #: Faults of the NATS servers alone must not make a host look dead.
@@ -361,7 +363,7 @@ _GENTLE_NATS: Final = (
 )
 _WILD_HOSTS: Final = (
     _clock,
-    _LIFE,
+    _RELOAD,
     _SLOW,
     _one("cut off", 1.0, 25.0),
     _one("freeze host", 1.0, 25.0),

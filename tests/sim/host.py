@@ -123,7 +123,7 @@ class Servers(Protocol):
 
     def store(self, agent: Agent, event: Publish) -> None: ...
 
-    def read_past(self, agent: Agent, wanted: HistoryQuery) -> None: ...
+    def read_history(self, agent: Agent, wanted: HistoryQuery) -> None: ...
 
 
 class Listener(Protocol):
@@ -231,11 +231,11 @@ class Pause:
         if self._depth or not self.frozen:
             return
         if self._rng.random() < 0.3:
-            self._go_on()
+            self._resume()
         else:
-            self._scheduler.schedule(0.0, self._go_on)
+            self._scheduler.schedule(0.0, self._resume)
 
-    def _go_on(self) -> None:
+    def _resume(self) -> None:
         if self._depth or not self._is_frozen:
             return
         self._is_frozen = False
@@ -299,7 +299,7 @@ class Agent:
         local = LocalAgent(
             boot,
             self.core.peer_list,
-            self.turn,
+            self.handle_input,
             self._recall,
             interest=setting.interest,
             directors=setting.directors,
@@ -320,7 +320,7 @@ class Agent:
 
     # --- main loop -------------------------------------------------------------------------
 
-    def turn(self, input_: Input) -> None:
+    def handle_input(self, input_: Input) -> None:
         """Pass an input to the core, and execute the outputs."""
         if not self.alive:
             return
@@ -329,11 +329,11 @@ class Agent:
             return
         self._busy = True
         while self._waiting:
-            self._turn(self._waiting.pop(0))
+            self._run_iteration(self._waiting.pop(0))
         self._busy = False
         self._arm()
 
-    def _turn(self, input_: Input) -> None:
+    def _run_iteration(self, input_: Input) -> None:
         now = self.host.monotonic_s
         if isinstance(input_, Wake) and self._woken_at is not None:
             now = max(now, self._woken_at)  # allow for rounding errors
@@ -348,7 +348,7 @@ class Agent:
         match output:
             case SendHeartbeat(heartbeat):
                 self.last_heartbeat = heartbeat
-                self.bus.tick(heartbeat)
+                self.bus.send_heartbeat(heartbeat)
             case AppendRecord(record):
                 self.bus.record(record)
             case RestoreLink(address):
@@ -362,7 +362,7 @@ class Agent:
                 | PersistReports()
                 | PersistRules()
             ):
-                self.host.keep(output)
+                self.host.save(output)
             case RunLocal() | InstructPlugin():
                 self.host.perform(self, output)
             case Publish() | EventsBegin() | EventGap():
@@ -382,7 +382,7 @@ class Agent:
     def _perform_other(self, output: Output) -> None:
         match output:
             case CutLink(address):
-                self.bus.cut(address)
+                self.bus.disconnect(address)
             case SendTableMessage(address, message):
                 self.bus.send_table(address, message)
             case SendNameMessage(address, name_message):
@@ -394,14 +394,14 @@ class Agent:
                 for entry in entries:
                     self.bus.add(entry.name)
             case DirectorsChanged():
-                self._take_directors(output)
+                self._adopt_directors(output)
             case SaveTable(saved):
                 self.host.disk.write(saved, self._saved)
             case ReadTableStream() | WriteTableStream():
                 assert self._servers is not None, "only NATS mode has a stream"
                 self._servers.table_stream(self, output)
 
-    def _take_directors(self, changed: DirectorsChanged) -> None:
+    def _adopt_directors(self, changed: DirectorsChanged) -> None:
         self.host.directors = changed.record
         self.bus.set_directors(changed.record.names)
         for entry in changed.added:
@@ -417,7 +417,7 @@ class Agent:
             host.scheduler.schedule(host.rng.uniform(*AGENT_START_S), host.start_agent)
 
     def _saved(self, is_saved: bool) -> None:
-        self.pause.arrival(lambda: self.turn(TableSaved(is_saved)))
+        self.pause.arrival(lambda: self.handle_input(TableSaved(is_saved)))
 
     def _note(self, output: Publish | EventsBegin | EventGap) -> None:
         match output:
@@ -436,19 +436,19 @@ class Agent:
     ) -> None:
         match output:
             case ReadLease() | WriteLease():
-                assert self._servers is not None, "only a hub has a lease"
+                assert self._servers is not None, "only NATS mode has a lease"
                 self._servers.lease(self, output)
             case FetchHistory(self.host.address, wanted):
-                assert self._servers is not None, "only a hub has a durable stream"
-                self._servers.read_past(self, wanted)
+                assert self._servers is not None, "only NATS mode has a durable stream"
+                self._servers.read_history(self, wanted)
             case FetchStream(address, boot, whole, via, had):
                 self.bus.fetch(address, boot, whole, via, had)
             case SendCall(address, call):
                 self.bus.call(address, call)
             case FetchHistory(address, wanted):
-                self.bus.ask_past(address, wanted)
+                self.bus.request_history(address, wanted)
             case SendCallResult(address, answer):
-                self.bus.answer(address, answer)
+                self.bus.send_call_result(address, answer)
 
     def _arm(self) -> None:
         deadline = self.core.deadline()
@@ -464,7 +464,7 @@ class Agent:
     def _wake(self, number: int) -> None:
         if number == self._wake_number:
             self._count_wakes()
-            self.turn(Wake())
+            self.handle_input(Wake())
             if number == self._wake_number:  # the core wants to be woken at the same time again
                 self._woken_at = None
                 self._arm()
@@ -474,8 +474,8 @@ class Agent:
         self._wakes = self._wakes + 1 if now_s == self._last_wake_s else 0
         self._last_wake_s = now_s
         if self._wakes > WAKES_MAX:
-            what = f"{self.host.address} wants to be woken at {self.core.deadline()} for ever"
-            raise InvariantError("a wake is not wanted again at once", what)
+            what = f"{self.host.address} keeps requesting a wake-up at {self.core.deadline()}"
+            raise InvariantError("the core does not busy-loop on wake-ups", what)
 
     def later(self, delay_s: float, action: Action) -> None:
         """Schedule an action by the agent's clock. It is skipped if the agent has exited."""
@@ -509,7 +509,7 @@ class Agent:
     def start(self) -> None:
         """Start publishing, sending heartbeats and reading from supervisord."""
         host = self.host
-        self.turn(
+        self.handle_input(
             Started(
                 host.fences,
                 host.desired,
@@ -530,12 +530,12 @@ class Agent:
     def tick(self) -> None:
         """Send a heartbeat, and schedule the next one."""
         ms = self.host.wall_ns // 1_000_000
-        self.turn(LocalTick(self.host.address, ms, ms, machine=self.host.machine))
+        self.handle_input(LocalTick(self.host.address, ms, ms, machine=self.host.machine))
         self.later(self.host.setting.limits.tick_period_s, self.tick)
 
     def leave(self, *, with_supervisord: bool = False) -> None:
         """Shut down, on SIGTERM or after the last program of a dead supervisord has exited."""
-        self.turn(AgentLeaving(with_supervisord))
+        self.handle_input(AgentLeaving(with_supervisord))
         self.end()
 
     def end(self) -> None:
@@ -640,7 +640,7 @@ class Host:
         known = (entry for entry in self.roster if entry.name in self.setting.addresses)
         return tuple(replace(entry, stamp=0, by="") for entry in known)
 
-    def _take_saved_role(self) -> None:
+    def _restore_saved_role(self) -> None:
         if self.directors is not None:
             names = self.directors.names
             known = (
@@ -648,9 +648,9 @@ class Host:
             )
             self.setting = replace(self.setting, directors=names, addresses=tuple(known))
 
-    def keep(self, registers: Persist) -> None:
+    def save(self, output: Persist) -> None:
         """Save records for its agent."""
-        match registers:
+        match output:
             case PersistFences(fences):
                 self.fences = fences
             case PersistDesiredState(records):
@@ -682,16 +682,16 @@ class Host:
         self.recorder.booted()
         if self.secret:
             self.secret = self._identity()
-        life: list[Supervisord] = []
+        incarnation: list[Supervisord] = []
 
         def schedule(delay_s: float, action: Action) -> None:
             self.scheduler.schedule(delay_s, lambda: due(action))
 
         def due(action: Action) -> None:
-            if self.supervisord is life[0]:
-                self._pause.timer(lambda: action() if self.supervisord is life[0] else None)
+            if self.supervisord is incarnation[0]:
+                self._pause.timer(lambda: action() if self.supervisord is incarnation[0] else None)
 
-        life.append(
+        incarnation.append(
             Supervisord(
                 address=self.address,
                 boot=self._identity(),
@@ -704,11 +704,11 @@ class Host:
                 schedule=schedule,
                 wall_ns=lambda: self.wall_ns,
                 monotonic_s=lambda: self.monotonic_s,
-                tell=self._told,
+                on_record=self._on_tap_record,
                 known=known,
             )
         )
-        self.supervisord = life[0]
+        self.supervisord = incarnation[0]
         self.supervisord.finish()
         self.known_keys.update(self.supervisord.tap.known)
         self._cursor = None
@@ -725,7 +725,7 @@ class Host:
             return
         self.recorder.begin(FaultKind.ORPHANED)
         supervisord.die()
-        agent.pause.arrival(lambda: agent.turn(SupervisordDied()))
+        agent.pause.arrival(lambda: agent.handle_input(SupervisordDied()))
         self._end_if_idle(supervisord)
 
     def _end_if_idle(self, supervisord: Supervisord) -> None:
@@ -802,25 +802,27 @@ class Host:
         """Call a function with the supervisord, if there is one, as soon as it is not frozen."""
         self._pause.timer(lambda: action(self.supervisord) if self.supervisord else None)
 
-    def perform(self, agent: Agent, order: RunLocal | InstructPlugin) -> None:
+    def perform(self, agent: Agent, output: RunLocal | InstructPlugin) -> None:
         """Deliver an agent's command to supervisord, or to the agent's orphan keeper."""
-        if isinstance(order, InstructPlugin):
-            self.plugin_files.instructions = order.instructions
+        if isinstance(output, InstructPlugin):
+            self.plugin_files.instructions = output.instructions
             if (supervisord := self.supervisord) is not None:
-                self._send(partial(supervisord.runs.instruct, order.instructions))
+                self._send(partial(supervisord.runs.instruct, output.instructions))
             return
-        if order.action == "check_director":
-            agent.later(LINK_S, lambda: agent.turn(LocalResult(order.call_id)))
+        if output.action == "check_director":
+            agent.later(LINK_S, lambda: agent.handle_input(LocalResult(output.call_id)))
             return
-        life = self.supervisord
+        incarnation = self.supervisord
 
         def act() -> None:
-            if life is None or self.supervisord is not life:
+            if incarnation is None or self.supervisord is not incarnation:
                 return
-            fault = self._do(life, order)
-            done = LocalResult(order.call_id, fault, fault and "so says supervisord")
+            fault = self._execute(incarnation, output)
+            done = LocalResult(output.call_id, fault, fault and "reported by supervisord")
             delay_s = self.rng.uniform(0.0, LINK_S)
-            self.scheduler.schedule(delay_s, lambda: agent.pause.arrival(lambda: agent.turn(done)))
+            self.scheduler.schedule(
+                delay_s, lambda: agent.pause.arrival(lambda: agent.handle_input(done))
+            )
 
         self._send(act)
 
@@ -830,13 +832,13 @@ class Host:
         self._link_free_s = max(self._link_free_s + 1e-6, now_s + self.rng.uniform(0.0, LINK_S))
         self.scheduler.schedule(self._link_free_s - now_s, lambda: self._pause.timer(action))
 
-    def _do(self, life: Supervisord, order: RunLocal) -> str:
-        match order.action:
+    def _execute(self, incarnation: Supervisord, output: RunLocal) -> str:
+        match output.action:
             case "start" | "stop" | "cancel":
-                group, _, name = order.namespec.partition(":")
-                return life.do(order.action, (group, name), order.cause, order.run)
+                group, _, name = output.namespec.partition(":")
+                return incarnation.execute(output.action, (group, name), output.cause, output.run)
             case "renew":
-                life.renew(float(order.argument))
+                incarnation.renew(float(output.argument))
             case "restart":
                 self.stop_supervisord("reload", spare_agent=False)
             case "shutdown":
@@ -857,12 +859,12 @@ class Host:
             self.stop_supervisord("shutdown", spare_agent=False)
             wait_for_exit()
 
-    def _told(self, record: TapRecord) -> None:
+    def _on_tap_record(self, record: TapRecord) -> None:
         self.truth.append(record)
         if self.supervisord is not None:
             self.known_keys.update(self.supervisord.tap.known)
         if self.agent is not None and self.agent.connected:
-            self._tell(self.agent, record)
+            self._deliver_to_agent(self.agent, record)
         if self.supervisord is not None and self.supervisord.is_dead:
             self.scheduler.schedule(0.0, partial(self._end_if_idle, self.supervisord))
 
@@ -878,7 +880,7 @@ class Host:
         if self.agent is None:
             if self._last_agent is not None:  # it received SIGTERM while frozen
                 self._last_agent.end()
-            self._take_saved_role()
+            self._restore_saved_role()
             agent = Agent(self, self._identity(), self._net, self._listener)
             self.agent = agent
             self._last_agent = agent
@@ -890,7 +892,7 @@ class Host:
             return
         loaded, records = self.supervisord.read(self._cursor)
         for input_ in (loaded, *records):
-            self._tell(agent, input_)
+            self._deliver_to_agent(agent, input_)
         agent.connected = True
         if not self.supervisord.leaving:
             self.recorder.end(FaultKind.AGENT_DOWN)
@@ -909,13 +911,13 @@ class Host:
             agent.pause.arrival(agent.leave)
             self.agent = None
 
-    def _tell(self, agent: Agent, input_: ProcessListLoaded | TapRecord) -> None:
-        def hear() -> None:
+    def _deliver_to_agent(self, agent: Agent, input_: ProcessListLoaded | TapRecord) -> None:
+        def deliver() -> None:
             if agent.alive:
-                agent.turn(input_)
+                agent.handle_input(input_)
                 self._cursor = (input_.boot, input_.seq)
 
-        agent.pause.arrival(hear)
+        agent.pause.arrival(deliver)
 
     # --- pauses ----------------------------------------------------------------------------
 

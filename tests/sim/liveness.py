@@ -43,7 +43,7 @@ class SimulatedProbes:
         #: further machines, which use the names of hosts
         self.clones: list[Host] = []
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Report to each agent the state of the supervisords that it monitors."""
         self._looks += 1
         for host in (*self._hosts.values(), *self.clones):
@@ -68,15 +68,17 @@ class SimulatedProbes:
             return
         result = HolderResponded(there) if is_holder else answer
         delay_s = self._rng.uniform(0.0, DELAY_S)
-        self._scheduler.schedule(delay_s, lambda: agent.pause.arrival(lambda: agent.turn(result)))
+        self._scheduler.schedule(
+            delay_s, lambda: agent.pause.arrival(lambda: agent.handle_input(result))
+        )
 
     def _answer(self, host: Host, attended: ProbeTarget) -> ProbeReport | None:
-        life = host.supervisord
+        incarnation = host.supervisord
         if host.is_frozen or not host.has_power:
             return None
-        if life is None or life.is_dead:
+        if incarnation is None or incarnation.is_dead:
             return ProbeReport(host.address, "gone")
         if not attended.ask or attended.secret != host.secret:
             return None
         agent = "runs" if host.agent is not None else "stopped"
-        return ProbeReport(host.address, "lives", life.tap.boot, agent)  # type: ignore[arg-type]
+        return ProbeReport(host.address, "lives", incarnation.tap.boot, agent)  # type: ignore[arg-type]

@@ -124,7 +124,7 @@ class NatsServers:
         for connection in self._connections.values():
             if connection.server == server and not connection.is_broken:
                 self._break(connection, self._rng.uniform(0.0, 0.05))
-        self.look()
+        self.poll()
 
     def start(self, server: str) -> None:
         """Undo one `kill`."""
@@ -140,7 +140,7 @@ class NatsServers:
         self._dead.clear()
         self.lateness = 0.0
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Advance elections, let agents notice broken links, and flush the outboxes."""
         able = [s for s in SERVERS if sum(self._is_routed(s, other) for other in SERVERS) > 1]
         if not able or (self._leader and self._leader not in able):
@@ -183,7 +183,7 @@ class NatsServers:
             return
         connection.server = self._rng.choice([s for s in near if s != left] or near)
         connection.director_s = self._scheduler.now_s
-        agent.turn(NatsLink(True, connection.server))
+        agent.handle_input(NatsLink(True, connection.server))
 
     def confirm(self, name: str) -> None:
         """Report to a director that it has reopened its connection for the members."""
@@ -191,14 +191,14 @@ class NatsServers:
         if connection is None or not connection.agent.alive or connection.agent.pause.frozen:
             return
         if self._server_of(name):
-            connection.agent.turn(NatsLink(True, connection.server))
+            connection.agent.handle_input(NatsLink(True, connection.server))
 
     def _break(self, connection: _Connection, notice_s: float) -> None:
         def notice() -> None:
             left = connection.server
             connection.server = ""
             connection.is_broken = False
-            connection.agent.turn(NatsLink(False, f"{left} is gone"))
+            connection.agent.handle_input(NatsLink(False, f"{left} is gone"))
             connection.agent.later(
                 self._rng.uniform(0.0, 0.5), partial(self._try, connection, left)
             )
@@ -221,7 +221,7 @@ class NatsServers:
         """Return whether a message can pass between two addresses."""
         return self._is_routed(self._server_of(one), self._server_of(other))
 
-    def law(self, sender: str, receiver: str) -> Sequence[float]:
+    def delays_s(self, sender: str, receiver: str) -> Sequence[float]:
         """Return the delay of a message in seconds, or no delay if the message is lost."""
         if not self.is_joined(sender, receiver):
             return ()
@@ -229,7 +229,7 @@ class NatsServers:
         if not self._hosts[sender].setting.is_member:
             connection.director_s = self._scheduler.now_s
             connection.patience_s = DEAF_S
-        return self._conditions.law(connection.server, receiver)
+        return self._conditions.delays_s(connection.server, receiver)
 
     # --- the bucket and the stream ---------------------------------------------------------
 
@@ -261,18 +261,18 @@ class NatsServers:
         if self._has_store(agent):
             self._scheduler.schedule(self._delay_s(), lambda: self._answer(agent, apply()))
         elif self._rng.random() < 0.5:  # otherwise there is no response
-            self._tell(agent, lambda: failed)
+            self._deliver(agent, lambda: failed)
 
     def table_stream(self, agent: Agent, operation: TableStreamOutput) -> None:
         """Read or write the table. If the response is lost, the agent times out."""
 
         def time_out() -> None:
-            agent.later(TIMEOUT_S, lambda: agent.turn(storage.failed(operation)))
+            agent.later(TIMEOUT_S, lambda: agent.handle_input(storage.failed(operation)))
 
         def apply() -> None:
             result = self.table.perform(operation) if self._leader else storage.failed(operation)
             if self._server_of(agent.host.address) and self._rng.random() >= self.lateness / 2:
-                self._tell(agent, lambda: result)
+                self._deliver(agent, lambda: result)
             else:
                 time_out()
 
@@ -283,17 +283,17 @@ class NatsServers:
 
     def _answer(self, agent: Agent, answer: Input) -> None:
         if self._server_of(agent.host.address):
-            self._tell(agent, lambda: answer)
+            self._deliver(agent, lambda: answer)
 
-    def _tell(self, agent: Agent, answer: Callable[[], Input]) -> None:
-        arrive = partial(agent.pause.arrival, lambda: agent.turn(answer()))
+    def _deliver(self, agent: Agent, answer: Callable[[], Input]) -> None:
+        arrive = partial(agent.pause.arrival, lambda: agent.handle_input(answer()))
         self._scheduler.schedule(self._delay_s(), arrive)
 
     def store(self, agent: Agent, event: Publish) -> None:
         """Put an event of a host into its outbox, which outlives its agents."""
         self._outboxes.setdefault(agent.host.address, []).append(event)
 
-    def read_past(self, agent: Agent, wanted: HistoryQuery) -> None:
+    def read_history(self, agent: Agent, wanted: HistoryQuery) -> None:
         """Respond as `journal/outbox.py` does. The stream knows of no later incarnation."""
 
         def read() -> Input:
@@ -302,8 +302,8 @@ class NatsServers:
                 return HistoryReceived(
                     agent.host.address, EventHistory(wanted.number, wanted.address)
                 )
-            lives = tuple(life for life in found.incarnations if life[0] == wanted.boot)
-            past = EventHistory(wanted.number, wanted.address, lives, found.events)
+            incarnations = tuple(each for each in found.incarnations if each[0] == wanted.boot)
+            past = EventHistory(wanted.number, wanted.address, incarnations, found.events)
             return HistoryReceived(agent.host.address, past)
 
-        self._tell(agent, read)
+        self._deliver(agent, read)

@@ -29,7 +29,7 @@ class NetworkConditions:
         self.twice = 0.0
         self._cut.clear()
 
-    def law(self, sender: str, receiver: str) -> Sequence[float]:
+    def delays_s(self, sender: str, receiver: str) -> Sequence[float]:
         """Return the delay of each copy of a message in seconds. A lost message has no copy."""
         if self._cut[sender, receiver] or self._rng.random() < self.loss:
             return ()
@@ -47,9 +47,9 @@ class NetworkConditions:
             self._cut[link] = max(0, self._cut[link] - 1)
 
     def is_cut(self, sender: str, receiver: str) -> bool:
-        """Whether nothing passes from one to the other."""
+        """Return whether all messages from the first address to the second are blocked."""
         return bool(self._cut[sender, receiver])
 
     def is_bad(self, sender: str, receiver: str) -> bool:
-        """Whether a message from one to the other may be lost."""
+        """Return whether a message from the first address to the second may be lost."""
         return bool(self._cut[sender, receiver]) or self.loss > 0

@@ -273,7 +273,7 @@ class Operators:
             deferred = handlers.perform(_context(call.executor), method, params)
         except handlers.CommandRejectedError:
             return
-        assert isinstance(deferred, handlers.Deferred), f"{method} is answered by the core"
+        assert isinstance(deferred, handlers.Deferred), f"{method} must be handled by the core"
         request = len(self._calls) + 1
         self._calls[request] = call
         if call.command is not None:
@@ -281,7 +281,7 @@ class Operators:
                 call.command.had_master = call.executor.view.master is not None
             self._history.commands.append(call.command)
             self._history.commands.sort(key=lambda command: command.issued_s)
-        call.executor.turn(deferred.make_input(request))
+        call.executor.handle_input(deferred.make_input(request))
 
     def _reply(self, call: _Call, result: Result) -> None:
         if call.caller is call.executor:

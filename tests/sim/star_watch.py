@@ -35,13 +35,13 @@ class _Seen:
         linked_s: since when it has had a NATS connection, by its clock; None while it has none.
         silent_s: since when it shows each address as SILENT.
         left: the addresses that have reported the exit or the death of their supervisord.
-        taken: the mastership of the last command that it accepted.
+        accepted: the mastership of the last command that it accepted.
     """
 
     linked_s: float | None = None
     silent_s: dict[str, float] = field(default_factory=dict)
     left: set[str] = field(default_factory=set)
-    taken: Vote | None = None
+    accepted: Vote | None = None
 
 
 class StarWatch(Watch):
@@ -77,36 +77,40 @@ class StarWatch(Watch):
         super().after(agent, input_, outputs)
         for output in outputs:
             if isinstance(output, RunLocal) and isinstance(input_, CallReceived):
-                self._takes(agent, seen, input_, output)
+                self._check_accepted_command(agent, seen, input_, output)
             if agent.host.setting.is_member:
-                self._only_follows(agent, output)
+                self._check_member_only_follows(agent, output)
             if self.nats is not None:
                 self._check_nats_output(self.nats, agent, seen, output)
         if isinstance(input_, NatsLink) and not input_.is_up:
             # not earlier, because this iteration has also decided on the preceding inputs
             seen.linked_s = None
 
-    def _takes(self, agent: Agent, seen: _Seen, asked: CallReceived, order: RunLocal) -> None:
+    def _check_accepted_command(
+        self, agent: Agent, seen: _Seen, asked: CallReceived, command: RunLocal
+    ) -> None:
         leader = asked.call.leader
-        if leader is None or order.call_id != asked.call.call_id:
+        if leader is None or command.call_id != asked.call.call_id:
             return
-        before = seen.taken
-        seen.taken = leader
+        before = seen.accepted
+        seen.accepted = leader
         if before is None or before == leader:
             return
         # directors that all restart, and cannot reach this host, may reuse a number
         former = self._hosts[before.address].agent
         is_gone = former is None or former.boot != before.boot
         if leader.epoch < before.epoch or (leader.epoch == before.epoch and not is_gone):
-            what = f"{agent.host.address} took an order of {before}, and now one of {leader}"
-            raise InvariantError("a host takes the orders of one master", what)
+            what = f"{agent.host.address} accepted a command of {before}, then of {leader}"
+            raise InvariantError("a host accepts commands from one master", what)
 
-    def _only_follows(self, member: Agent, output: Output) -> None:
+    def _check_member_only_follows(self, member: Agent, output: Output) -> None:
         match output:
             case SendHeartbeat(heartbeat) if heartbeat.leads:
                 raise InvariantError("a member only follows", f"{member.host.address} leads")
             case AppendRecord(HostLost() as lost):
-                raise InvariantError("a member only follows", f"{member.host.address} said {lost}")
+                raise InvariantError(
+                    "a member only follows", f"{member.host.address} declared {lost}"
+                )
 
     # --- NATS mode -------------------------------------------------------------------------
 
@@ -115,17 +119,19 @@ class StarWatch(Watch):
     ) -> None:
         match output:
             case SendHeartbeat(heartbeat) if heartbeat.leads:
-                self._holds(nats, agent, "says that it leads")
+                self._check_holds_lease(nats, agent, "claims to be the master")
             case SendCall(call=call) if call.leader is not None:
-                self._holds(nats, agent, f"orders {call.action} {call.namespec}")
+                self._check_holds_lease(nats, agent, f"sends {call.action} {call.namespec}")
             case RunLocal(action="start" | "stop") if agent.boot in output.call_id:
                 if self._needs_master(agent, output):
-                    self._holds(nats, agent, f"orders {output.action} {output.namespec} of itself")
+                    self._check_holds_lease(
+                        nats, agent, f"runs {output.action} {output.namespec} locally"
+                    )
             case Publish(AddressStatus() as status):
-                self._shows(agent, seen, status)
+                self._check_shown_states(agent, seen, status)
             case AppendRecord(HostLost() as lost) if lost not in self._losses:
                 self._losses.add(lost)  # a new master repeats the declarations of the previous one
-                self._declares(nats, agent, seen, lost)
+                self._check_declared_loss(nats, agent, seen, lost)
 
     def _needs_master(self, agent: Agent, command: RunLocal) -> bool:
         supervisord = agent.host.supervisord
@@ -145,39 +151,44 @@ class StarWatch(Watch):
             return super()._is_durable(agent, decision)
         return decision in self.nats.table.decisions
 
-    def _holds(self, nats: NatsServers, agent: Agent, deed: str) -> None:
+    def _check_holds_lease(self, nats: NatsServers, agent: Agent, action: str) -> None:
         """Only one agent can be the last writer of the lease, so two never pass at once."""
         if nats.bucket.holder != agent.boot:
-            what = f"{agent.host.address} {deed}, and the key is {nats.bucket.value}"
+            what = f"{agent.host.address} {action}, and the key is {nats.bucket.value}"
             raise InvariantError("one director holds the lease", what)
 
-    def _shows(self, agent: Agent, seen: _Seen, status: AddressStatus) -> None:
+    def _check_shown_states(self, agent: Agent, seen: _Seen, status: AddressStatus) -> None:
         name = status.address_name
         if status.state is not AddressState.SILENT:
             seen.silent_s.pop(name, None)
         elif name not in seen.silent_s:
             seen.silent_s[name] = self._scheduler.now_s
             if name not in seen.left and name != agent.host.address:
-                self._may_judge(agent, seen, f"shows {name} SILENT")
+                self._check_may_mark_failed(agent, seen, f"shows {name} SILENT")
 
-    def _may_judge(self, agent: Agent, seen: _Seen, deed: str) -> None:
+    def _check_may_mark_failed(self, agent: Agent, seen: _Seen, action: str) -> None:
         limit_s = self._plan.limits.inactivity_s - 1e-6
         if seen.linked_s is None or agent.host.monotonic_s < seen.linked_s + limit_s:
-            what = f"{agent.host.address} {deed}, and has a server since {seen.linked_s}"
-            raise InvariantError("nobody is judged while the hub is away or just back", what)
+            what = f"{agent.host.address} {action}, and has a server since {seen.linked_s}"
+            raise InvariantError(
+                "no host is marked failed during or just after a NATS outage", what
+            )
 
-    def _declares(self, nats: NatsServers, agent: Agent, seen: _Seen, lost: HostLost) -> None:
-        is_follower = agent.core.statuses().master != agent.host.address  # it testifies
+    def _check_declared_loss(
+        self, nats: NatsServers, agent: Agent, seen: _Seen, lost: HostLost
+    ) -> None:
+        is_follower = agent.core.statuses().master != agent.host.address  # it only reports the loss
         if is_follower or lost.left or lost.address not in seen.silent_s:
             return
-        deed = f"declares {lost.address} lost"
-        self._holds(nats, agent, deed)
-        self._may_judge(agent, seen, deed)
-        verdict_s = seen.silent_s[lost.address]
+        action = f"declares {lost.address} lost"
+        self._check_holds_lease(nats, agent, action)
+        self._check_may_mark_failed(agent, seen, action)
+        silent_since_s = seen.silent_s[lost.address]
         sent_s = nats.bucket.accepted_s[agent.boot]
-        if sent_s < verdict_s:
-            what = f"{agent.host.address} {deed}: SILENT at {verdict_s:.2f}, renewed {sent_s:.2f}"
-            raise InvariantError("a loss needs a renewal after the verdict", what)
+        if sent_s < silent_since_s:
+            times = f"SILENT at {silent_since_s:.2f}, renewed {sent_s:.2f}"
+            what = f"{agent.host.address} {action}: {times}"
+            raise InvariantError("a loss needs a renewal after the host became SILENT", what)
 
     def sample(self) -> None:
         """Do nothing: members do not vote, and `StarWorld` checks that all follow one master."""

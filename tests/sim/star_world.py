@@ -40,10 +40,10 @@ class StarWorld(World):
     def _make_network(self) -> DeliveryRule:
         self.nats = NatsServers(self._rng, self.scheduler, self.conditions, self.hosts)
         if self.plan.topology is not Topology.NATS:
-            self._floods = Floods(self.plan, self.scheduler, self.conditions.law, None)
+            self._floods = Floods(self.plan, self.scheduler, self.conditions.delays_s, None)
             return self._floods.rule
-        self._every(POLL_INTERVAL_S, self.nats.look)
-        self._floods = Floods(self.plan, self.scheduler, self.nats.law, self.nats.confirm)
+        self._every(POLL_INTERVAL_S, self.nats.poll)
+        self._floods = Floods(self.plan, self.scheduler, self.nats.delays_s, self.nats.confirm)
         return self._floods.rule
 
     def _make_watch(self) -> Watch:
@@ -84,7 +84,7 @@ class StarWorld(World):
             delay_s = fault.for_s + self._rng.uniform(0.0, 1.0)
             self.scheduler.schedule(delay_s, partial(self.nats.start, server))
 
-    def _fault_hub_down(self, fault: Fault) -> None:
+    def _fault_all_servers_down(self, fault: Fault) -> None:
         self._fault_kill_server(replace(fault, who=SERVERS))
 
     def _fault_new_leader(self, _fault: Fault) -> None:
@@ -119,7 +119,7 @@ class StarWorld(World):
         starts_s = [host.agent.started_s for host in self.hosts.values() if host.agent is not None]
         is_late = self.scheduler.now_s > max([self._healed_s, *starts_s]) + MASTER_S
         if is_late and any(line.startswith("masters") for line in found):
-            raise InvariantError("all obey one master in time", "; ".join(found))
+            raise InvariantError("all hosts follow one master in time", "; ".join(found))
         return found
 
     def _unfence(self) -> None:
@@ -127,8 +127,8 @@ class StarWorld(World):
         for host in (self.hosts[name] for name in self.director_changes.directors):
             fenced = [fence.address for fence in host.fences if fence.fenced]
             for address in dict.fromkeys(
-                fenced + (self.watch.shut_out(host.agent) if host.agent else [])
+                fenced + (self.watch.isolated_addresses(host.agent) if host.agent else [])
             ):
-                order = partial(self._order_at, host, address, fenced=False)
-                self.scheduler.schedule(self._rng.uniform(0.0, UNFENCE_SPREAD_S), order)
+                unfence = partial(self._set_fence_at, host, address, fenced=False)
+                self.scheduler.schedule(self._rng.uniform(0.0, UNFENCE_SPREAD_S), unfence)
         self.scheduler.run(self.scheduler.now_s + UNFENCE_SPREAD_S)

@@ -18,7 +18,7 @@ SYNC_S: Final = 0.002
 class Decision(NamedTuple):
     """The master's decision to start or to stop a run."""
 
-    verb: str
+    action: str
     namespec: str
     host: str
     incarnation: str
@@ -28,8 +28,8 @@ class Decision(NamedTuple):
 def _decisions(batch: Batch) -> Iterator[Decision]:
     for record in batch.records:
         for run in (record.run, *record.others) if isinstance(record, Assignment) else ():
-            verb = "start" if run.stop_requested is None else "stop"
-            yield Decision(verb, record.key[1], run.address, run.incarnation, run.run_id)
+            action = "start" if run.stop_requested is None else "stop"
+            yield Decision(action, record.key[1], run.address, run.incarnation, run.run_id)
 
 
 def merged(table: Batch, batch: Batch) -> Batch:

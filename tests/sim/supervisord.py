@@ -47,12 +47,12 @@ class Running:
     """The state of one program.
 
     Attributes:
-        turn: increases with every change, which cancels the actions scheduled earlier.
+        change_count: increases with every change, which cancels the actions scheduled earlier.
         cause, restarts: as in `ProcessInfo`.
         origin, stop: who started it last, and who stopped it last, for the checker.
     """
 
-    turn: int = 0
+    change_count: int = 0
     failures: int = 0
     cause: str = ""
     restarts: int = 0
@@ -62,7 +62,7 @@ class Running:
 
 @dataclass
 class PluginFiles:
-    """What the plugin finds in `state_dir` when supervisord starts."""
+    """The files in `state_dir` that the plugin reads when supervisord starts."""
 
     instructions: Instructions = Instructions()  # noqa: RUF009  # it is frozen
     ended_runs: tuple[ProgramReport, ...] = ()
@@ -83,7 +83,7 @@ class Supervisord:
         rng: decides how its programs behave.
         schedule: runs an action after a delay, unless this supervisord has exited by then.
         wall_ns: the clock of its host.
-        tell: is called with each new tap record.
+        on_record: is called with each new tap record.
         known: its processes; None to choose some at random, and start some of those.
     """
 
@@ -101,7 +101,7 @@ class Supervisord:
         schedule: Callable[[float, Action], None],
         wall_ns: Callable[[], int],
         monotonic_s: Callable[[], float],
-        tell: Callable[[TapRecord], None],
+        on_record: Callable[[TapRecord], None],
         known: Iterable[ProcessInfo] | None = None,
     ) -> None:
         self.tap = Tap(
@@ -123,19 +123,19 @@ class Supervisord:
         self._files = files
         self._recorder = recorder
         self._wall_ns = wall_ns
-        self._tell = tell
+        self._on_record = on_record
         self._programs: dict[Key, Running] = {}
         self._ring: deque[tuple[TapRecord, tuple[ProcessInfo, ...]]] = deque(maxlen=RING_LENGTH)
         self._next_pid = rng.randrange(100, 30_000)
         if known is not None:
-            self._know(known)
+            self._add_processes(known)
             for info in self.tap.known.values():
                 self.tap.track(info)
             self.runs.take_changes()
             return
         for group in sorted(workload.groups):
             if rng.random() < workload.has_group:
-                self._know(self._new_infos(group))
+                self._add_processes(self._new_infos(group))
         for key in list(self._programs):
             if rng.random() < workload.program(key).autostart:
                 schedule(rng.uniform(0.0, 2.0), partial(self._autostart, key))
@@ -169,7 +169,7 @@ class Supervisord:
     def _append(self, record: TapRecord, before: tuple[ProcessInfo, ...]) -> None:
         self._ring.append((record, before))
         self._files.local_stops = self.runs.local_stops()
-        self._tell(record)
+        self._on_record(record)
 
     def _publish_reports(self) -> None:
         if (record := self.tap.changed_reports()) is not None:
@@ -178,9 +178,9 @@ class Supervisord:
     def _infos(self) -> tuple[ProcessInfo, ...]:
         return tuple(self.tap.known.values())
 
-    # --- what operators and programs do ----------------------------------------------------
+    # --- actions of operators and programs -------------------------------------------------
 
-    def live(self) -> None:
+    def apply_random_event(self) -> None:
         """Apply a random event to a program or a group."""
         if self.leaving is not None or self.is_dead:
             return
@@ -235,28 +235,28 @@ class Supervisord:
         elif runs and draw < self._workload.manual_actions + self._workload.crashes:
             self._end(key, expected=self._rng.random() < 0.1)
 
-    def do(self, verb: str, key: Key, cause: str, run: RunCommand | None = None) -> str:
+    def execute(self, action: str, key: Key, cause: str, run: RunCommand | None = None) -> str:
         """Perform an agent's `start`, `stop` or `cancel`; return the fault, '' for none."""
-        fault = self._do(verb, key, cause, run)
+        fault = self._execute(action, key, cause, run)
         self._watch_lease()
         self._publish_reports()
         return fault
 
-    def _do(self, verb: str, key: Key, cause: str, run: RunCommand | None) -> str:
+    def _execute(self, action: str, key: Key, cause: str, run: RunCommand | None) -> str:
         name = ":".join(key)
         is_repeated = run is not None and self.runs.is_last_run(name, run)
-        if verb == "cancel" or self.leaving is not None or (self.is_dead and verb == "start"):
+        if action == "cancel" or self.leaving is not None or (self.is_dead and action == "start"):
             self.tap.command("cancel", name, run)
-            return "" if verb == "cancel" else "SHUTDOWN_STATE" if self.leaving else "FAILED"
-        if self.tap.command(verb, name, run):
-            if verb == "start":
+            return "" if action == "cancel" else "SHUTDOWN_STATE" if self.leaving else "FAILED"
+        if self.tap.command(action, name, run):
+            if action == "start":
                 self._start(key, cause, Origin.AGENT)
             else:
                 self._stop_process(key, cause, Ending.STOPPED_BY_AGENT)
             return ""
         if key not in self._programs:
             return "BAD_NAME"
-        if verb == "stop":
+        if action == "stop":
             return "NOT_RUNNING" if run is None else ""
         if is_repeated:
             return ""
@@ -388,7 +388,7 @@ class Supervisord:
             before = self._infos()
             infos = self._new_infos(group)
             self._append(self.tap.add(group, infos), before)
-            self._know(infos)
+            self._add_processes(infos)
 
     def _remove_group(self) -> None:
         """Remove a group in which nothing runs, as Supervisor requires."""
@@ -416,14 +416,14 @@ class Supervisord:
         self._updates += 1
         for key in sorted(keys):
             self._stop(key, BY_COMMAND, Ending.UNFINISHED_UPDATE, self._updates)
-        self._go_on_with_update(group, frozenset(keys), self._updates)
+        self._continue_update(group, frozenset(keys), self._updates)
 
-    def _go_on_with_update(self, group: str, stopped: frozenset[Key], caller: int) -> None:
+    def _continue_update(self, group: str, stopped: frozenset[Key], caller: int) -> None:
         infos = [info for key, info in self.tap.known.items() if key[0] == group]
         if self.leaving is not None or self.is_dead or not infos:
             return
         if any(info.state is S.STOPPING for info in infos):
-            self._schedule(0.05, partial(self._go_on_with_update, group, stopped, caller))
+            self._schedule(0.05, partial(self._continue_update, group, stopped, caller))
         elif not any(info.state in (S.STARTING, S.RUNNING, S.BACKOFF) for info in infos):
             before = self._infos()
             self._forget(group, stopped)
@@ -431,9 +431,9 @@ class Supervisord:
             before = self._infos()
             added = self._new_infos(group)
             self._append(self.tap.add(group, added), before)
-            self._know(added)
+            self._add_processes(added)
 
-    # --- its end, and a reload -------------------------------------------------------------
+    # --- shutdown and reload ---------------------------------------------------------------
 
     def leave(self, mode: Literal["shutdown", "reload"]) -> None:
         """Begin to stop everything."""
@@ -504,12 +504,12 @@ class Supervisord:
             if workload.program(key).autostart:
                 self._later(key, self._rng.uniform(0.0, 1.0), partial(self._autostart, key))
 
-    # --- small things ----------------------------------------------------------------------
+    # --- helpers ---------------------------------------------------------------------------
 
     def _new_infos(self, group: str) -> tuple[ProcessInfo, ...]:
         return tuple(ProcessInfo(group, name, S.STOPPED) for name in self._workload.groups[group])
 
-    def _know(self, infos: Iterable[ProcessInfo]) -> None:
+    def _add_processes(self, infos: Iterable[ProcessInfo]) -> None:
         for info in infos:
             self._programs[info.group, info.name] = Running()
             self.tap.known[info.group, info.name] = info
@@ -518,10 +518,10 @@ class Supervisord:
     def _later(self, key: Key, delay_s: float, action: Action) -> None:
         """Schedule an action, which any earlier change of the program cancels."""
         program = self._programs[key]
-        turn = program.turn
+        change_count = program.change_count
 
         def due() -> None:
-            if self._programs.get(key) is program and program.turn == turn:
+            if self._programs.get(key) is program and program.change_count == change_count:
                 action()
 
         self._schedule(delay_s, due)
@@ -539,7 +539,7 @@ class Supervisord:
         """Set the state of a program, and emit a tap record."""
         before = self._infos()
         program = self._programs[key]
-        program.turn += 1
+        program.change_count += 1
         exited = Ending.COMPLETED if expected else Ending.CRASHED
         endings = {
             S.STOPPING: program.stop,

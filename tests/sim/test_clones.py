@@ -63,7 +63,7 @@ class Cluster(StarWorld):
             if has_roster:
                 each.give_roster(names)
             each.start_supervisord()
-        self._every(POLL_INTERVAL_S, self.probes.look)
+        self._every(POLL_INTERVAL_S, self.probes.poll)
         self.wait(6.0)
         assert runs_db(self.original)
 
@@ -80,10 +80,12 @@ class Cluster(StarWorld):
         """Run `cluster replace` for the original; return the error, or '' if it succeeded."""
         return self.command(at, "replace_address", self.original.address)
 
-    def command(self, at: str, verb: RequestAction, name: str, wait_s: float = 1.0) -> str:
+    def command(self, at: str, action: RequestAction, name: str, wait_s: float = 1.0) -> str:
         """Run a command about one host; return the error, or '' if it succeeded."""
-        request = Request(verb, (name,))
-        agent_of(self.hosts[at]).turn(MasterRequest(len(self._responses), request, wait=False))
+        request = Request(action, (name,))
+        agent_of(self.hosts[at]).handle_input(
+            MasterRequest(len(self._responses), request, wait=False)
+        )
         self.wait(wait_s)
         return self._responses[-1].text if self._responses[-1].fault else ""
 
@@ -102,8 +104,11 @@ def agent_of(host: Host) -> Agent:
 
 
 def runs_db(host: Host) -> bool:
-    life = host.supervisord
-    return life is not None and life.tap.known["shop", "db"].state is ProcessState.RUNNING
+    incarnation = host.supervisord
+    return (
+        incarnation is not None
+        and incarnation.tap.known["shop", "db"].state is ProcessState.RUNNING
+    )
 
 
 def names_both(host: Host, original: Host) -> bool:

@@ -43,7 +43,7 @@ def test_slow_return_of_three_frozen_agents_loses_no_other_host() -> None:
         crowd.network.byte_s[name] = SLOW_BYTE_S
     crowd.run(20)
     crowd.run_until_all_run(limit_s=60)
-    assert crowd.counts.lost == set(frozen), "they have no witnesses that could answer for them"
+    assert crowd.counts.lost == set(frozen), "no liveness probe reports them as alive"
     assert max(crowd.counts.list_bytes.values()) <= 3 * SIZE * LIST_BYTES
 
 

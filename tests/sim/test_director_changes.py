@@ -54,7 +54,7 @@ class ChangingCluster(Cluster):
         self._request = FIRST_REQUEST
         for host in self.hosts.values():
             host.give_roster(NAMES)
-        self._every(POLL_INTERVAL_S, self.probes.look)
+        self._every(POLL_INTERVAL_S, self.probes.poll)
         self.start(*NAMES)
         self.wait(lambda: self.history.runs != [] and self.masters() != [])
         self.pass_time(2.0)
@@ -64,9 +64,9 @@ class ChangingCluster(Cluster):
         self.responses.update((response.request, response) for response in responses)
         super().after(agent, input_, [output for output in outputs if output not in responses])
 
-    def begin(self, at: str, verb: RequestAction, name: str) -> int:
+    def begin(self, at: str, action: RequestAction, name: str) -> int:
         self._request += 1
-        self.agent(at).turn(MasterRequest(self._request, Request(verb, (name,))))
+        self.agent(at).handle_input(MasterRequest(self._request, Request(action, (name,))))
         return self._request
 
     def outcome(self, request: int) -> str:
@@ -74,9 +74,9 @@ class ChangingCluster(Cluster):
         self.wait(lambda: request in self.responses)
         return self.responses[request].text
 
-    def change(self, at: str, verb: RequestAction, name: str) -> str:
+    def change(self, at: str, action: RequestAction, name: str) -> str:
         self.pass_time(0.05)  # the time that a script needs for its next command
-        return self.outcome(self.begin(at, verb, name))
+        return self.outcome(self.begin(at, action, name))
 
     def follower(self) -> str:
         master = self.master.host.address
@@ -170,17 +170,17 @@ def _is_stored_anywhere(cluster: ChangingCluster) -> bool:
 
 
 @both
-@pytest.mark.parametrize("verb", ["promote", "demote"])
+@pytest.mark.parametrize("action", ["promote", "demote"])
 @pytest.mark.parametrize(
     "moment", [_is_stored_anywhere, lambda cluster: cluster.director_changes.records != []]
 )
 def test_promotion_or_demotion_completes_after_the_master_is_lost(
-    topology: Topology, verb: RequestAction, moment: Callable[[ChangingCluster], bool]
+    topology: Topology, action: RequestAction, moment: Callable[[ChangingCluster], bool]
 ) -> None:
     cluster = ChangingCluster(topology)
     master = cluster.master.host.address
-    name = "omega" if verb == "promote" else master
-    request = cluster.begin(cluster.follower(), verb, name)
+    name = "omega" if action == "promote" else master
+    request = cluster.begin(cluster.follower(), action, name)
     cluster.wait(lambda: moment(cluster))
     cluster.cut_power(master)
     assert cluster.outcome(request) == ""
@@ -251,7 +251,7 @@ def test_recover_makes_a_member_the_director_when_all_are_lost() -> None:
     # A recovery is the one change that may replace several directors at once.
     changes = cluster.director_changes
     changes.records.append(replace(changes.records[-1], directors=()))
-    cluster.agent("omega").turn(RecoverQuorum())
+    cluster.agent("omega").handle_input(RecoverQuorum())
     cluster.wait(lambda: cluster.agent("delta").view.master == "omega")
 
 

@@ -17,7 +17,7 @@ def test_a_fenced_director_gives_up_the_lease_and_does_not_take_it_again() -> No
     fenced = master_of(cluster, "delta")
     assert fenced is not None
     others = [name for name in DIRECTORS if name != fenced]
-    agent_of(cluster.hosts[others[0]]).turn(SetFence(fenced, fenced=True))
+    agent_of(cluster.hosts[others[0]]).handle_input(SetFence(fenced, fenced=True))
     cluster.wait(6.0)
     successor = master_of(cluster, "delta")
     assert successor in others
@@ -44,7 +44,9 @@ def test_a_new_master_removes_no_host_before_it_has_loaded_the_table() -> None:
     master = agent_of(cluster.hosts[masters[0]])
     assert not master.core.table.is_writable
     for number in (1, 2):
-        master.turn(MasterRequest(number, Request("remove_address", ("delta",)), wait=False))
+        master.handle_input(
+            MasterRequest(number, Request("remove_address", ("delta",)), wait=False)
+        )
         cluster.wait(1.0)
 
     # Otherwise a new machine that is added under this name would be rejected as a clone.

@@ -102,8 +102,8 @@ class TrustsIsolatedPeer(Core):
     def handle(self, now: float, input_: Input) -> list[Output]:
         states = {a.address_name: a.state for a in self.addresses()}
         outputs = super().handle(now, input_)
-        is_beat = isinstance(input_, HeartbeatReceived)
-        if is_beat and states[getattr(input_, "address", "")] is AddressState.ISOLATED:
+        is_heartbeat = isinstance(input_, HeartbeatReceived)
+        if is_heartbeat and states[getattr(input_, "address", "")] is AddressState.ISOLATED:
             outputs.append(Publish(ProcessStatus("shop", "web", ProcessState.STOPPED)))
         return outputs
 
@@ -142,7 +142,7 @@ def _belated(output: Output) -> Output:
 @pytest.mark.parametrize(
     ("make_core", "rule"),
     [
-        (DropsProcessChanges, "publications fold to the view"),
+        (DropsProcessChanges, "published messages add up to the view"),
         (RepeatsEvents, "events come in order and once"),
         (RepeatsState, "nothing is repeated"),
         (TimesOutEarly, "no false death"),
@@ -150,7 +150,7 @@ def _belated(output: Output) -> Output:
         (ClaimsMastership, "a settled view has one master"),
         (FollowsWrongEpoch, "a settled view has one master"),
         (LowersEpoch, "epochs only rise"),
-        (FollowsWrongMaster, "an agent obeys only whom it votes for"),
+        (FollowsWrongMaster, "an agent follows only the master that it votes for"),
         (TrustsIsolatedPeer, "an isolated address changes nothing"),
     ],
 )

@@ -52,14 +52,14 @@ def test_member_that_outlives_all_directors_follows_no_lower_epoch(
     world = scripted(*restarts, *ends, Fault(22.5, "new bucket"), topology=topology)
     followed: list[int] = []
 
-    def look() -> None:
+    def poll() -> None:
         agent = world.hosts["delta"].agent
         assert agent is not None
         followed.append(agent.view.epoch)
 
-    world.scheduler.schedule(21.9, look)
+    world.scheduler.schedule(21.9, poll)
     world.run()
-    look()
+    poll()
     assert 1 < followed[0] < followed[1]
 
 
@@ -70,14 +70,14 @@ def test_a_flooding_member_becomes_silent_but_is_not_lost_and_the_master_stays(
     world = scripted(Fault(15.0, "flood", ("delta",), 30.0), topology=topology)
     seen: list[tuple[object, bool]] = []
 
-    def look() -> None:
+    def poll() -> None:
         agent = world.hosts["alpha"].agent
         assert agent is not None
         states = {each.address_name: each.state for each in agent.view.addresses}
         seen.append(((agent.view.master, agent.view.epoch), states["delta"] is AddressState.SILENT))
 
     for at_s in range(14, 46):
-        world.scheduler.schedule(at_s, look)
+        world.scheduler.schedule(at_s, poll)
     world.run()
     assert len({master for master, _ in seen}) == 1
     assert any(is_silent for _, is_silent in seen)
@@ -126,8 +126,8 @@ class IgnoresDesiredState(Core):
     [
         (
             IgnoresNatsState,
-            Fault(10.0, "hub down", (), 8.0),
-            "nobody is judged while the hub is away",
+            Fault(10.0, "all servers down", (), 8.0),
+            "no host is marked failed during or just after a NATS outage",
         ),
         (SkipsRenewal, Fault(10.0, "lose power", ("delta",), 12.0), "a loss needs a renewal"),
     ],

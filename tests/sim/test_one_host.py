@@ -66,7 +66,7 @@ class Cluster(World):
         super().__init__(1, plans=lambda _rng: plan, workload=workload)
         self._responses: dict[object, CompleteRequest] = {}
         self._requests = 0
-        self._every(POLL_INTERVAL_S, self.probes.look)
+        self._every(POLL_INTERVAL_S, self.probes.poll)
         for host in self.hosts.values():
             host.start_supervisord()
         self.until(lambda: len(self.pids(WEB)) == 3 and bool(self.pids("big:two")))
@@ -112,7 +112,7 @@ class Cluster(World):
         deferred = handlers.perform(_context(self.agent()), method, params)
         assert isinstance(deferred, handlers.Deferred)
         self._requests += 1
-        self.agent().turn(deferred.make_input(self._requests))
+        self.agent().handle_input(deferred.make_input(self._requests))
         return self._requests
 
     def result(self, request: int) -> str:
@@ -349,7 +349,7 @@ def test_keep_fails_if_the_copy_ends_before_the_master_decides(cluster: Cluster)
     assert isinstance(deferred, handlers.Deferred)
     cluster.supervisord("gamma").crash(_key(DB))
     cluster.pass_time(1.0)
-    cluster.agent().turn(deferred.make_input(99))
+    cluster.agent().handle_input(deferred.make_input(99))
     assert "not in conflict" in cluster.result(99)
     assert cluster.pids(DB) == {"alpha": before}
 

@@ -68,13 +68,13 @@ class MovingCluster(Cluster):
         super().__init__(names=HOSTS, workload=SITE)
         for host in self.hosts.values():
             host.skew_s = 0.0
-        self._every(POLL_INTERVAL_S, self.nats.look)
-        self._every(POLL_INTERVAL_S, self.probes.look)
+        self._every(POLL_INTERVAL_S, self.nats.poll)
+        self._every(POLL_INTERVAL_S, self.probes.poll)
         self.wait_operation()
 
     def _make_network(self) -> DeliveryRule:
         direct = super()._make_network()
-        return lambda *ends: (self.nats.law if self.topology is NATS else direct)(*ends)
+        return lambda *ends: (self.nats.delays_s if self.topology is NATS else direct)(*ends)
 
     def wait_operation(self) -> None:
         def operates() -> bool:

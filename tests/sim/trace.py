@@ -27,7 +27,7 @@ class Trace:
         """Add an event that is not an input of any core."""
         self.lines.append(f"{now_s:10.4f} --- {text}")
 
-    def turn(
+    def add_iteration(
         self, now_s: float, address: str, boot: str, input_: Input, outputs: Sequence[Output]
     ) -> None:
         """Add one loop iteration of an agent, without its debug messages."""

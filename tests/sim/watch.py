@@ -103,19 +103,19 @@ class Watch:
         self._observations: dict[str, AgentObservations] = {}
         self._restless: dict[tuple[str, str], float] = {}
         self._boots: dict[str, str] = {}
-        #: A full evaluation costs as much as ten turns, so only some tests do it after each.
+        #: A full evaluation costs as much as ten iterations, so only some tests do it after each.
         self.equivalence_every = 200
         self.masters: dict[int, Vote] = {}
         self._left_s: dict[Vote, float] = {}
 
-    # --- what others want to know ----------------------------------------------------------
+    # --- queries ---------------------------------------------------------------------------
 
     def state_of(self, agent: Agent, address: str) -> AddressState | None:
         """Return the state of an address as an agent has published it last."""
         status = self._of(agent).folded.addresses.get(address)
         return status.state if status is not None else None
 
-    def shut_out(self, agent: Agent) -> list[str]:
+    def isolated_addresses(self, agent: Agent) -> list[str]:
         """Return the addresses that an agent publishes as isolated."""
         return [a for a in self._hosts if self.state_of(agent, a) in ISOLATED_STATES]
 
@@ -222,10 +222,10 @@ class Watch:
         """Find an event in the tap records of its host, after the previously published one."""
         truth = self._hosts[event.address].truth
         at = observed.next_event.get(event.address, 0)
-        while at < len(truth) and not _is_told_by(truth[at], event):
+        while at < len(truth) and not _is_event_of_record(truth[at], event):
             at += 1
         if at == len(truth):
-            what = f"{agent.host.address} published {event} again, out of order or of its own"
+            what = f"{agent.host.address} published {event} twice, out of order or without a record"
             raise InvariantError("events come in order and once", what)
         observed.next_event[event.address] = at + 1
 
@@ -248,8 +248,8 @@ class Watch:
         ]
         for published, shown in pairs:
             if published != shown:
-                what = f"{agent.host.address} told {published}, shows {shown}"
-                raise InvariantError("publications fold to the view", what)
+                what = f"{agent.host.address} published {published}, but shows {shown}"
+                raise InvariantError("published messages add up to the view", what)
 
     # --- masters ---------------------------------------------------------------------------
 
@@ -258,8 +258,8 @@ class Watch:
         vote = agent.vote
         master = agent.core.statuses().master
         if master is not None and (vote is None or vote.address != master):
-            what = f"{agent.host.address} obeys {master} and votes for {vote}"
-            raise InvariantError("an agent obeys only whom it votes for", what)
+            what = f"{agent.host.address} follows {master} but votes for {vote}"
+            raise InvariantError("an agent follows only the master that it votes for", what)
         observed.follows = vote if master is not None else None
         if observed.follows is None:
             return
@@ -284,13 +284,13 @@ class Watch:
             return
         same = (before.address, before.boot) == (follows.address, follows.boot)
         if follows.epoch < before.epoch or (same and follows.epoch == before.epoch):
-            what = f"{agent.host.address} obeyed {before}, and now {follows}"
+            what = f"{agent.host.address} followed {before}, and now {follows}"
             raise InvariantError("epochs only rise", what)
 
     def sample(self) -> None:
         """Check the invariants of the whole cluster. This is called at regular intervals."""
-        self._note_restless()
-        masters = dict(self._masters_obeyed())
+        self._record_unsettled()
+        masters = dict(self._followed_masters())
         for (one, first), (other, second) in permutations(masters.items(), 2):
             if first.address not in masters or second.address not in masters:
                 continue
@@ -298,7 +298,7 @@ class Watch:
                 continue
             circle = {one, other, first.address, second.address}
             if all(self._is_settled(a, b) for a, b in permutations(sorted(circle), 2)):
-                what = f"{one} obeys {first}, {other} obeys {second}"
+                what = f"{one} follows {first}, {other} follows {second}"
                 raise InvariantError("a settled view has one master", what)
 
     def _is_followed_soon(self, first: Vote, second: Vote) -> bool:
@@ -314,35 +314,35 @@ class Watch:
         limit_s = FOLLOWED_TICKS * self._plan.limits.tick_period_s
         return left_s is not None and self._scheduler.now_s - left_s < limit_s
 
-    def _masters_obeyed(self) -> Iterator[tuple[str, Vote]]:
+    def _followed_masters(self) -> Iterator[tuple[str, Vote]]:
         for name, host in self._hosts.items():
             follows = self._of(host.agent).follows if host.agent is not None else None
             if follows is not None:
                 yield name, follows
 
-    def _note_restless(self) -> None:
+    def _record_unsettled(self) -> None:
         now_s = self._scheduler.now_s
-        bad = {name for name, host in self._hosts.items() if self._is_restless(name, host)}
+        bad = {name for name, host in self._hosts.items() if self._is_unsettled(name, host)}
         for pair in permutations(self._hosts, 2):
             if pair[0] in bad or pair[1] in bad or self._conditions.is_bad(*pair):
                 self._restless[pair] = now_s
             elif self._is_apart(*pair):
                 self._restless[pair] = now_s
 
-    def _is_restless(self, name: str, host: Host) -> bool:
+    def _is_unsettled(self, name: str, host: Host) -> bool:
         boot = host.agent.boot if host.agent is not None else ""
         changed = self._boots.get(name) != boot
         self._boots[name] = boot
-        life = host.supervisord
-        leaves = life is None or life.leaving is not None or life.is_dead
+        incarnation = host.supervisord
+        leaves = incarnation is None or incarnation.leaving is not None or incarnation.is_dead
         return changed or not boot or host.frozen or leaves
 
     def _is_apart(self, one: str, other: str) -> bool:
         """Whether one of them publishes the other as dead."""
         first = self._hosts[one].agent
         second = self._hosts[other].agent
-        assert first is not None, "a host without an agent is restless"
-        assert second is not None, "a host without an agent is restless"
+        assert first is not None, "a host without an agent is not settled"
+        assert second is not None, "a host without an agent is not settled"
         return self.state_of(first, other) in DEAD or self.state_of(second, one) in DEAD
 
     def _is_settled(self, one: str, other: str) -> bool:
@@ -363,7 +363,7 @@ def is_own_decision(agent: Agent, command: RunLocal) -> bool:
     )
 
 
-def _is_told_by(record: object, event: ProcessEvent) -> bool:
+def _is_event_of_record(record: object, event: ProcessEvent) -> bool:
     if not isinstance(record, ProcessChanged):
         return False
     pid = record.pid if record.state in PID_STATES else 0

@@ -58,7 +58,7 @@ UNFENCE_SPREAD_S: Final = 3.0
 SAMPLE_S: Final = 0.25
 #: The time between the recovery of the two directions of a broken link.
 SPREAD_S: Final = 0.5
-LIFE_S: Final = 0.4
+PROGRAM_EVENT_INTERVAL_S: Final = 0.4
 #: The time between two test records in the table.
 PROBE_S: Final = 2.0
 #: How long an operator waits for a quorum before running `cluster recover`.
@@ -103,10 +103,11 @@ class World:
         self._rng = Random(seed)
         self.plan: Plan = with_flood(plans(self._rng), seed)
         names = tuple(self.plan.lists)
+        # The text is part of the random seed: changing it changes every recorded run.
         self.workload = workload or random_workload(
             Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents
         )
-        if self.plan.hushed:  # there is no master without enough agents
+        if self.plan.may_be_silent:  # there is no master without enough agents
             self.workload = replace(self.workload, quorum=None)
         self._only = only
         self._trace = trace
@@ -117,14 +118,14 @@ class World:
         self.reports: list[Report] = []
         self._fences: recorded.Fault | None = None
         self._declared: set[HostLost] = set()
-        law = self._make_network()
+        delays_s = self._make_network()
         self.operators = Operators(
             rng=self._rng,
             scheduler=self.scheduler,
             hosts=self.hosts,
             workload=self.workload,
             history=self.history,
-            network=law,
+            network=delays_s,
             may_end_cluster=not self.plan.gentle,
         )
         self.watch = self._make_watch()
@@ -137,7 +138,7 @@ class World:
             operators=self.operators,
             history=self.history,
         )
-        network = CloneNetwork(self.scheduler.schedule, law)
+        network = CloneNetwork(self.scheduler.schedule, delays_s)
         network.wall_ms = lambda address: self.hosts[address].wall_ns // 1_000_000
         for name, addresses in self.plan.lists.items():
             setting = self._placed(
@@ -164,7 +165,7 @@ class World:
 
     def _make_network(self) -> DeliveryRule:
         """Return the function that delays or drops each message."""
-        return self.conditions.law
+        return self.conditions.delays_s
 
     def _make_watch(self) -> Watch:
         return Watch(self.plan, self.scheduler, self.conditions, self.hosts)
@@ -182,7 +183,7 @@ class World:
             InvariantError: membership, epochs or events went wrong, or the agents do not agree.
             AssertionError: a core failed one of its own assertions.
         """
-        self._say_plan()
+        self._trace_plan()
         self.director_changes.schedule()
         for name, start_s in self.plan.starts_s.items():
             self.scheduler.schedule(start_s, self.hosts[name].start_supervisord)
@@ -191,9 +192,9 @@ class World:
                 self.scheduler.schedule(fault.at_s, partial(self.inject, fault))
         self._every(SAMPLE_S, self.watch.sample)
         self._every(SAMPLE_S, self.operators.notice_disconnections)
-        self._every(LIFE_S, self._live)
+        self._every(PROGRAM_EVENT_INTERVAL_S, self._apply_program_event)
         self._every(PROBE_S, self._probe)
-        self._every(POLL_INTERVAL_S, self.probes.look)
+        self._every(POLL_INTERVAL_S, self.probes.poll)
         if self.workload.command_interval_s:
             self.scheduler.schedule(self._pause_s, self._operate)
         self._every(SAMPLE_S, self.clones.sample)
@@ -269,7 +270,7 @@ class World:
         """Observe the outputs of a core."""
         now_s = self.scheduler.now_s
         if self._trace is not None:
-            self._trace.turn(now_s, agent.host.address, agent.boot, input_, outputs)
+            self._trace.add_iteration(now_s, agent.host.address, agent.boot, input_, outputs)
         self.watch.after(agent, input_, outputs)
         self.durability.after(agent)
         self.director_changes.after(agent, outputs)
@@ -312,13 +313,13 @@ class World:
             voters = agent.view.voters
             if agent.view.needs_recovery and self.plan.absent in voters and len(voters) < 3:
                 self.durability.committed.clear()
-                agent.turn(RecoverQuorum())
+                agent.handle_input(RecoverQuorum())
                 return
 
-    def _live(self) -> None:
+    def _apply_program_event(self) -> None:
         host = self._rng.choice(list(self.hosts.values()))
         if not self.is_healed and host.supervisord is not None and not host.frozen:
-            host.supervisord.live()
+            host.supervisord.apply_random_event()
 
     @property
     def _pause_s(self) -> float:
@@ -329,11 +330,11 @@ class World:
             self.operators.issue_random()
             self.scheduler.schedule(self._pause_s, self._operate)
 
-    def _say_plan(self) -> None:
+    def _trace_plan(self) -> None:
         if self._trace is not None:
             kind = "gentle" if self.plan.gentle else "wild"
             self._trace.remark(f"{kind} {self.plan.limits} heal={self.plan.heal_s:.2f}")
-            self._trace.remark(f"absent in the end: {self.plan.absent or 'nobody'}")
+            self._trace.remark(f"absent in the end: {self.plan.absent or 'none'}")
             for name, addresses in self.plan.lists.items():
                 start_s = self.plan.starts_s[name]
                 self._trace.remark(f"{name} starts at {start_s:.2f}, list {' '.join(addresses)}")
@@ -480,17 +481,17 @@ class World:
         self.hosts[fault.who[0]].stop_supervisord("reload", spare_agent=spare)
 
     def _fault_fence(self, fault: Fault) -> None:
-        self._order_at(self.hosts[fault.who[0]], fault.who[1], fenced=True)
+        self._set_fence_at(self.hosts[fault.who[0]], fault.who[1], fenced=True)
 
     def _fault_unfence(self, fault: Fault) -> None:
-        self._order_at(self.hosts[fault.who[0]], fault.who[1], fenced=False)
+        self._set_fence_at(self.hosts[fault.who[0]], fault.who[1], fenced=False)
 
-    def _order(self, agent: Agent | None, address: str, fenced: bool) -> None:
+    def _set_fence(self, agent: Agent | None, address: str, fenced: bool) -> None:
         if agent is not None:
-            agent.pause.arrival(lambda: agent.turn(SetFence(address, fenced)))
+            agent.pause.arrival(lambda: agent.handle_input(SetFence(address, fenced)))
 
-    def _order_at(self, host: Host, address: str, fenced: bool) -> None:
-        self._order(host.agent, address, fenced)
+    def _set_fence_at(self, host: Host, address: str, fenced: bool) -> None:
+        self._set_fence(host.agent, address, fenced)
 
     # --- the end ---------------------------------------------------------------------------
 
@@ -545,20 +546,20 @@ class World:
         for host in self.hosts.values():
             if host.agent is None or host.address in asked:
                 continue
-            shut_out = self.watch.shut_out(host.agent)
-            if not shut_out:
+            isolated_addresses = self.watch.isolated_addresses(host.agent)
+            if not isolated_addresses:
                 continue  # a host that reaches both sides may see no fence between them
             asked |= self._side_of(host)
-            for address in shut_out:
+            for address in isolated_addresses:
                 delay_s = self._rng.uniform(0.0, UNFENCE_SPREAD_S)
                 self.scheduler.schedule(
-                    delay_s, partial(self._order_at, host, address, fenced=False)
+                    delay_s, partial(self._set_fence_at, host, address, fenced=False)
                 )
         self.scheduler.run(self.scheduler.now_s + UNFENCE_SPREAD_S)
 
     def _side_of(self, host: Host) -> set[str]:
         """Return the addresses that a host sees RUNNING, and that see it so."""
-        assert host.agent is not None, "only a living agent has a side"
+        assert host.agent is not None, "a host without an agent is on no side of a partition"
         side = {host.address}
         for other in self.hosts.values():
             if other.agent is not None and other is not host:
@@ -576,7 +577,7 @@ class World:
         limit_s += PLANS_S if self.workload.has_rules else 0.0
         while faults := self._differences() or self._unfinished():
             if self.scheduler.now_s - healed_s > limit_s:
-                rule = "convergence" if self._differences() else "all that is begun ends"
+                rule = "convergence" if self._differences() else "every plan and command finishes"
                 raise InvariantError(rule, f"after {limit_s:.0f} s still: {'; '.join(faults)}")
             self.scheduler.run(self.scheduler.now_s + 0.5)
         until_s = self.scheduler.now_s + STEADY_S

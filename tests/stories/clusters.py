@@ -46,16 +46,16 @@ class ClusterStoryRunner:
         self._hosts: dict[str, Host] = {}
         self._cut: set[tuple[str, str]] = set()
         self._lines: list[str] = []
-        self._witnessing = SimulatedProbes(
+        self._probes = SimulatedProbes(
             Steady(), self._scheduler, lambda *link: link in self._cut, self._hosts
         )
 
     def perform(self, command: str) -> list[str]:
-        """Perform one command; return what was said meanwhile."""
-        verb, *words = command.split()
+        """Perform one command; return the output that it caused."""
+        action, *words = command.split()
         names = [word for word in words if "=" not in word]
         options = dict(word.split("=", 1) for word in words if "=" in word)
-        answer = getattr(self, f"do_{verb}")(*names, **options)
+        answer = getattr(self, f"do_{action}")(*names, **options)
         lines = self._lines
         self._lines = []
         return [*lines, *(answer or ())]
@@ -67,19 +67,19 @@ class ClusterStoryRunner:
     ) -> None:
         """`hosts alpha beta gamma auto_fence=yes quorum=1`: the address list of them all. First."""
         limits = PeerLimits(auto_fence=auto_fence == "yes")
-        site = replace(PLAIN, quorum=int(quorum) if quorum else None)
+        workload = replace(PLAIN, quorum=int(quorum) if quorum else None)
         for number, name in enumerate(names):
-            setting = Setting(name, names, limits, site)
+            setting = Setting(name, names, limits, workload)
             host = Host(setting, self._scheduler, Steady(number), self._network, self)
             host.skew_s = 0.0
             host.secret = "secret" if witnesses == "yes" else ""
             self._hosts[name] = host
         if witnesses == "yes":
-            self._look()
+            self._poll_probes()
 
-    def _look(self) -> None:
-        self._witnessing.look()
-        self._scheduler.schedule(POLL_INTERVAL_S, self._look)
+    def _poll_probes(self) -> None:
+        self._probes.poll()
+        self._scheduler.schedule(POLL_INTERVAL_S, self._poll_probes)
 
     def do_start(self, name: str, **states: str) -> None:
         """`start alpha shop:web=RUNNING`: supervisord starts, with these processes."""
@@ -144,11 +144,11 @@ class ClusterStoryRunner:
 
     def do_fence(self, name: str, address: str) -> None:
         """`fence alpha beta`: an operator, at alpha, fences beta."""
-        self._order(name, address, fenced=True)
+        self._set_fence(name, address, fenced=True)
 
     def do_unfence(self, name: str, address: str) -> None:
         """`unfence alpha beta`: an operator, at alpha, lifts the fence of beta."""
-        self._order(name, address, fenced=False)
+        self._set_fence(name, address, fenced=False)
 
     def do_view(self) -> Iterator[str]:
         """`view`: what each agent shows now; agents that show the same share a line."""
@@ -158,10 +158,10 @@ class ClusterStoryRunner:
                 told.setdefault(line, []).append(name)
         yield from (f"{', '.join(names)}: {line}" for line, names in told.items())
 
-    def _order(self, name: str, address: str, fenced: bool) -> None:
+    def _set_fence(self, name: str, address: str, fenced: bool) -> None:
         agent = self._hosts[name].agent
         assert agent is not None, f"{name} has no agent"
-        agent.turn(SetFence(address, fenced))
+        agent.handle_input(SetFence(address, fenced))
 
     # --- what is said ----------------------------------------------------------------------
 
@@ -172,7 +172,7 @@ class ClusterStoryRunner:
         """Wait for what comes of it."""
 
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
-        """Write down what an agent says."""
+        """Record the outputs of an agent."""
         for output in outputs:
             for line in _format_output(output):
                 self._lines.append(f"{self._scheduler.now_s:.3f} {agent.host.address}: {line}")

@@ -69,11 +69,11 @@ class StoryRunner:
         self.now_s = 0.0
 
     def perform(self, command: str) -> list[str]:
-        """Perform one command; return its answers."""
-        verb, *words = command.split()
+        """Perform one command; return its output lines."""
+        action, *words = command.split()
         names = [word for word in words if "=" not in word]
         options = dict(word.split("=", 1) for word in words if "=" in word)
-        return list(getattr(self, f"do_{verb}")(*names, **options))
+        return list(getattr(self, f"do_{action}")(*names, **options))
 
     def handle(self, input_: Input) -> list[str]:
         input_ = as_received(self.local, input_)

@@ -19,11 +19,11 @@ def test_story_files_are_found() -> None:
 @pytest.mark.parametrize("story", STORIES, ids=lambda path: path.stem)
 def test_story_produces_its_recorded_output(story: Path, pytestconfig: pytest.Config) -> None:
     written = story.read_text(encoding="utf-8")
-    told = replay(written, ClusterStoryRunner() if story.parent.name == "clusters" else None)
+    replayed = replay(written, ClusterStoryRunner() if story.parent.name == "clusters" else None)
     if pytestconfig.getoption("rewrite", default=False):
-        story.write_text(told, encoding="utf-8")
+        story.write_text(replayed, encoding="utf-8")
     else:
-        assert told.splitlines() == written.splitlines()
+        assert replayed.splitlines() == written.splitlines()
 
 
 def test_output_line_without_a_command_is_an_error() -> None:

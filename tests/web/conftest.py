@@ -15,7 +15,7 @@ def host(
     tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
 ) -> Iterator[Host]:
     """A host that serves all tests of a file, with the file's `SECTIONS` added."""
-    with hosted(tmp_path_factory.mktemp("door")) as host:
+    with hosted(tmp_path_factory.mktemp("http")) as host:
         host.write(PROGRAMS + getattr(request.module, "SECTIONS", ""))
         host.start()
         host.supervisord.wait_output("camera", "hello")

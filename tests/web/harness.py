@@ -50,7 +50,9 @@ autostart = false
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
+    """The status, headers and body of an HTTP response."""
+
     status: int
     headers: http.client.HTTPMessage
     body: bytes
@@ -59,14 +61,14 @@ class Answer:
     def json(self) -> Any:
         return json.loads(self.body)
 
-    def refuses(self, status: int, *words: str) -> None:
-        """Assert that this is an RFC 9457 problem with the given status and words."""
+    def assert_error(self, status: int, *fragments: str) -> None:
+        """Assert that this is an RFC 9457 error with this status and these texts in `detail`."""
         assert self.status == status, self.body
         assert self.headers["content-type"] == "application/problem+json"
         assert self.json["status"] == status
         assert self.json["type"] == f"/errors/{self.json['fault']}"
-        for word in words:
-            assert word in self.json["detail"], self.body
+        for fragment in fragments:
+            assert fragment in self.json["detail"], self.body
 
 
 @dataclass(frozen=True)
@@ -99,16 +101,18 @@ class Caller:
             with connection.getresponse() as response:
                 yield response
 
-    def call(self, method: str, path: str, body: bytes | None = None, /, **headers: str) -> Answer:
+    def call(
+        self, method: str, path: str, body: bytes | None = None, /, **headers: str
+    ) -> Response:
         with self.open(method, path, body, headers) as response:
             is_endless = response.headers["x-accel-buffering"] is not None
             data = response.readline() if is_endless else response.read()
-            return Answer(response.status, response.headers, data)
+            return Response(response.status, response.headers, data)
 
-    def get(self, path: str, /, **headers: str) -> Answer:
+    def get(self, path: str, /, **headers: str) -> Response:
         return self.call("GET", path, **headers)
 
-    def post(self, path: str, body: object = None, /, **headers: str) -> Answer:
+    def post(self, path: str, body: object = None, /, **headers: str) -> Response:
         data = body if isinstance(body, bytes) else json.dumps(body or {}).encode()
         return self.call("POST", path, data, Content_Type="application/json", **headers)
 
@@ -127,7 +131,7 @@ class Caller:
         return 0
 
     def wait_ready(self) -> None:
-        wait_for(lambda: self.status_of("/readyz") == 200, "the door is ready", every_s=0.05)
+        wait_for(lambda: self.status_of("/readyz") == 200, "the HTTP server is ready", every_s=0.05)
 
     def metric(self, name: str, **labels: str) -> float | None:
         families = text_string_to_metric_families(self.get("/metrics").body.decode())
@@ -150,6 +154,7 @@ class Host:
         self.alice = self.caller("alice", Role.OPERATE)
 
     def caller(self, name: str, role: Role, expires_s: int = 0) -> Caller:
+        """Create a token with this role, and return a client that uses it."""
         token, record = new_token(name, role, expires_s)
         self.tokens.add(record)
         return replace(self.anonymous, token=token)
@@ -169,7 +174,7 @@ class Host:
         return int(wait_for(lambda: self.supervisord.info(program)["pid"], f"{program} runs"))
 
     def kill(self, program: str = HTTP_PROGRAM) -> None:
-        """Kill one of our programs, and wait until all serve again."""
+        """Kill the HTTP server or the agent, and wait until both serve requests again."""
         pid = self.pid(program)
         os.kill(pid, 9)
         wait_for(lambda: self.pid(program) != pid)
@@ -184,7 +189,7 @@ class Host:
             if "SPAWN_ERROR" not in fault.faultString:
                 raise
 
-    def poke(self) -> None:
+    def cause_events(self) -> None:
         """Cause four events: STARTING, RUNNING, STOPPING, STOPPED."""
         self.supervisord.rpc().supvisors.start_process("", "radio")
         self.supervisord.rpc().supvisors.stop_process("radio")
@@ -209,7 +214,7 @@ def hosted(directory: Path) -> Iterator[Host]:
 
 
 def until(messages: Iterator[Any], event: str, **keys: object) -> list[Any]:
-    """Read up to a message that has these values in its data or its body."""
+    """Return the messages up to the first one of type `event` whose data has these values."""
     found = []
     end_s = time.monotonic() + TIMEOUT_S
     for message in messages:
@@ -231,21 +236,21 @@ def tool(name: str) -> str:
     return found
 
 
-def succeed(*words: str | Path, **options: Any) -> str:
+def succeed(*arguments: str | Path, **options: Any) -> str:
     """Run a program that has to succeed; return its output."""
     done = subprocess.run(
-        words, capture_output=True, text=True, timeout=2 * TIMEOUT_S, check=False, **options
+        arguments, capture_output=True, text=True, timeout=2 * TIMEOUT_S, check=False, **options
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return str(done.stdout)
 
 
 @contextmanager
-def running(words: Sequence[str | Path], output: Path, **variables: str) -> Iterator[int]:
+def running(arguments: Sequence[str | Path], output: Path, **variables: str) -> Iterator[int]:
     """Run a program and yield its PID. Afterwards, kill it and its children."""
     with output.open("ab") as out, output.with_suffix(".err").open("ab") as err:
         process = subprocess.Popen(
-            words, stdout=out, stderr=err, env=os.environ | variables, process_group=0
+            arguments, stdout=out, stderr=err, env=os.environ | variables, process_group=0
         )
     try:
         yield process.pid
@@ -256,12 +261,12 @@ def running(words: Sequence[str | Path], output: Path, **variables: str) -> Iter
 
 def make_certificate(directory: Path, name: str = "door") -> ssl.SSLContext:
     """Write NAME.crt and NAME.key; return the context of a client that trusts them."""
-    words = (
+    arguments = (
         "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=door "
         f"-addext subjectAltName=IP:127.0.0.1,DNS:ops.example.org "
         f"-keyout {name}.key -out {name}.crt"
     )
-    succeed(tool("openssl"), *words.split(), cwd=directory)
+    succeed(tool("openssl"), *arguments.split(), cwd=directory)
     return ssl.create_default_context(cafile=directory / f"{name}.crt")
 
 
@@ -281,12 +286,15 @@ class Receiver(ThreadingHTTPServer):
         self.posts: list[tuple[str, Any, bytes]] = []
         self.is_over = threading.Event()
 
-    def told(self, path: str) -> list[Any]:
+    def bodies(self, path: str) -> list[Any]:
+        """Return the decoded JSON bodies of the requests to a path, in order."""
         return [json.loads(body) for each, _, body in list(self.posts) if each == path]
 
     def wait(self, path: str, count: int = 1) -> list[Any]:
-        wait_for(lambda: len(self.told(path)) >= count, lambda: f"{count} at {path}: {self.posts}")
-        return self.told(path)
+        wait_for(
+            lambda: len(self.bodies(path)) >= count, lambda: f"{count} at {path}: {self.posts}"
+        )
+        return self.bodies(path)
 
 
 class _Handler(BaseHTTPRequestHandler):

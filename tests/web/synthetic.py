@@ -46,7 +46,7 @@ class SyntheticAgent:
         self.caller = Caller(free_port())
         self.number = 0
         self.http_server_pid = 0
-        self.board = ClusterSummary("alpha", master="alpha")
+        self.summary = ClusterSummary("alpha", master="alpha")
         self._processes: list[tuple[str, str, bool, int, int | None]] = []
         self._http_server = ExitStack()
         self._loop = asyncio.new_event_loop()
@@ -65,16 +65,16 @@ class SyntheticAgent:
         if self._journal_bytes:
             journal = Journal(str(self.directory), limits, log, self._loop.call_soon_threadsafe)
         self._events = EventService([Port(HOST, self.event_port)], journal, None, log)
-        desk = ControlSocket(
+        control_socket = ControlSocket(
             address="alpha",
             run=_answer,
-            summary=lambda: SummaryUpdate(self.board, self.event_port),
+            summary=lambda: SummaryUpdate(self.summary, self.event_port),
             metrics=lambda: AgentMetrics(self._processes, self._events.journal_counts()),
             write_log=lambda _note: None,
         )
-        await desk.open(str(self.directory / "desk"))
+        await control_socket.open(str(self.directory / "desk"))
         await self._is_over.wait()
-        desk.close()
+        control_socket.close()
         self._events.close()
 
     def start_http_server(self) -> None:
@@ -82,13 +82,13 @@ class SyntheticAgent:
         self._http_server.close()
         options = {"http_port": str(self.caller.port), "state_dir": str(self.directory)}
         section = {"file": "", "options": options, "problems": {}}
-        door = running(
+        http_server = running(
             [sys.executable, "-m", "supvisors.web"],
-            self.directory / "door.log",
+            self.directory / "http.log",
             SUPVISORS_DESK=str(self.directory / "desk"),
             SUPVISORS_DOOR=zlib.compress(json.dumps({"supvisors": section}).encode()).hex(),
         )
-        self.http_server_pid = self._http_server.enter_context(door)
+        self.http_server_pid = self._http_server.enter_context(http_server)
         self.caller.wait_ready()
 
     def publish(self, *outputs: EventOutput) -> None:
@@ -133,5 +133,5 @@ def synthetic(journal_bytes: int = 100_000_000) -> Iterator[SyntheticAgent]:
             yield agent
         finally:
             agent.close()
-        for log in agent.directory.glob("door.*"):
+        for log in agent.directory.glob("http.*"):
             assert "Traceback" not in log.read_text(), log.read_text()

@@ -20,8 +20,8 @@ from tests.web.harness import Host, until
 
 def test_anonymous_loopback_callers_may_watch_unless_proxied(host: Host) -> None:
     assert host.anonymous.get("me").json == {"name": "anonymous", "role": "watch"}
-    host.anonymous.post("processes/camera/stop").refuses(403, "operate", "tokens add")
-    host.anonymous.get("me", X_Forwarded_For="192.0.2.1").refuses(401)
+    host.anonymous.post("processes/camera/stop").assert_error(403, "operate", "tokens add")
+    host.anonymous.get("me", X_Forwarded_For="192.0.2.1").assert_error(401)
 
 
 def test_invalid_tokens_get_the_same_error_and_are_then_rate_limited(host: Host) -> None:
@@ -43,10 +43,10 @@ def test_invalid_tokens_get_the_same_error_and_are_then_rate_limited(host: Host)
         assert replace(outsider, token=token).get("me").body == missing.body
         assert time.monotonic() - began_s >= AUTH_FAILURE_DELAY_S
     eleventh = replace(outsider, token="x").get("me")
-    eleventh.refuses(429)
+    eleventh.assert_error(429)
     assert 0 < int(eleventh.headers["retry-after"]) <= 60
     assert replace(outsider, token=host.alice.token).get("me").status == 200
-    replace(outsider, token="x", source="127.0.0.3").get("me").refuses(401)
+    replace(outsider, token="x", source="127.0.0.3").get("me").assert_error(401)
     assert str(removed.token) not in host.log()
 
 
@@ -88,9 +88,11 @@ def test_a_sign_in_link_works_once_and_is_not_on_a_command_line(host: Host, tmp_
     assert "set-cookie" not in session.headers
     carol = replace(host.anonymous, token=session.json["token"])
     assert carol.get("me").json == {"name": "carol", "role": "operate"}
-    host.anonymous.post("session", {"ticket": ticket}).refuses(401, "run 'supvisors page' again")
+    host.anonymous.post("session", {"ticket": ticket}).assert_error(
+        401, "run 'supvisors page' again"
+    )
     assert carol.call("DELETE", "session").status == 204
-    carol.get("me").refuses(401)
+    carol.get("me").assert_error(401)
 
 
 def test_sign_in_links_are_issued_only_on_the_unix_socket(fresh: Host) -> None:
@@ -108,7 +110,7 @@ def test_sign_in_links_are_issued_only_on_the_unix_socket(fresh: Host) -> None:
     "name", ["evil.example", "127.0.0.1.evil.example:80", "localhost@evil", ""]
 )
 def test_an_unknown_host_header_gets_status_421(host: Host, name: str) -> None:
-    host.alice.get("status", Host=name).refuses(421, f"'{name}'", "127.0.0.1", "http_names")
+    host.alice.get("status", Host=name).assert_error(421, f"'{name}'", "127.0.0.1", "http_names")
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "OPTIONS"])
@@ -129,7 +131,9 @@ def test_the_sign_in_link_includes_the_sub_path_of_the_proxy() -> None:
 
 @pytest.mark.parametrize("origin", ["https://evil.example", "null", "http://127.0.0.1:1"])
 def test_a_command_from_a_foreign_origin_is_rejected(host: Host, origin: str) -> None:
-    host.alice.post("processes/camera/stop", Origin=origin).refuses(403, origin, host.alice.url)
+    host.alice.post("processes/camera/stop", Origin=origin).assert_error(
+        403, origin, host.alice.url
+    )
     assert host.supervisord.info("camera")["statename"] == "RUNNING"
 
 
@@ -142,10 +146,12 @@ def test_cross_site_requests_may_only_navigate_to_the_web_ui(host: Host) -> None
     page = host.anonymous.get("/", **cross)
     assert page.status == 200
     assert "require-trusted-types-for 'script'" in page.headers["content-security-policy"]
-    host.anonymous.get("status", **cross).refuses(403, "cross-site", host.alice.url)
-    host.anonymous.get("/", **cross | {"Sec_Fetch_Mode": "no-cors"}).refuses(403)
+    host.anonymous.get("status", **cross).assert_error(403, "cross-site", host.alice.url)
+    host.anonymous.get("/", **cross | {"Sec_Fetch_Mode": "no-cors"}).assert_error(403)
 
 
 @pytest.mark.parametrize("action", ["disable", "stop", "restart", "rolling-restart"])
 def test_stopping_the_http_servers_of_all_hosts_is_rejected(host: Host, action: str) -> None:
-    host.alice.post(f"processes/supvisors_http:*/{action}").refuses(409, "every host", "--address")
+    host.alice.post(f"processes/supvisors_http:*/{action}").assert_error(
+        409, "every host", "--address"
+    )

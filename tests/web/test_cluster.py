@@ -82,7 +82,7 @@ def test_a_start_matches_its_dry_run_and_records_the_caller_on_every_host(
     assert (
         b"(alice by http)" in http_cluster.hosts["beta"].alice.get("processes/shop:web/facts").body
     )
-    gamma.alice.get("plans/start/shop").refuses(409, "is already running")
+    gamma.alice.get("plans/start/shop").assert_error(409, "is already running")
     assert gamma.alice.get("plans/drain/beta").json["orders"][-1]["address"] == "gamma"
 
 
@@ -92,7 +92,7 @@ def test_tails_follow_several_programs_of_other_hosts(
     gamma = http_cluster.hosts["gamma"]
     beta = http_cluster.hosts["beta"]
     out = tmp_path / "out"
-    words = [
+    argv = [
         "tail",
         "-f",
         "tool:count",
@@ -103,7 +103,7 @@ def test_tails_follow_several_programs_of_other_hosts(
         str(gamma.supervisord.conf),
     ]
     Path(beta.supervisord.info("tool:count")["stdout_logfile"]).write_text("99\n")
-    with running([*COMMAND, *words], out):
+    with running([*COMMAND, *argv], out):
         wait_for(lambda: "shop:web   | open\n" in out.read_text() and "| 99\n" in out.read_text())
         beta.spawn("tool:count")
         wait_for(lambda: "| 1299\n" in out.read_text(), out.read_text)
@@ -153,6 +153,6 @@ def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
         wait_for(
             lambda: not any(h["waiting"] for h in http_cluster.hosts[name].alice.get("hooks").json)  # noqa: B023
         )
-    ((_, text),) = {(each["id"], each["text"]) for each in http_cluster.server.told("/hosts")}
+    ((_, text),) = {(each["id"], each["text"]) for each in http_cluster.server.bodies("/hosts")}
     assert text == f"{master} is SILENT"
-    assert [each["process"] for each in http_cluster.server.told("/exits")] == ["tool:crash"]
+    assert [each["process"] for each in http_cluster.server.bodies("/exits")] == ["tool:crash"]

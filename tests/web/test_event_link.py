@@ -23,7 +23,7 @@ def test_large_events_stay_in_the_agent_while_the_reader_is_slow() -> None:
                 it.until_wanted(HEARTBEAT_TOPIC)
                 for number in range(MESSAGE_COUNT):
                     it.port.send((HEARTBEAT_TOPIC, bytes(MESSAGE_BYTES)))
-                    it.turn()
+                    it.run_once()
                     await asyncio.sleep(0.001)  # ZeroMQ's thread has time to receive it
                     if number % 100 == 0:
                         link.read_now()

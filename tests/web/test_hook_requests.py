@@ -113,7 +113,7 @@ def test_retry_after_delays_the_retry_and_the_next_message() -> None:
     ],
     ids=["control characters", "broken body", "endless body", "echo server"],
 )
-def test_a_failure_shows_the_start_of_the_response(response: bytes, reason: str) -> None:
+def test_failed_hook_reports_the_start_of_the_response(response: bytes, reason: str) -> None:
     with receiving() as server:
         server.responses = [response]
         failure = asyncio.run(deliver(hook(f"{server.url}/sesame"), b"", MESSAGE, 0))
@@ -133,7 +133,7 @@ def test_a_failure_shows_the_start_of_the_response(response: bytes, reason: str)
         "a/b",
     ],
 )
-def test_a_rejection_does_not_repeat_the_secrets_of_the_request(echo: str) -> None:
+def test_failed_hook_does_not_report_secrets_echoed_by_the_receiver(echo: str) -> None:
     settings = hook("http://a:p%40ss@b/chat/path-secret?key=q", headers="X-Key: Token a/b")
     failure = describe_rejection(settings, 401, "", "", f"chat rejects {echo}.")
     assert failure.reason == "HTTP status 401: chat rejects ***."

@@ -32,17 +32,17 @@ class Watcher:
         self.sent: list[Notification] = []
         for each in "abcd":
             self.address(5, each, "RUNNING")
-        self.board(5, "a")
+        self.summary(5, "a")
 
     def address(self, now: int, name: str, state: str) -> None:
-        beat_ms = (now - 5) * 1000
-        status = AddressStatus(name, AddressState[state], beat_ms, beat_ms)
+        heartbeat_ms = (now - 5) * 1000
+        status = AddressStatus(name, AddressState[state], heartbeat_ms, heartbeat_ms)
         self.cluster.apply(status)
         self.sent += self.watch.handle_status(now * 1000, status)
 
-    def board(self, now: int, master: str, *warnings: str, agent: bool = True) -> None:
-        board = ClusterSummary(self.name, agent, master, warnings=warnings)
-        self.sent += self.watch.handle_summary(now * 1000, board)
+    def summary(self, now: int, master: str, *warnings: str, agent: bool = True) -> None:
+        summary = ClusterSummary(self.name, agent, master, warnings=warnings)
+        self.sent += self.watch.handle_summary(now * 1000, summary)
 
     @property
     def texts(self) -> list[str]:
@@ -56,8 +56,8 @@ def test_a_new_master_repeats_recent_notifications_with_the_same_id() -> None:
             watcher.address(now, "d", state)
     for watcher in (b, c):
         watcher.address(105, "a", "SILENT")
-        watcher.board(105, "")
-        watcher.board(106, "b")
+        watcher.summary(105, "")
+        watcher.summary(106, "b")
     assert a.texts == ["d is SILENT", "d is RUNNING", "d is SILENT"]
     assert (b.texts, c.texts) == (["d is SILENT", "a is SILENT"], [])
     assert b.sent[0].id == a.sent[2].id != a.sent[0].id
@@ -66,33 +66,33 @@ def test_a_new_master_repeats_recent_notifications_with_the_same_id() -> None:
 def test_cluster_without_a_quorum_still_has_one_host_that_sends_notifications() -> None:
     for name, expected in (("c", ["a is SILENT", "b is SILENT"]), ("d", [])):
         watcher = Watcher(name)
-        watcher.board(49, "a")
+        watcher.summary(49, "a")
         watcher.address(50, "a", "SILENT")
         watcher.address(50, "b", "SILENT")
-        watcher.board(51, "")
+        watcher.summary(51, "")
         assert watcher.texts == []
-        watcher.board(60, "")
+        watcher.summary(60, "")
         assert watcher.texts == expected
 
 
 def test_after_an_agent_restart_only_states_that_differ_from_before_are_notified() -> None:
     watcher = Watcher("a")
-    watcher.board(10, "a", agent=False)
-    watcher.board(11, "", "no master")
+    watcher.summary(10, "a", agent=False)
+    watcher.summary(11, "", "no master")
     for name, state in (("b", "SILENT"), ("b", "RUNNING"), ("c", "SILENT")):
         watcher.address(12, name, state)
-    watcher.board(13, "a")
+    watcher.summary(13, "a")
     assert watcher.texts == ["c is SILENT"]
 
 
 def test_a_warning_is_not_repeated_when_its_numbers_change_or_it_briefly_clears() -> None:
     watcher = Watcher("a")
-    watcher.board(5, "a", "web-1 is 2 s late", "an agent is just back")
-    watcher.board(10, "a", "web-1 is 3 s late")
-    watcher.board(11, "a")
-    watcher.board(14, "a", "web-1 is 4 s late")
+    watcher.summary(5, "a", "web-1 is 2 s late", "an agent is just back")
+    watcher.summary(10, "a", "web-1 is 3 s late")
+    watcher.summary(11, "a")
+    watcher.summary(14, "a", "web-1 is 4 s late")
     for now in (30, 35, 40):
-        watcher.board(now, "a", "web-2 is 4 s late")
+        watcher.summary(now, "a", "web-2 is 4 s late")
     assert watcher.texts == [
         "web-1 is 3 s late",
         "web-2 is 4 s late",
@@ -100,7 +100,7 @@ def test_a_warning_is_not_repeated_when_its_numbers_change_or_it_briefly_clears(
     ]
 
 
-def test_changes_within_one_second_have_their_own_ids() -> None:
+def test_notifications_within_one_second_have_distinct_ids() -> None:
     watch = Watcher("a").watch
     bodies = [ProcessStatus("g", "p", ProcessState(code), True, 7) for code in (20, 0, 20)]
     assert len({sent.id for body in bodies for sent in watch.handle_status(7000, body)}) == 3
@@ -115,7 +115,7 @@ def test_a_restarted_server_notifies_about_changes_only_if_it_was_the_notifier(
         restarted.cluster, ["address"], restarted.watch.known, was_notifier=was_notifier
     )
     restarted.address(20, "d", "SILENT")
-    restarted.board(60, "b")
+    restarted.summary(60, "b")
     restarted.address(70, "c", "SILENT")
     assert restarted.texts == ["d is SILENT"] * was_notifier
 

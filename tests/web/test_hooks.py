@@ -39,19 +39,22 @@ def test_a_crash_sends_one_signed_message_despite_another_invalid_hook(fresh: Ho
             + f"[supvisors_hook:run]\ncommand = {script}\ntemplate = $process\nstate = FATAL"
         )
         fresh.start()
-        fresh.poke()
+        fresh.cause_events()
         fresh.alice.post("processes/crash/start")
-        (told,) = server.wait("/chat")
-        assert told["text"].startswith("crash:crash is FATAL on alpha (exit code 3")
+        (notification,) = server.wait("/chat")
+        assert notification["text"].startswith("crash:crash is FATAL on alpha (exit code 3")
         ((_, headers, body),) = server.posts
         assert (
             headers["supvisors-signature"]
             == f"sha256={hmac.digest(b'sesame', body, 'sha256').hex()}"
         )
-        assert (headers["supvisors-id"], headers["authorization"]) == (told["id"], "Basic YW5uOnB3")
+        assert (headers["supvisors-id"], headers["authorization"]) == (
+            notification["id"],
+            "Basic YW5uOnB3",
+        )
         assert (headers["x-key"], headers.get_all("user-agent")) == ("100%", ["ours"])
         assert run("hooks", "test", "chat", "-c", conf).returncode == 0
-        assert [each["on"] for each in server.told("/chat")] == ["event", "test"]
+        assert [each["on"] for each in server.bodies("/chat")] == ["event", "test"]
     check_one_line(run("hooks", "test", "chat", "-c", conf), 1, "refused")
     wait_for(lambda: fresh.alice.metric("hook_sent_total", hook="run") == 1)
     assert [(directory / n).read_text() for n in ("body", "state.txt")] == [
@@ -78,7 +81,7 @@ def test_failing_receivers_are_retried_without_delaying_other_hooks(fresh: Host)
             next(messages)
             fresh.alice.post("processes/crash/start")
             wait_for(lambda: "down cannot deliver" in str(fresh.alice.get("warnings").json))
-            fresh.poke()
+            fresh.cause_events()
             until(messages, "event", name="radio", state=0)
         with receiving(port):
             wait_for(lambda: all(h["sent"] for h in fresh.alice.get("hooks").json), every_s=0.2)

@@ -110,20 +110,20 @@ def test_an_asset_that_is_a_link_is_not_followed(tmp_path: Path) -> None:
 def test_an_invalid_body_is_rejected_with_the_offending_key(
     host: Host, body: bytes, word: str
 ) -> None:
-    host.alice.post("processes/radio/start", body).refuses(422, word)
+    host.alice.post("processes/radio/start", body).assert_error(422, word)
     assert host.supervisord.info("radio")["start"] == 0
 
 
 def test_wrong_methods_media_types_and_sizes_are_rejected(host: Host) -> None:
     path = "processes/radio/start"
     wrong = host.alice.get(path)
-    wrong.refuses(405)
+    wrong.assert_error(405)
     assert wrong.headers["allow"] == "POST"
-    host.alice.call("POST", path).refuses(415)
-    host.alice.call("POST", path, b"{}", Content_Type="text/plain").refuses(415)
-    host.alice.post(path, b" " * 65_537).refuses(413)
-    host.alice.post(f"{path}?wait=false").refuses(422, "'wait'")
-    host.alice.get("happenings?seconds=1&seconds=2").refuses(422, "'seconds'")
+    host.alice.call("POST", path).assert_error(415)
+    host.alice.call("POST", path, b"{}", Content_Type="text/plain").assert_error(415)
+    host.alice.post(path, b" " * 65_537).assert_error(413)
+    host.alice.post(f"{path}?wait=false").assert_error(422, "'wait'")
+    host.alice.get("happenings?seconds=1&seconds=2").assert_error(422, "'seconds'")
     with host.anonymous.connect() as sock:
         sock.sendall(POST + CHUNKED + b"10001\r\n" + b" " * 0x10001)
         assert sock.recv(12) == b"HTTP/1.1 413"
@@ -162,7 +162,7 @@ def test_anonymous_callers_cannot_use_up_all_connections(host: Host) -> None:
     with ExitStack() as stack:
         for _ in range(limits.ANONYMOUS_MAX):
             stack.enter_context(host.anonymous.stream("events?header=event"))
-        host.anonymous.get("me").refuses(429, "use a token")
+        host.anonymous.get("me").assert_error(429, "use a token")
         assert host.alice.get("me").status == 200
     wait_for(lambda: host.alice.metric("readers", kind="ndjson") == 0)
     wait_for(lambda: host.anonymous.get("me").status == 200)

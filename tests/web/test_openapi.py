@@ -25,13 +25,13 @@ print(stop_process.sync("radio:radio", client=client, body=models.StopProcessBod
 
 
 @pytest.mark.needs("openapi")
-def test_the_document_is_valid_and_a_generated_client_works(host: Host, tmp_path: Path) -> None:
+def test_openapi_document_is_valid_and_a_generated_client_works(host: Host, tmp_path: Path) -> None:
     (tmp_path / "api.json").write_bytes(host.anonymous.get("openapi.json").body)
     (tmp_path / "config.yaml").write_text("post_hooks: []")
     options = {"cwd": tmp_path, "env": os.environ | {"PYTHONPATH": str(PEERS / "openapi")}}
     succeed(tool("openapi-spec-validator"), "--schema", "3.1", "api.json", **options)
-    words = "generate --path api.json --meta none --config config.yaml --fail-on-warning"
-    succeed(tool("openapi-python-client"), *words.split(), **options)
+    arguments = "generate --path api.json --meta none --config config.yaml --fail-on-warning"
+    succeed(tool("openapi-python-client"), *arguments.split(), **options)
     output = succeed(sys.executable, "-c", USE, host.alice.url, str(host.alice.token), **options)
     assert output.split() == ["RUNNING", "NOT_RUNNING"]
     assert "spawned: 'radio'" in host.supervisord.log()

@@ -19,7 +19,7 @@ import pytest
 from supvisors.config.hooks import HOOK_VARIABLES
 from supvisors.web.routes.metrics import METRICS
 from tests.cli.harness import BASE, run, write
-from tests.docs.test_pages import BLOCK, DOOR_PAGES
+from tests.docs.test_pages import BLOCK, HTTP_PAGES
 from tests.live.harness import TIMEOUT_S, wait_for
 from tests.ports import free_port
 from tests.web.harness import (
@@ -38,7 +38,7 @@ from tests.web.harness import (
 from tests.web.test_live import opened
 
 EXAMPLES = ROOT / "examples" / "http"
-TEXTS = {page: (ROOT / "docs" / page).read_text() for page in DOOR_PAGES}
+TEXTS = {page: (ROOT / "docs" / page).read_text() for page in HTTP_PAGES}
 CADDY = "{\nadmin off\nauto_https off\ndefault_bind 127.0.0.1\ndefault_sni ops.example.org\n}\n"
 NGINX = "daemon off; master_process off; pid nginx.pid; events {} http { access_log off; %s }"
 
@@ -137,7 +137,7 @@ def test_documented_reverse_proxy_configurations_work(
     )
     if language == "nginx":
         text += "".join(f"{k}_temp_path t;" for k in "client_body proxy fastcgi uwsgi scgi".split())
-        words = [
+        argv = [
             tool("nginx"),
             "-e",
             "stderr",
@@ -147,14 +147,14 @@ def test_documented_reverse_proxy_configurations_work(
             str(write(tmp_path, NGINX % text)),
         ]
     else:
-        words = [tool("caddy"), "run", "--config", str(write(tmp_path, CADDY + text, "Caddyfile"))]
-        words += ["--adapter", "caddyfile"]
+        argv = [tool("caddy"), "run", "--config", str(write(tmp_path, CADDY + text, "Caddyfile"))]
+        argv += ["--adapter", "caddyfile"]
     name = f"ops.example.org:{caller.port}"
     page = {"Host": name, "Origin": f"https://{name}"}
-    with running(words, tmp_path / "out", HOME=str(tmp_path)):
+    with running(argv, tmp_path / "out", HOME=str(tmp_path)):
         wait_for(lambda: caller.status_of("/healthz"), (tmp_path / "out.err").read_text)
-        replace(caller, token=None).get("me", **page).refuses(401)
-        proxied.anonymous.get("me").refuses(401)
+        replace(caller, token=None).get("me", **page).assert_error(401)
+        proxied.anonymous.get("me").assert_error(401)
         with caller.stream(**page) as messages:
             next(messages)
             far = replace(caller, source="127.0.0.9")

@@ -51,7 +51,7 @@ def test_an_invalid_http_option_stops_only_the_server_and_is_reported_everywhere
     agent = supervisord.agent_pid()
     for reported in (error, supervisord.log(), fresh.log(), run("check", supervisord.conf).stdout):
         assert words in reported
-    fresh.poke()
+    fresh.cause_events()
     fresh.write()
     supervisord.ctl("update")
     fresh.anonymous.wait_ready()
@@ -80,7 +80,7 @@ def test_a_killed_or_frozen_server_does_not_affect_other_programs(host: Host) ->
     with host.alice.stream() as messages:
         next(messages)
         os.kill(host.pid(), signal.SIGSTOP)
-        host.poke()
+        host.cause_events()
         os.kill(host.pid(), signal.SIGCONT)
         until(messages, "event", name="radio", state=0)
     assert (host.pid("supvisors"), host.pid("camera")) == before
@@ -94,12 +94,12 @@ def test_the_server_returns_no_stale_data_while_the_agent_is_down(host: Host) ->
         until(messages, "board", agent=False)
         for path in ("status", "events", "history", "/readyz"):
             answer = host.alice.get(path)
-            answer.refuses(503, "agent")
+            answer.assert_error(503, "agent")
             assert answer.headers["retry-after"] == "1"
         assert host.alice.get("/healthz").status == 200
         assert host.anonymous.call("OPTIONS", "/readyz").status == 503
         assert (host.alice.metric("agent_up"), host.alice.metric("is_master")) == (0, None)
-        host.alice.post("processes/radio/stop", Idempotency_Key="k").refuses(503)
+        host.alice.post("processes/radio/stop", Idempotency_Key="k").assert_error(503)
         supervisor.startProcess("radio")
         supervisor.startProcess("supvisors", False)
         until(messages, "event", state=20)
@@ -115,7 +115,7 @@ def test_a_command_interrupted_by_an_agent_crash_has_an_unknown_outcome(host: Ho
         with host.alice.stream("events?snapshot=no&header=event") as messages:
             assert next(messages)["data"].get("agent") is False
         host.kill("supvisors")
-        order.result().refuses(503, "unknown")
+        order.result().assert_error(503, "unknown")
     assert host.supervisord.info("camera")["statename"] == "RUNNING"
 
 
@@ -128,7 +128,7 @@ def test_stop_all_spares_the_server_and_its_shutdown_is_sent_to_streams(host: Ho
             order = pool.submit(host.alice.post, "processes/slow/start")
             until(messages, "event", name="slow")
             host.supervisord.rpc().supervisor.stopProcess(HTTP_PROGRAM)
-            order.result().refuses(503, "unknown")
+            order.result().assert_error(503, "unknown")
         until(messages, "end", why="shutdown")
 
 

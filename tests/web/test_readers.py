@@ -116,8 +116,8 @@ def test_readers_get_every_event_exactly_once_across_disconnections(
     supervisor = fresh.supervisord.rpc().supervisor
     with cutting(fresh.port) as cutter, ExitStack() as stack:
         url = f"http://127.0.0.1:{cutter.server_address[1]}/api/v1/events?header=event&since=1h"
-        for file, words in readers.items():
-            stack.enter_context(running([*words, url], file, TOKEN=str(fresh.alice.token)))
+        for file, argv in readers.items():
+            stack.enter_context(running([*argv, url], file, TOKEN=str(fresh.alice.token)))
         supervisor.startProcessGroup("flood", False)
         for number in range(ROUNDS):
             wait_for_news(list(readers))

@@ -46,7 +46,7 @@ def test_a_command_is_executed_and_logged_with_its_caller(host: Host) -> None:
 def test_disable_records_its_caller_and_blocks_starts(host: Host) -> None:
     host.alice.post("processes/radio/disable")
     assert "(alice by http): disable" in host.alice.get("processes/radio/why").json["wanted_why"]
-    host.alice.post("processes/radio/start").refuses(409, "disabled")
+    host.alice.post("processes/radio/start").assert_error(409, "disabled")
     assert host.alice.post("processes/radio/enable").json["done"]
 
 
@@ -67,12 +67,12 @@ def test_a_failed_start_returns_200_with_done_false(host: Host) -> None:
 
 
 def test_an_http_error_has_the_same_text_as_the_command_line(host: Host) -> None:
-    host.alice.post("processes/no:such/stop").refuses(404, "no:such")
+    host.alice.post("processes/no:such/stop").assert_error(404, "no:such")
     answer = host.alice.post("processes/radio/start", {"strategy": "BEST"})
-    answer.refuses(422, "LESS_LOADED")
+    answer.assert_error(422, "LESS_LOADED")
     output = run("start", "radio", "--strategy", "BEST", "-c", host.supervisord.conf).stderr
     assert output == f"supvisors: {printable(answer.json['detail'])}\n"
-    host.alice.post("processes/camera/start").refuses(409, "already")
+    host.alice.post("processes/camera/start").assert_error(409, "already")
 
 
 def test_an_idempotency_key_runs_a_command_once_for_one_caller(host: Host) -> None:
@@ -80,8 +80,10 @@ def test_an_idempotency_key_runs_a_command_once_for_one_caller(host: Host) -> No
     with ThreadPoolExecutor(4) as pool:
         answers = list(pool.map(lambda _: host.alice.post(path, Idempotency_Key="k"), range(4)))
     assert {(each.status, each.body) for each in answers} == {(200, answers[0].body)}
-    host.caller("bob", Role.OPERATE).post(path, Idempotency_Key="k").refuses(409, "already")
-    host.alice.post("processes/radio/stop", Idempotency_Key="k").refuses(422, "Idempotency-Key")
+    host.caller("bob", Role.OPERATE).post(path, Idempotency_Key="k").assert_error(409, "already")
+    host.alice.post("processes/radio/stop", Idempotency_Key="k").assert_error(
+        422, "Idempotency-Key"
+    )
     host.alice.post("processes/radio/stop")
     assert host.alice.post(path, Idempotency_Key="k").body == answers[0].body
     assert host.supervisord.info("radio")["statename"] == "STOPPED"
@@ -98,7 +100,9 @@ def test_a_name_with_special_characters_round_trips(host: Host) -> None:
 def test_malformed_process_name_gets_status_404_with_the_name_unchanged(
     host: Host, name: str
 ) -> None:
-    host.alice.get(f"processes/{quote(name, '')}").refuses(404, f"no process is named '{name}'")
+    host.alice.get(f"processes/{quote(name, '')}").assert_error(
+        404, f"no process is named '{name}'"
+    )
 
 
 def test_the_status_supports_gzip_and_etags(host: Host) -> None:

@@ -9,7 +9,7 @@ import jsonschema
 
 from supvisors.api.roles import Role
 from tests.live.harness import alive, wait_for
-from tests.web.harness import PROGRAMS, Answer, Caller, Host
+from tests.web.harness import PROGRAMS, Caller, Host, Response
 
 #: Listed by hand, so that a wrong role in the command table fails this test.
 ADMIN = set("fence unfence absent restart shutdown reload_rules test_hook".split())
@@ -32,7 +32,7 @@ def needed(method: str, name: str) -> str:
     return "operate" if method == "post" else "watch"
 
 
-def call(caller: Caller, method: str, path: str) -> Answer:
+def call(caller: Caller, method: str, path: str) -> Response:
     name = "radio" if re.search("/applications/|/plans/(start|stop|restart)", path) else "alpha"
     path = path.format(name=name, namespec="camera:camera", address="alpha")
     if method == "post":
@@ -43,7 +43,7 @@ def call(caller: Caller, method: str, path: str) -> Answer:
     return caller.call(method.upper(), path + query, Accept="application/json")
 
 
-def check_shape(document: Any, operation: Any, answer: Answer) -> None:
+def check_shape(document: Any, operation: Any, answer: Response) -> None:
     response = operation["responses"][str(answer.status) if answer.status < 300 else "default"]
     kind = answer.headers.get_content_type()
     assert answer.status == 204 or kind in response["content"]
@@ -81,7 +81,7 @@ def test_every_route_enforces_its_role_and_matches_its_schema(fresh: Host) -> No
             elif role == "none":
                 assert answer.status in (401, 429), path
             else:
-                answer.refuses(403, f"requires the role {least}", f"has the role {role}")
+                answer.assert_error(403, f"requires the role {least}", f"has the role {role}")
         if path.endswith("site/restart"):
             wait_for(lambda: not alive(pid))  # noqa: B023
             fresh.anonymous.wait_ready()

@@ -75,7 +75,7 @@ def test_agent_started_after_a_cleanup_repeats_no_event(host: Host) -> None:
     supervisor = host.supervisord.rpc().supervisor
     directory = directory_of(host)
     camera = host.pid("camera")
-    host.poke()
+    host.cause_events()
     supervisor.stopProcess("supvisors")
     sweep(directory)
     with listen(host.supervisord.event_port) as events:

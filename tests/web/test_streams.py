@@ -41,7 +41,7 @@ def test_filters_apply_to_the_snapshot_and_to_changes(host: Host) -> None:
         snapshot = next(messages)["data"]
         assert [each["body"]["process_name"] for each in snapshot["process"]] == ["radio"]
         host.alice.post("processes/camera/restart")
-        host.poke()
+        host.cause_events()
         received = until(messages, "event", state=0)
     assert states(received) == [20, 0]
     assert "camera" not in str([each for each in received if each["event"] != "board"])
@@ -52,13 +52,13 @@ def test_a_stream_resumes_from_the_last_event_id(host: Host, killed: str) -> Non
     path = "events?application=radio"
     with host.anonymous.stream(path) as messages:
         next(messages)
-        host.poke()
+        host.cause_events()
         last = until(messages, "event", state=10)[-1]["id"]
     if killed:
         host.kill(killed)
     with host.anonymous.stream(f"{path}&since=1h", Last_Event_ID=last) as messages:
         received = until(messages, "event", state=0)
-        host.poke()
+        host.cause_events()
         received += until(messages, "event", state=0)
     assert (received[0]["event"] == "snapshot") == (killed == HTTP_PROGRAM)
     assert states(received) == POKED[1:] + POKED
@@ -73,7 +73,7 @@ def test_resuming_from_an_event_id_of_another_journal_reports_a_gap(host: Host) 
         assert next(messages)["event"] == "snapshot"
 
 
-def test_a_stream_since_the_future_is_empty_until_then(host: Host) -> None:
+def test_stream_with_a_future_since_time_sends_no_earlier_event(host: Host) -> None:
     then_ms = time.time_ns() // 1_000_000 + 1500
     with host.anonymous.stream(f"events?since={then_ms}") as messages:
         assert next(messages)["data"]["t"] >= then_ms
@@ -102,11 +102,11 @@ def test_the_cluster_summary_includes_intents(host: Host) -> None:
 def test_an_invalid_query_is_rejected_with_the_valid_choices(
     host: Host, query: str, words: str
 ) -> None:
-    host.anonymous.get(query).refuses(400, words)
+    host.anonymous.get(query).assert_error(400, words)
 
 
 def test_history_pages_add_up_to_the_full_history(host: Host) -> None:
-    host.poke()
+    host.cause_events()
     path = f"history?since=1h&until={time.time_ns() // 1_000_000 - 1}"
     whole = host.anonymous.get(path).json
     assert whole["next"] is None
@@ -126,7 +126,7 @@ def test_history_pages_add_up_to_the_full_history(host: Host) -> None:
 
 
 def test_links_stay_below_the_sub_path_of_a_proxy(host: Host) -> None:
-    host.poke()
+    host.cause_events()
     base = "https://ops.example.org/sub/path/"
     link = wait_for(lambda: host.anonymous.get("history?limit=1").json["next"])
     assert urljoin(f"{base}api/v1/history?limit=1", link).startswith(f"{base}api/v1/history?")

@@ -21,7 +21,7 @@ async def master_by(caller: Caller) -> str:
 
 
 @pytest.mark.needs("openssl")
-def test_tls_serves_and_a_renewal_needs_no_restart(fresh: Host) -> None:
+def test_https_uses_a_renewed_certificate_without_a_restart(fresh: Host) -> None:
     directory = fresh.supervisord.directory
     old, new = (replace(fresh.alice, tls=make_certificate(directory, n)) for n in ("door", "new"))
     fresh.write(options=OPTIONS)

@@ -1,4 +1,4 @@
-"""The event loop of the agent, which connects the adapters to the core.
+"""The event loop of the agent, which connects the I/O adapters to the decision logic (the core).
 
 Adapters convert I/O into inputs and pass them to `Agent.handle`. It calls `Core.handle`, and passes
 each output to the adapter that executes it. `agent/factory.py` builds the agent.
@@ -111,12 +111,12 @@ class CurrentConfig:
 
 
 class Agent:
-    """Owns the core and the adapters of one host, and passes inputs and outputs between them.
+    """Connects one host's decision logic (the core) to the adapters that perform its I/O.
 
     Use `factory.start_agent` to create one. It requires a running event loop.
 
     Args:
-        hello: the first frame that supervisord has sent.
+        hello: supervisord's first message, with its identity and its `[supvisors]` options.
         event_store: the NATS event stream, or None in the other topologies.
         has_keys: the agent was started with keys for the bus.
         trace: records all inputs, if tracing is enabled.
@@ -241,7 +241,7 @@ class Agent:
         self._send_heartbeat()
 
     async def start(self, nats_link: NatsLink | None, control_socket_path: str | None) -> None:
-        """Start the core with the saved state, and begin to handle ticks, records and commands.
+        """Start the core with the saved state, and begin to handle timers, events and commands.
 
         Args:
             nats_link: the latest state of the NATS connection, if one was reported before now.
@@ -266,7 +266,7 @@ class Agent:
             await self._control_socket.open(control_socket_path)
 
     def _on_table_saved(self, is_saved: bool) -> None:
-        """Report to the core whether the assignment table was saved to disk.
+        """Report to the core whether the table that assigns programs to hosts was saved to disk.
 
         This is called in the thread that writes the file, so it hands over to the event loop.
         """
@@ -428,7 +428,10 @@ class Agent:
                 self._leave()
 
     def serve_member(self, member: str, request: bytes, respond: ResponseCallback) -> None:
-        """Pass the request of a member host to the router, or ignore it if the agent is exiting."""
+        """Handle a request from a member host, which gets the cluster state through this agent.
+
+        The request is ignored if the agent is exiting.
+        """
         if not self._exit_status.done():
             self._router.serve(member, request, respond)
 
@@ -529,9 +532,9 @@ class Agent:
     # --- shutdown --------------------------------------------------------------------------
 
     def _on_stop_signal(self) -> None:
-        """Begin to shut down, but first wait for the records that supervisord has already sent.
+        """Begin to shut down, but first wait for the events that supervisord has already sent.
 
-        Supervisord stops the agent last, so these records report the stops of all other programs.
+        Supervisord stops the agent last, so these events report the stops of all other programs.
         """
         if not self._is_stopping:
             self._is_stopping = True

@@ -16,6 +16,7 @@ from supvisors.core.messages import Backup
 from supvisors.core.operators.backups import Backups, RestorePlan
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.plausibility import is_plausible_backup
+from supvisors.core.records import without_defaults
 
 FORMAT: Final = "supvisors-backup"
 VERSION: Final = 1
@@ -58,7 +59,7 @@ class BackupFile:
 
 def encode(backup: Backup) -> str:
     """Return the text of a backup file, which is JSON."""
-    content = _without_defaults(backup)
+    content = without_defaults(backup)
     return json.dumps(msgspec.to_builtins(_File(FORMAT, VERSION, _checksum(content), content)))
 
 
@@ -120,16 +121,3 @@ def _rejected(why: str) -> CommandRejectedError:
 
 def _checksum(content: object) -> str:
     return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()
-
-
-def _without_defaults(value: Any) -> Any:
-    """Return the JSON form of a value, omitting fields with default values to save space."""
-    if isinstance(value, tuple):
-        return [_without_defaults(each) for each in value]
-    if not dataclasses.is_dataclass(value):
-        return msgspec.to_builtins(value)
-    return {
-        field.name: _without_defaults(getattr(value, field.name))
-        for field in dataclasses.fields(value)
-        if getattr(value, field.name) != field.default
-    }

@@ -1,4 +1,4 @@
-"""Runs the commands from all interfaces, and sends exactly one reply for each."""
+"""Runs the commands that arrive over XML-RPC or HTTP, and sends exactly one reply for each."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ class CommandRunner:
                 call.reply(result=result)
 
     def defer(self, call: Invocation, command: handlers.Deferred) -> None:
-        """Pass a command's input to the core, and reply when the core completes the request."""
+        """Pass a long-running command to the core, and keep the call open until it completes."""
         self._waiting[call.request] = command, call.reply
         core_input = command.make_input(call.request)
         self._handle_input(
@@ -109,7 +109,7 @@ class CommandRunner:
         )
 
     def complete(self, outcome: CompleteRequest) -> None:
-        """Reply to a deferred command with the outcome that the core has output."""
+        """Send the reply to a waiting caller, now that the core has finished its command."""
         command, reply = self._waiting.pop(outcome.request)
         if outcome.fault:
             reply(fault=outcome.fault, text=outcome.text)

@@ -153,7 +153,7 @@ class ControlSocket:
         return self._client is not None
 
     def changed(self) -> None:
-        """Schedule a new cluster summary, which is sent only if it has changed."""
+        """Schedule sending the cluster summary to the HTTP server, if it differs from the last."""
         if self._client is not None and self._summary_timer is None:
             # Wait briefly, so that the events of this change are published first.
             due_s = max(self._summary_due_s, self._loop.time() + BURST_S)

@@ -1,4 +1,7 @@
-"""Supports the promotion of a member to director: checks the host, and provides the keys."""
+"""Checks that a host can be promoted to director, a host that may be elected master.
+
+It also provides the other hosts' public keys, which a new director needs.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from supvisors.system.log import Log
 
 
 async def check_director(settings: Settings, host_count: int, log: Log) -> str:
-    """Check that this host could work as a director, and return its public key or ''.
+    """Check that this host can become a master candidate (director); return its public key or ''.
 
     Raises:
         StartupError: it lacks a writable `state_dir`, enough file descriptors or NATS permissions.

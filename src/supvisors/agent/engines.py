@@ -1,4 +1,4 @@
-"""Creates the bus engine for the configured topology.
+"""Creates the bus engine, which carries the messages between hosts over ZeroMQ or NATS.
 
 The NATS library is an optional dependency, so it is imported only in NATS mode.
 """
@@ -32,7 +32,7 @@ def interest_of(settings: Settings) -> Interest:
 def make_engine(
     settings: Settings, context: zmq.Context[Any], keys: Keys | None, agent: LocalAgent, log: Log
 ) -> tuple[Engine, EventStore | None]:
-    """Return the engine, and its durable event stream if it has one.
+    """Return the ZeroMQ or NATS transport to the other hosts, and the NATS event stream or None.
 
     Args:
         keys: the keys for ZeroMQ, or None for unencrypted traffic, which is limited to loopback.

@@ -70,7 +70,7 @@ async def start_agent(
     """Connect to supervisord, build the agent from its options, and start it.
 
     Args:
-        position: stores which record of the tap was handled last.
+        position: stores which of supervisord's events was handled last.
         control_socket_path: None if this host has no HTTP server.
         exit_status: receives the exit status of the process when the agent has to exit.
 
@@ -98,7 +98,7 @@ async def start_agent(
 
 
 class _Inbox:
-    """Forwards to the agent the callbacks of the adapters that are opened before it exists.
+    """Receives the callbacks of adapters that are opened before the agent, and forwards them.
 
     Attributes:
         agent: None until the agent starts.

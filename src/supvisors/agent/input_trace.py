@@ -1,4 +1,4 @@
-"""Records every input of the core in a file of JSON lines, for debugging.
+"""Records every input of the decision logic (the core) in a file of JSON lines, for debugging.
 
 The core is deterministic, so replaying a trace reproduces its decisions. Each line is written
 before the next input is handled.
@@ -20,7 +20,7 @@ TAIL_BYTES = 65536
 
 
 class InputTrace:
-    """Appends inputs to a file.
+    """Appends each input of the agent's decision logic to a file, so that it can be replayed.
 
     Raises:
         OSError: the file cannot be opened for writing, or is a symbolic link.
@@ -33,13 +33,13 @@ class InputTrace:
             os.write(self._fd, b"\n")
 
     def write(self, now: float, input_: Input) -> None:
-        """Append one input."""
+        """Append one input and its timestamp to the trace file, as a line of JSON."""
         fields = msgspec.to_builtins(input_)
         record = {"now": now, "input": type(input_).__name__, **fields}
         os.write(self._fd, msgspec.json.encode(record) + b"\n")
 
     def last_record(self) -> tuple[str, int] | None:
-        """Return the boot ID and sequence number of the last tap record in the file, or None.
+        """Return the boot ID and number of the last record from supervisord in the file, or None.
 
         This may be ahead of the stored position, if the previous agent was killed after it handled
         and traced a record but before it stored the position.

@@ -48,7 +48,7 @@ _NEW_INVITATION_HINT: Final = "run 'supvisors cluster invite' to create a new in
 
 @dataclass(slots=True)
 class _OpenInvitation:
-    """An invitation that has not expired yet.
+    """An unexpired invitation to join the cluster, and the state of the host that uses it.
 
     Attributes:
         expires_s: POSIX time.
@@ -110,7 +110,7 @@ class InvitationService:
     # --- for operators ---------------------------------------------------------------------
 
     def invite(self, minutes: int, name: str) -> str:
-        """Create an invitation and return its text.
+        """Return the text of a new invitation, which lets one host join within `minutes`.
 
         Raises:
             CommandRejectedError: too many invitations are open, or the invitation port is in use.
@@ -154,7 +154,7 @@ class InvitationService:
     # --- for the agent ---------------------------------------------------------------------
 
     def poll(self) -> None:
-        """Respond to the hosts that are now in the roster, and discard expired invitations."""
+        """Respond to the hosts that have joined the cluster, and discard expired invitations."""
         if self._port is None:
             return
         for invitation in self._invitations:
@@ -246,7 +246,7 @@ class InvitationService:
         self._submit(call, Deferred(lambda id_: MasterRequest(id_, add_request, wait=False)))
 
     def _check_name_is_free(self, entry: RosterEntry) -> None:
-        """Raise `CommandRejectedError` if the name is reserved for a host outside the roster.
+        """Raise `CommandRejectedError` if the name is reserved for a host that has not joined yet.
 
         A host that chooses its own name must not obtain the rights or replace the key of a host
         that the operator has prepared for. The master rejects names that are in the roster.

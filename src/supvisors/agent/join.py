@@ -1,4 +1,4 @@
-"""Adds hosts to the cluster: validates new roster entries, and creates invitations.
+"""Adds hosts to the cluster: validates entries for the host list (roster), and creates invitations.
 
 An entry that is accepted here also passes `bus/validation.py`, and can be written in an
 `address_list`.
@@ -63,7 +63,7 @@ class JoinService:
         )
 
     def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
-        """Return the validated roster entry of a host, as `checked_entry` does.
+        """Validate a new host's name, address and key, and return its entry for the host list.
 
         `host` may be empty for a host that was removed, which then keeps its previous address.
         """
@@ -94,7 +94,7 @@ class JoinService:
         return self._invitations.invite(minutes, name)
 
     def poll(self) -> None:
-        """Update the open invitations. Call it at every tick and after a change of the roster."""
+        """Complete or expire open invitations. Call it every tick and when the hosts change."""
         self._invitations.poll()
 
     def warnings(self) -> list[str]:
@@ -138,7 +138,7 @@ class JoinService:
 
 
 def checked_entry(settings: Settings, keys: Keys | None, request: RosterEntry) -> RosterEntry:
-    """Validate a requested roster entry, and return it with its defaults filled in.
+    """Validate a new entry for the cluster's host list, and return it with its defaults filled in.
 
     Args:
         keys: the current keys of this host, or None if the cluster uses no keys.

@@ -32,7 +32,7 @@ from supvisors.system.log import Log
 CONNECT_TIMEOUT_S: Final = 3.0
 #: After this time without a response, the probe is repeated on a new connection. After a network
 #: outage, TCP may wait a minute before it retransmits on the old one.
-ANSWER_TIMEOUT_S: Final = 5.0
+RESPONSE_TIMEOUT_S: Final = 5.0
 #: A supervisord is gone if its port refuses this many connections in a row, at this interval.
 REFUSALS: Final = 3
 REFUSED_RETRY_S: Final = 0.1
@@ -116,7 +116,7 @@ class ProbeConnection(asyncio.Protocol):
         self.is_waiting = False
         self.is_lost = False
 
-    def ask(self) -> None:
+    def send_probe(self) -> None:
         self._nonce = secrets.token_hex(16)
         self.is_waiting = True
         self.requested_s = asyncio.get_running_loop().time()
@@ -132,7 +132,7 @@ class ProbeConnection(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
-        self.ask()
+        self.send_probe()
 
     def data_received(self, data: bytes) -> None:
         *lines, self._rest = (self._rest + data).split(b"\n")
@@ -146,15 +146,15 @@ class ProbeConnection(asyncio.Protocol):
                 return
             if not self._challenge:
                 self._challenge = text
-                self.ask()
+                self.send_probe()
                 continue
             try:
-                answer = msgspec.json.decode(payload, type=ProbeResponse)
+                response = msgspec.json.decode(payload, type=ProbeResponse)
             except msgspec.MsgspecError:  # the peer's version uses another format
                 self.abort()
                 return
             self.is_waiting = False
-            self._on_response(answer)
+            self._on_response(response)
         if len(self._rest) > LINE_BYTES_MAX:
             self.abort()
 
@@ -188,7 +188,7 @@ class PeerProber:
         #: another process listens at the reported IP address, so the next attempt uses the name
         self._skips_reported_ip = False
         self._lookup_error = ""
-        self._refusals = 0
+        self._refused_count = 0
         self._tries = 0
         self._pause_ticks = 0
         self._is_reported_gone = False
@@ -199,7 +199,7 @@ class PeerProber:
 
     @property
     def entry(self) -> AddressEntry:
-        """The host and port of the peer according to the roster."""
+        """The peer's host and port, according to the cluster's host list."""
         return AddressEntry(self._address, self._host, self._port - PROBE_PORT_OFFSET)
 
     def move(self, entry: AddressEntry) -> None:
@@ -212,7 +212,7 @@ class PeerProber:
             self._proven_ip = ""
 
     def set_target(self, target: ProbeTarget) -> None:
-        """Update the peer's secret and endpoint, and send probes while `target.ask` is set."""
+        """Update the peer's secret and address, and probe it while `target.ask` is set."""
         if replace(target, ask=self._target.ask) != self._target:  # restarted, or moved
             self._skips_reported_ip = False
             self.close()
@@ -234,10 +234,10 @@ class PeerProber:
             self._connect()
         elif self._connection.is_waiting:
             self._report_silent()
-            if self._loop.time() > self._connection.requested_s + ANSWER_TIMEOUT_S:
+            if self._loop.time() > self._connection.requested_s + RESPONSE_TIMEOUT_S:
                 self._connection.abort()
         elif self._target.ask:
-            self._connection.ask()
+            self._connection.send_probe()
 
     def close(self) -> None:
         """Close the connection, and cancel any attempt to connect."""
@@ -321,7 +321,7 @@ class PeerProber:
             ConnectionRefusedError: a port that has responded before refused the connection.
         """
         connection = ProbeConnection(
-            self._target.secret, lambda answer: self._on_response(answer, ip), self._lost
+            self._target.secret, lambda response: self._on_response(response, ip), self._lost
         )
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
@@ -343,8 +343,8 @@ class PeerProber:
         return self._target.port + PROBE_PORT_OFFSET if self._target.port else self._port
 
     def _on_refused(self) -> None:
-        self._refusals += 1
-        if self._refusals < REFUSALS or self._loop.time() < self._takeover_until_s:
+        self._refused_count += 1
+        if self._refused_count < REFUSALS or self._loop.time() < self._takeover_until_s:
             if self._retry is not None:  # a tick has tried meanwhile
                 self._retry.cancel()
             self._retry = self._loop.call_later(REFUSED_RETRY_S, self._connect_again)
@@ -362,20 +362,20 @@ class PeerProber:
         if self._target.ask:
             self._report(ProbeReport(self._address, "silent"))
 
-    def _on_response(self, answer: ProbeResponse, ip: str) -> None:
+    def _on_response(self, response: ProbeResponse, ip: str) -> None:
         self._proven_ip = ip
-        self._refusals = 0
+        self._refused_count = 0
         self._tries = 0
         self._pause_ticks = 0
         self._skips_reported_ip = False
         self._unreached_since_s = math.inf
-        self._reloads_until_s = self._loop.time() + RELOAD_S if answer.reloads else 0.0
-        agent = _AGENT_STATES.get(answer.agent, "runs")
-        why = " ".join(answer.why.split())
+        self._reloads_until_s = self._loop.time() + RELOAD_S if response.reloads else 0.0
+        agent = _AGENT_STATES.get(response.agent, "runs")
+        why = " ".join(response.why.split())
         self._has_agent = agent == "runs"
         if self._target.ask or self._is_reported_gone:
             self._is_reported_gone = False
-            self._report(ProbeReport(self._address, "lives", answer.boot, agent, why))
+            self._report(ProbeReport(self._address, "lives", response.boot, agent, why))
 
     def _lost(self, connection: ProbeConnection) -> None:
         if connection is not self._connection:  # it was closed, or is not in use yet
@@ -434,7 +434,7 @@ class LivenessMonitor:
             self._configure_task = loop.create_task(self._configure_local_probe())
 
     def update_hosts(self, entries: Sequence[RosterEntry]) -> None:
-        """Record the endpoints of new or changed hosts. They are not probed until `monitor`."""
+        """Record the addresses of new or changed hosts, without probing them yet."""
         for entry in entries:
             if entry.name != self._local.name and not entry.removed:
                 where = AddressEntry(entry.name, entry.host, entry.port)
@@ -451,7 +451,7 @@ class LivenessMonitor:
             )
 
     def monitor(self, output: MonitorProbes) -> None:
-        """Keep connections to the hosts in `output`, and close all others."""
+        """Keep liveness probe connections to the hosts in `output`, and close all others."""
         named = {target.address for target in output.targets}
         for name, prober in self._peers.items():
             if name not in named:
@@ -461,7 +461,7 @@ class LivenessMonitor:
             prober.set_target(target)
 
     def probe_holders(self, holders: Sequence[ProbeTarget]) -> None:
-        """Probe the machines whose host name another machine wants to use, to see if they run.
+        """Check whether machines are still alive before another machine takes over their name.
 
         `holders` replaces the previous list, and may include a machine with this host's name.
         """

@@ -32,7 +32,7 @@ class Supervisord(Protocol):
 
 
 class LocalActions:
-    """Performs each `RunLocal` of the core, and reports its result.
+    """Performs requested actions, such as starts and stops, on this host and reports the results.
 
     Args:
         handle_input: passes a result to the core.
@@ -65,7 +65,7 @@ class LocalActions:
         self._supervisord = replacement
 
     def perform(self, call: RunLocal) -> None:
-        """Start an action in the background."""
+        """Start a local action, such as a start or stop, and report its result to the core."""
         task = asyncio.get_running_loop().create_task(self._perform(call))
         self._tasks.add(task)
         task.add_done_callback(self._on_task_done)

@@ -34,7 +34,9 @@ CallPlugin = Callable[..., Awaitable[DoneFrame]]
 
 
 class HostMaintenance:
-    """Implements the actions `reread`, `update`, `progress`, `versions` and `check`.
+    """Checks, rereads and updates this host's configuration, and reports its software versions.
+
+    The actions are `reread`, `update`, `progress`, `versions` and `check`.
 
     Args:
         hello: the first frame from supervisord, with the options that this agent uses.
@@ -45,7 +47,7 @@ class HostMaintenance:
         self._check: asyncio.Task[DoneFrame] | None = None
 
     async def perform(self, action: str, argument: str, do: CallPlugin) -> DoneFrame:
-        """Perform an action, and return a frame with its JSON result or its fault."""
+        """Perform a maintenance action, such as `reread`, and return its JSON result or fault."""
         if action == "versions":
             return _result(versions(self._hello, *_installed()))
         if action == "check":
@@ -137,7 +139,7 @@ async def _check(conf: str) -> DoneFrame:
 
 
 def _finding(reported: dict[str, Any]) -> FindingBody:
-    """Convert one finding of `supvisors check --json`, which has the hint under the key `cure`."""
+    """Convert a problem from `supvisors check --json` to a severity and a message with its hint."""
     problem = msgspec.convert({**reported, "hint": reported["cure"]}, ConfigProblem)
     return FindingBody(severity=reported["severity"], text=str(problem))
 

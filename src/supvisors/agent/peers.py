@@ -1,4 +1,4 @@
-"""Executes the core's outputs for other hosts, using the bus and the liveness probes."""
+"""Sends the core's messages and liveness probes to the other hosts."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from supvisors.core.outputs import (
     TableStreamOutput,
     WriteTableStream,
 )
-from supvisors.journal.outbox import read_past
+from supvisors.journal.outbox import read_history
 
 #: Reasons for dropping a message that also occur in a healthy cluster, when agents restart or links
 #: are slow. These drops are counted and logged, but cause no warning.
@@ -94,20 +94,20 @@ class PeerBus:
         | ProbeHolders
         | RosterChanged,
     ) -> None:
-        """Execute an output of the core that concerns the bus or the liveness probes."""
+        """Send a message to other hosts, or update the connections, as `output` specifies."""
         match output:
             case SendHeartbeat(heartbeat):
-                self._bus.tick(heartbeat)
+                self._bus.send_heartbeat(heartbeat)
             case AppendRecord(record):
                 self._bus.record(record)
             case FetchStream(address, incarnation, whole, via, had):
                 self._bus.fetch(address, incarnation, whole, via, had)
-            case FetchHistory(address, wanted):
-                self._fetch_past(address, wanted)
+            case FetchHistory(address, query):
+                self._fetch_history(address, query)
             case SendCall(address, call):
                 self._bus.call(address, call)
-            case SendCallResult(address, answer):
-                self._bus.answer(address, answer)
+            case SendCallResult(address, result):
+                self._bus.send_call_result(address, result)
             case SendTableMessage(address, message):
                 self._bus.send_table(address, message)
             case ReadTableStream() | WriteTableStream():
@@ -127,7 +127,7 @@ class PeerBus:
     ) -> None:
         match output:
             case CutLink(address):
-                self._bus.cut(address)
+                self._bus.disconnect(address)
             case RestoreLink(address):
                 self._bus.join(address)
             case SendNameMessage(address, message):
@@ -143,22 +143,22 @@ class PeerBus:
                 self.engine.lease(output)
 
     def change_directors(self, changed: DirectorsChanged) -> None:
-        """Connect to the new directors, and accept their changes to the assignment table."""
+        """Connect to a new set of directors (master candidates), and accept their assignments."""
         self._bus.set_directors(changed.record.names)
         self.engine.update_roster(changed.added)
         self.liveness.update_hosts(changed.added)
 
-    def _fetch_past(self, address: str, wanted: HistoryQuery) -> None:
+    def _fetch_history(self, address: str, query: HistoryQuery) -> None:
         if address != self._address:
-            self._bus.ask_past(address, wanted)
+            self._bus.request_history(address, query)
         elif self._store is not None:
-            task = asyncio.get_running_loop().create_task(self._read(self._store, wanted))
+            task = asyncio.get_running_loop().create_task(self._read(self._store, query))
             self._readers.add(task)
             task.add_done_callback(self._on_read_done)
 
-    async def _read(self, store: EventStore, wanted: HistoryQuery) -> EventHistory:
+    async def _read(self, store: EventStore, query: HistoryQuery) -> EventHistory:
         async with self._reading:
-            return await read_past(store, wanted)
+            return await read_history(store, query)
 
     def _on_read_done(self, task: asyncio.Task[EventHistory]) -> None:
         self._readers.discard(task)
@@ -166,7 +166,7 @@ class PeerBus:
             self._handle_input(HistoryReceived(self._address, task.result()))
 
     def poll(self) -> None:
-        """Count the newly dropped messages, and poll the engine. Call it at every tick."""
+        """Update the count of dropped messages, and run the transport's periodic work."""
         self._dropped.update(self._bus.counts)
         self.engine.poll()
 

@@ -1,4 +1,4 @@
-"""Routes events, commands and the cluster summary in a mesh, where all are handled locally.
+"""Serves a host's clients locally in the mesh topology, where every host has the whole state.
 
 `agent/relay/router.py` has the subclass for directors and members.
 """
@@ -35,7 +35,7 @@ class Router:
         self._local_summary = summary
 
     def publish(self, output: EventOutput) -> None:
-        """Publish an output of the core to the event clients."""
+        """Publish an event or status to this host's clients."""
         self._events.publish(output)
 
     def run(self, call: Invocation) -> None:
@@ -46,7 +46,7 @@ class Router:
         """Handle the request of a member. This does nothing, because a mesh has no members."""
 
     def summary(self) -> ClusterSummary:
-        """Return the cluster summary for the HTTP server."""
+        """Return the master, ongoing work, conflicts and warnings, for the HTTP server."""
         return self._local_summary()
 
     def complete_view(self, view: ClusterView) -> ClusterView:
@@ -70,7 +70,7 @@ class Router:
         return ()
 
     def poll(self) -> None:
-        """Do the periodic work. The agent calls this at every tick."""
+        """Do nothing. Subclasses override this method for their periodic work."""
 
     def close(self) -> None:
         """Release the router's resources. The event service stays open."""

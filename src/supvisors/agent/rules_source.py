@@ -77,19 +77,19 @@ class RulesSource:
         self._file_digest: tuple[tuple[int, int] | None, str | None] = (None, None)
 
     def set_stored(self, stored: RulesRecord) -> None:
-        """Record that the core has activated other stored rules."""
+        """Record the cluster-wide rules that are now active on this host."""
         self.stored = stored
         # The local clock may be behind that of the host on which the rules were applied.
         self._edited_after_ns = min(stored.applied_ns, time.time_ns())
 
     def parse(self, record: RulesRecord) -> ClusterRules | None:
-        """Return the rules of a record, or None if they are invalid."""
+        """Parse the rules file that is stored in `record`; return None if it is invalid."""
         if record.data != self._parsed[0].data:
             self._parsed = record, _parse_or_none(text_of(record), record.file)
         return self._parsed[1]
 
     def rules_for_core(self, record: RulesRecord) -> RuleBook | None:
-        """Return the rules of a record as they apply on this host, or None if they are invalid.
+        """Return the cluster's rules with this host's limits on `extra_args`, or None if invalid.
 
         Without the option `directors`, any host can store rules. It must not be able to allow
         itself to add arguments here, because arguments can often run arbitrary code.
@@ -113,7 +113,7 @@ class RulesSource:
     # --- for commands ----------------------------------------------------------------------
 
     def check(self, text: bytes, file: str, *, is_reload: bool = False) -> CheckedRules:
-        """Validate a rules file against the roster, and compare it with the active rules."""
+        """Validate a rules file against the host list, and compare it with the active rules."""
         try:
             rules, warnings = parse_rules(text, file, self._host_names())
         except ConfigError as error:
@@ -127,7 +127,7 @@ class RulesSource:
         )
 
     def check_local_file(self) -> CheckedRules | None:
-        """Validate this host's `rules_file` as `check` does; return None if it is not set."""
+        """Validate this host's `rules_file`; return its rules and changes, or None if unset."""
         settings = self._settings()
         file = settings.rules_file
         if file is None:

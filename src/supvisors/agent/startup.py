@@ -99,7 +99,10 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
 def read_directors(
     settings: Settings, records: SavedRecords, log: Log
 ) -> tuple[Settings, DirectorRecord | None]:
-    """Return the settings with the saved directors, and their record if there is one."""
+    """Load the saved list of directors (master candidates), which overrides the option.
+
+    Return the updated settings, and the saved record or None.
+    """
     record = records.load_directors(is_mesh=settings.topology is Topology.MESH)
     if record is not None and set(record.names) != set(settings.directors):
         reason = "the 'directors' option is ignored, because hosts have been promoted or demoted"
@@ -110,7 +113,10 @@ def read_directors(
 def read_roster(
     settings: Settings, hello: HelloFrame, records: SavedRecords, log: Log
 ) -> tuple[Settings, tuple[RosterEntry, ...]]:
-    """Return the settings updated with the initial roster, and that roster."""
+    """Build the cluster's host list from the saved list and the options.
+
+    Return the updated settings, and that list.
+    """
     saved = () if settings.is_member else records.load_roster()
     roster = initial_roster(settings, saved)
     is_new = not settings.is_member and not any(entry.stamp for entry in saved) and roster != saved
@@ -309,7 +315,7 @@ def open_journal(settings: Settings, log: Log) -> Journal | PendingJournal | Non
 async def open_engine(
     settings: Settings, hello: HelloFrame, make: Callable[[], _Engine]
 ) -> _Engine:
-    """Return the bus engine that `make` creates, retrying while its ports are in use.
+    """Return the network transport that `make` creates, retrying while its ports are in use.
 
     Raises:
         StartupError: another process still listens on one of the ports after `BIND_TIMEOUT_S`.

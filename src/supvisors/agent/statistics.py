@@ -25,7 +25,7 @@ TIMEOUT_S: Final = 4.5
 
 
 class LocalStatistics:
-    """Implements the action `statistics`.
+    """Measures the resource usage of this host and of its processes, on request.
 
     Args:
         address: the name of this host.

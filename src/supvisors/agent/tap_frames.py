@@ -50,7 +50,7 @@ Was = tuple[int, bool, int, int, ExitFrame | None, str, int, bool]
 
 
 class ProcessFrame(msgspec.Struct):
-    """One entry of a process list; `timing` is startsecs, startretries and stopwaitsecs."""
+    """The state of one process; `timing` is startsecs, startretries and stopwaitsecs."""
 
     group: str
     name: str
@@ -66,7 +66,7 @@ class ProcessFrame(msgspec.Struct):
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
-    """The first frame of a stream, which describes the supervisord and its `[supvisors]` options.
+    """The plugin's first message, which describes its supervisord and the `[supvisors]` options.
 
     Attributes:
         v: the plugin's version of the tap protocol.
@@ -94,7 +94,9 @@ class HelloFrame(msgspec.Struct, tag="hello"):
 
 
 class SnapshotFrame(msgspec.Struct, tag="snapshot"):
-    """All processes as of record `seq`, for a reader whose last record was `after`.
+    """The plugin's message with the state of all processes after the change numbered `seq`.
+
+    `after` is the number of the last change (record) that the agent had read.
 
     The records from `after + 1` to `seq` follow, except for the range `lost` (first, last).
     `events` is the number of the last process event among all records up to `seq`.
@@ -115,7 +117,10 @@ class SnapshotFrame(msgspec.Struct, tag="snapshot"):
 
 
 class EventFrame(msgspec.Struct, tag="event"):
-    """A process changed state. `seq` counts all records, and `number` only the process events."""
+    """The plugin's message that a process changed state.
+
+    `seq` counts all of the plugin's records, and `number` only the process events.
+    """
 
     seq: int
     number: int
@@ -135,14 +140,14 @@ class EventFrame(msgspec.Struct, tag="event"):
 
 
 class ReportsFrame(msgspec.Struct, tag="reports"):
-    """The run information of some programs changed, although no process changed state."""
+    """The plugin's message that some programs' last runs changed, but no process state did."""
 
     seq: int
     reports: tuple[ProgramReport, ...]
 
 
 class AddedFrame(msgspec.Struct, tag="added"):
-    """A group was added."""
+    """The plugin's message that a process group was added to supervisord."""
 
     seq: int
     group: str
@@ -150,7 +155,7 @@ class AddedFrame(msgspec.Struct, tag="added"):
 
 
 class RemovedFrame(msgspec.Struct, tag="removed"):
-    """A group was removed; `was` holds the last reported state of its processes."""
+    """The plugin's message that a group was removed; `was` has its processes' last states."""
 
     seq: int
     group: str
@@ -168,7 +173,7 @@ class ResetFrame(msgspec.Struct, tag="reset"):
 
 
 class StoppingFrame(msgspec.Struct, tag="stopping"):
-    """Supervisord began to stop everything."""
+    """The plugin's message that supervisord has begun to stop all programs."""
 
     seq: int
     mode: Literal["shutdown", "reload"]
@@ -179,7 +184,7 @@ StreamFrame = HelloFrame | SnapshotFrame | Record
 
 
 class CallFrame(msgspec.Struct, tag="call"):
-    """A call of `supvisors.<method>` at supervisord.
+    """An XML-RPC call of `supvisors.<method>`, which the plugin forwards to the agent.
 
     Attributes:
         by: the name that the caller gave.
@@ -194,7 +199,7 @@ class CallFrame(msgspec.Struct, tag="call"):
 
 
 class DoneFrame(msgspec.Struct, tag="done"):
-    """The outcome of an action. On success, `fault` is '' and `result` has the requested data."""
+    """The plugin's response to an action, such as a start. On success, `fault` is ''."""
 
     id: int
     fault: str = ""
@@ -223,7 +228,7 @@ _STATES = {int(state): state for state in ProcessState}
 def loaded(
     address: str, boot: str, snapshot: SnapshotFrame, records: Sequence[Record]
 ) -> ProcessListLoaded:
-    """Return the process list of a snapshot as it was before `records` were applied."""
+    """Return the input that loads a snapshot's processes as they were before `records` happened."""
     processes = rewind((_info(process) for process in snapshot.processes), records)
     number = snapshot.events - sum(isinstance(record, EventFrame) for record in records)
     return ProcessListLoaded(
@@ -240,7 +245,7 @@ def loaded(
 
 
 def record_input(address: str, boot: str, record: Record) -> TapRecord:
-    """Convert a record of the tap to an input of the core."""
+    """Convert a change that the plugin has reported to an input for the agent's decision logic."""
     match record:
         case EventFrame():
             return ProcessChanged(

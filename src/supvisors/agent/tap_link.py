@@ -40,11 +40,11 @@ RECONNECT_DELAY_MAX_S = 1.0
 
 
 class TapError(Exception):
-    """Supervisord is unreachable, or its plugin uses another version of the tap protocol."""
+    """Supervisord is unreachable, or its plugin uses another protocol version than the agent."""
 
 
 class TapPosition(Protocol):
-    """Stores the boot ID and the sequence number of the last record that was handled."""
+    """Stores how far the agent has read supervisord's events, for resuming after a restart."""
 
     def read(self) -> tuple[str, int] | None: ...
     def write(self, boot: str, seq: int) -> None: ...
@@ -78,7 +78,7 @@ class LineProtocol(asyncio.Protocol):
 
 
 class TapLink:
-    """The two connections to supervisord: one for the record stream, and one for commands.
+    """The agent's two connections to supervisord: one for process changes, and one for commands.
 
     Args:
         path: the socket of the tap.
@@ -127,7 +127,7 @@ class TapLink:
         self._supervisord_pid = os.getppid()
 
     async def open(self) -> HelloFrame:
-        """Connect, and return the hello frame of supervisord.
+        """Connect to supervisord, and return its first message, with its identity and options.
 
         Raises:
             TapError: supervisord does not accept the connection, or uses another protocol version.
@@ -160,7 +160,7 @@ class TapLink:
         return hello
 
     def start(self, address: str, handle: Callable[[ProcessListLoaded | TapRecord], None]) -> None:
-        """Begin to pass the process list and the records of host `address` to `handle`.
+        """Begin to pass supervisord's process list, and then each change to it, to `handle`.
 
         Frames that were received since `open` are delivered first, followed by the queued calls.
         """
@@ -205,7 +205,7 @@ class TapLink:
     def respond(
         self, call_id: int, *, result: object = None, fault: str = "", text: str = ""
     ) -> None:
-        """Respond to a call with its result, or with the name and message of a fault."""
+        """Respond to a forwarded XML-RPC call with its result, or a fault's name and message."""
         outcome = {"fault": fault, "text": text} if fault else {"result": result}
         self._send_command({"type": "answer", "id": call_id, **outcome})
 
@@ -266,7 +266,7 @@ class TapLink:
             future.set_result(command)
 
     def _serve_call(self) -> None:
-        """Deliver one call per loop iteration, so that a burst of calls does not delay records."""
+        """Deliver one XML-RPC call per loop iteration, so that a burst does not delay events."""
         self._next_call = None
         if self._calls:
             self._next_call = asyncio.get_running_loop().call_soon(self._serve_call)

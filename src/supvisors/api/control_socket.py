@@ -55,7 +55,7 @@ class ControlResponse(msgspec.Struct, frozen=True, tag="answer"):
 
 
 class ClusterSummary(msgspec.Struct, frozen=True):
-    """The cluster state that the event interface does not publish.
+    """The master, quorum, ongoing work, conflicts and warnings, which events do not cover.
 
     Attributes:
         address: the host whose agent reported this state.
@@ -80,7 +80,7 @@ class ClusterSummary(msgspec.Struct, frozen=True):
 
 
 class SummaryUpdate(msgspec.Struct, frozen=True, tag="board"):
-    """The agent's first message on a connection, sent again whenever the summary changes."""
+    """Sends the HTTP server the cluster summary, on connection and whenever it changes."""
 
     board: ClusterSummary
     event_port: int
@@ -93,7 +93,7 @@ class HttpWarnings(msgspec.Struct, frozen=True, tag="warnings"):
 
 
 class NatsMetrics(msgspec.Struct, frozen=True):
-    """The numbers of one host in NATS mode.
+    """One host's metrics about its NATS connection, its event stream and the master lease.
 
     Attributes:
         server: the URL of the connected server, '' without a connection.

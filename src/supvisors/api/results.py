@@ -86,7 +86,7 @@ class LeaseBody(TypedDict):
 
 
 class ClusterBody(TypedDict):
-    """The role and connection of the called agent, in a star or in NATS mode.
+    """The topology, role and connection of the called agent, in the star and NATS topologies.
 
     `server` is the NATS server that it is connected to, or empty. If the agent is a member,
     `through` is the director that answered on its behalf.
@@ -144,7 +144,10 @@ class StatusBody(TypedDict):
 
 
 class SummaryBody(TypedDict):
-    """The cluster state that events do not cover. `stream` identifies the event publisher."""
+    """The master, quorum, ongoing work, conflicts and warnings, which events do not cover.
+
+    `stream` identifies the event publisher.
+    """
 
     address: str
     stream: str
@@ -226,9 +229,10 @@ TransitionBody = TypedDict(
 
 
 class SlotBody(TypedDict):
-    """The state of a single-instance program, or of its replica on the host `replica`.
+    """The state of one instance of a program, with the reason for that state.
 
-    `why` is the fact that decides the state. `hint` is what an operator can do, or empty.
+    `replica` is the instance's host if the program runs on several. `why` is the fact that decides
+    the state. `hint` is what an operator can do, or empty.
     """
 
     replica: str
@@ -380,7 +384,7 @@ class VersionsBody(TypedDict):
 
 
 class FindingBody(TypedDict):
-    """One finding of `supvisors check`. `severity` is `fault` (an error), `warning` or `info`."""
+    """One result of `supvisors check`. `severity` is `fault` (an error), `warning` or `info`."""
 
     severity: str
     text: str
@@ -409,7 +413,7 @@ class RulesBody(TypedDict):
 
 
 class RestoreBody(TypedDict):
-    """The changes of a restore, and the parts of the backup that it leaves out.
+    """The changes made by restoring a backup, and the parts of the backup that were skipped.
 
     While `waiting_for` names hosts that have not reported, only the list of hosts, the fences and
     the absences are restored. Repeat the call when these hosts are RUNNING or marked as absent.
@@ -422,7 +426,10 @@ class RestoreBody(TypedDict):
 
 
 class RereadBody(TypedDict):
-    """The groups that an update would change. `notes` lists changes that need a manual step."""
+    """The process groups that a configuration update would add, change or remove.
+
+    `notes` lists changes that need a manual step.
+    """
 
     added: list[str]
     changed: list[str]
@@ -449,7 +456,7 @@ class GroupHealthBody(TypedDict):
 
 
 class UpdateBody(TypedDict):
-    """The progress of the last update on a host. `digest` is empty if there has been none.
+    """The progress of a host's last configuration update. `digest` is empty if there was none.
 
     `done` and `waiting` list groups. `problem` is the error that aborted the update, or empty.
     `starting` and `failed` describe the processes of the updated groups. `groups` has every group
@@ -466,7 +473,7 @@ class UpdateBody(TypedDict):
 
 
 class RemovalBody(TypedDict):
-    """What the removal of one host would mean.
+    """A preview of removing one host from the cluster.
 
     A host is `dead` if it was lost or shut down. It has not responded for at least `silent_s`
     seconds. `unconfirmed` lists the managed programs that were running on it when it was lost.
@@ -481,7 +488,7 @@ class RemovalBody(TypedDict):
 
 
 class HookBody(TypedDict):
-    """A hook and its delivery counts.
+    """A notification hook and its delivery counts.
 
     `problem` is its configuration error or its last delivery failure, or empty.
     """

@@ -43,6 +43,8 @@ class CommandSpec:
             supervisord's Unix socket.
         result: the result type, or None if the command only reports completion.
         is_asynchronous: the command returns before its work is done, and has no `wait` parameter.
+        is_slow: the command has no `wait` parameter, but may take longer than the normal timeout of
+            an XML-RPC call.
         takes_file: a parameter is the content of a file, so the request may be large.
     """
 
@@ -53,6 +55,7 @@ class CommandSpec:
     parameters: tuple[Parameter, ...] = ()
     result: Any = None
     is_asynchronous: bool = False
+    is_slow: bool = False
     takes_file: bool = False
 
     @property
@@ -174,16 +177,16 @@ _ROWS: Final = (
                 "Create an invitation with which one new host can join the cluster.",
                 (_MINUTES, _INVITED), str),
     CommandSpec("reload_rules", _ADMIN, "POST /rules/reload",
-                "Install this host's rules file on all hosts.", (), str),
+                "Install this host's rules file on all hosts.", (), str, is_slow=True),
     CommandSpec("apply_rules", _ADMIN, "POST /rules/apply",
                 "Validate the text of a rules file, and install it on all hosts.",
-                (_TEXT, _RULES_FILE, _DRY_RUN), results.RulesBody, takes_file=True),
+                (_TEXT, _RULES_FILE, _DRY_RUN), results.RulesBody, takes_file=True, is_slow=True),
     CommandSpec("get_backup", _ADMIN, "GET /backup",
                 "Return the text of a backup of the cluster's state, without secrets.", (), str),
     CommandSpec("restore_backup", _ADMIN, "POST /backup/restore",
                 "Restore a backup, keeping everything that is newer.",
                 (replace(_TEXT, help="The content of a backup file."), _DRY_RUN, _FORCE),
-                results.RestoreBody, takes_file=True),
+                results.RestoreBody, takes_file=True, is_slow=True),
     CommandSpec("restart", _ADMIN, "POST /site/restart",
                 "Stop all applications in stop order, then restart every supervisord.",
                 is_asynchronous=True),
@@ -219,9 +222,9 @@ _ROWS: Final = (
     CommandSpec("recover_quorum", _ADMIN, "POST /recover-quorum",
                 "Continue with the reachable directors after a majority is lost for good."),
     CommandSpec("promote", _ADMIN, "POST /addresses/{name}/promote",
-                "Make a member a director, in a star or in NATS mode.", (_ADDRESS,)),
+                "Make a member a director, in a star or in NATS mode.", (_ADDRESS,), is_slow=True),
     CommandSpec("demote", _ADMIN, "POST /addresses/{name}/demote",
-                "Make a director a member, in a star or in NATS mode.", (_ADDRESS,)),
+                "Make a director a member, in a star or in NATS mode.", (_ADDRESS,), is_slow=True),
     CommandSpec("add_address", _ADMIN, "POST /addresses/{name}/add",
                 "Add a host to the cluster, or replace its public key.",
                 (_ADDRESS, _HOST, _PORT, _KEY)),
@@ -240,7 +243,7 @@ _ROWS: Final = (
                 "Return the installed and running versions on a host, and what needs a restart.",
                 (_ADDRESS,), results.VersionsBody),
     CommandSpec("check_configuration", _ADMIN, "POST /addresses/{name}/check",
-                "Run `supvisors check` on a host.", (_ADDRESS,), results.CheckBody),
+                "Run `supvisors check` on a host.", (_ADDRESS,), results.CheckBody, is_slow=True),
     CommandSpec("reread_configuration", _ADMIN, "POST /addresses/{name}/reread",
                 "Reread a supervisord's configuration, and return the changes without applying "
                 "them.",
@@ -347,7 +350,7 @@ _ROWS: Final = (
                 "Return the notification hooks of this host with their delivery counts.",
                 (), list[results.HookBody]),
     CommandSpec("test_hook", _ADMIN, "POST /hooks/{name}/test",
-                "Send a test message through a notification hook.", (_HOOK,)),
+                "Send a test message through a notification hook.", (_HOOK,), is_slow=True),
     CommandSpec("open_session", _ADMIN, "",
                 "Create a one-time sign-in link for the web UI.", (_ROLE, _USER), str),
 )

@@ -52,7 +52,7 @@ class SnapshotSource(Protocol):
     """Provides the process snapshots that peers fetch from this agent."""
 
     def __call__(self, address: str, had: HostSets | None = None, /) -> PeerSnapshot | None:
-        """Return the current snapshot of an address, or None if there is none yet.
+        """Return the current state of all processes on host `address`, or None if it is unknown.
 
         Args:
             had: the hosts that the requester already knows, which the snapshot may omit.
@@ -62,8 +62,11 @@ class SnapshotSource(Protocol):
 class ReplaySource(Protocol):
     """Provides past process events to peers that have missed them."""
 
-    def __call__(self, wanted: HistoryQuery, answer: Callable[[EventHistory], None], /) -> None:
-        """Call `answer` on the event loop with the stored events: now, later or never."""
+    def __call__(self, query: HistoryQuery, respond: Callable[[EventHistory], None], /) -> None:
+        """Look up the requested past events and pass them to `respond`: now, later or never.
+
+        `respond` must be called on the event loop.
+        """
 
 
 class NameGuard(Protocol):
@@ -81,7 +84,7 @@ class NameGuard(Protocol):
         """
 
     def admits(self, name: str, machine: Machine, /) -> bool:
-        """Return whether a machine is accepted as the peer whose name its heartbeats carry."""
+        """Return whether to accept the heartbeats that `machine` sends as the host `name`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,9 +100,9 @@ class _NoGuard:
 NO_GUARD: NameGuard = _NoGuard()
 
 
-def recall_nothing(wanted: HistoryQuery, answer: Callable[[EventHistory], None]) -> None:
-    """Respond that no past events are stored."""
-    answer(EventHistory(wanted.number, wanted.address))
+def recall_nothing(query: HistoryQuery, respond: Callable[[EventHistory], None]) -> None:
+    """Respond to a peer's request for past process events with an empty result."""
+    respond(EventHistory(query.number, query.address))
 
 
 #: Receives a response as JSON.
@@ -108,7 +111,7 @@ ResponseCallback = Callable[[bytes], None]
 RequestHandler = Callable[[str, bytes, ResponseCallback], None]
 
 
-def serve_nothing(_peer: str, _request: bytes, _answer: ResponseCallback) -> None:
+def serve_nothing(_peer: str, _request: bytes, _respond: ResponseCallback) -> None:
     """Ignore a peer's request. This is the default for an agent that serves no requests."""
 
 
@@ -116,7 +119,7 @@ NatsFact = NatsLink | LeaseResult | TableStreamResult
 
 
 def _ignore(_fact: NatsFact) -> None:
-    """Ignore a fact that only NATS mode produces. This is the default for `handle_nats`."""
+    """Discard a NATS connection change or storage result. This is the default for `handle_nats`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,9 +128,9 @@ class LocalAgent:
 
     Attributes:
         incarnation: the unique ID of this run of the agent.
-        lists: returns a process snapshot when a peer fetches one.
+        snapshots: returns a process snapshot when a peer fetches one.
         handle_fact: receives each fact on the event loop. Once it has returned, the snapshots from
-            `lists` must include that fact.
+            `snapshots` must include that fact.
         recall: handles a peer's request for past events.
         serve: handles a peer's `Bus.request`.
         handle_nats: receives the facts that only NATS mode produces, on the event loop.
@@ -135,7 +138,7 @@ class LocalAgent:
     """
 
     incarnation: str
-    lists: SnapshotSource
+    snapshots: SnapshotSource
     handle_fact: Callable[[BusInput], None]
     recall: ReplaySource = recall_nothing
     serve: RequestHandler = serve_nothing
@@ -160,11 +163,11 @@ class Bus(Protocol):
     def bytes_max(self) -> int:
         """The size limit of a heartbeat or record. Longer ones are dropped and counted."""
 
-    def tick(self, heartbeat: Heartbeat) -> None:
-        """Broadcast a heartbeat, together with the number of this agent's last record."""
+    def send_heartbeat(self, heartbeat: Heartbeat) -> None:
+        """Broadcast a heartbeat, with this agent's last record number so that peers detect gaps."""
 
     def record(self, record: StreamRecord) -> None:
-        """Append a record to this agent's stream, and broadcast it."""
+        """Number a record, such as a process event, buffer it for resending, and broadcast it."""
 
     def fetch(
         self,
@@ -191,8 +194,8 @@ class Bus(Protocol):
             had: the hosts that the snapshot may omit; passed to the peer's `SnapshotSource`.
         """
 
-    def ask_past(self, address: str, wanted: HistoryQuery) -> None:
-        """Request past events from a peer. The response arrives as a fact, or is lost."""
+    def request_history(self, address: str, query: HistoryQuery) -> None:
+        """Request missed process events from a peer; a response arrives as `HistoryReceived`."""
 
     def call(self, address: str, call: Call) -> None:
         """Send a remote procedure call to a peer. It may be lost.
@@ -200,13 +203,14 @@ class Bus(Protocol):
         The peer's core gets a `CallReceived` each time that the call arrives, even for a repeat.
         """
 
-    def answer(self, address: str, answer: CallResult) -> None:
+    def send_call_result(self, address: str, result: CallResult) -> None:
         """Send the result of a call to the caller, where it arrives as `CallResultReceived`."""
 
     def send_table(self, address: str | None, message: TableMessage) -> None:
-        """Send a message about the assignment table, of any length. It may be lost.
+        """Send a message that replicates the assignment table (which process runs on which host).
 
-        If `address` is None, it is sent to all peers except those with the role of member.
+        The message may have any length, and may be lost. If `address` is None, it is sent to all
+        peers except those with the role of member.
         """
 
     def send_name_message(self, address: str, message: NameMessage) -> None:
@@ -216,25 +220,25 @@ class Bus(Protocol):
         may not be the machine that the transport connects to under that name.
         """
 
-    def request(self, address: str, request: bytes, answered: ResponseCallback) -> None:
-        """Send a JSON request to a peer, and call `answered` with the response if one arrives."""
+    def request(self, address: str, request: bytes, on_response: ResponseCallback) -> None:
+        """Send a JSON request to a peer, and pass the response, if any, to `on_response`."""
 
     def set_directors(self, names: Sequence[str]) -> None:
-        """Set the hosts that may change the assignment table."""
+        """Set the hosts whose changes to the table of process assignments are accepted."""
 
-    def cut(self, address: str) -> None:
+    def disconnect(self, address: str) -> None:
         """Drop all messages and requests from a peer until `join` is called.
 
-        The peer may still receive this agent's broadcasts, including fences, because not every
-        transport can exclude a subscriber. After `join`, no record of the peer is delivered until
-        its snapshot has been fetched again.
+        The peer may still receive this agent's broadcasts, including the notice that it is
+        isolated, because not every transport can exclude a subscriber. After `join`, no record of
+        the peer is delivered until its snapshot has been fetched again.
         """
 
     def join(self, address: str) -> None:
-        """Reconnect to a peer after `cut`."""
+        """Reconnect to a peer after `disconnect`."""
 
     def close(self) -> None:
-        """Begin to release all resources. A leave notice passed to `tick` is still sent."""
+        """Begin to release all resources. A last heartbeat with a leave notice is still sent."""
 
     async def closed(self) -> None:
         """Wait up to half a second for the last messages to be sent; the loop may then stop."""

@@ -42,6 +42,7 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import (
     Call,
+    CallResult,
     EventHistory,
     Heartbeat,
     HistoryQuery,
@@ -51,7 +52,6 @@ from supvisors.core.messages import (
     NameClaim,
     NameResponse,
 )
-from supvisors.core.messages import CallResult as CallAnswer
 from supvisors.core.records import DesiredState
 
 #: The bus version. Raise it for a change that agents of the previous release would misinterpret.
@@ -64,7 +64,7 @@ STREAM_BYTES_MAX: Final = 1 << 20
 #: The size limit of a request, call or call result. It leaves room for a long command line.
 REQUEST_BYTES_MAX: Final = 1 << 16
 #: The size limit of a response, which is enough for a snapshot of tens of thousands of processes.
-ANSWER_BYTES_MAX: Final = 1 << 24
+RESPONSE_BYTES_MAX: Final = 1 << 24
 #: The most parts that a table message may have.
 TABLE_PARTS_MAX: Final = 10_000
 
@@ -99,10 +99,10 @@ class BusVersionError(PeerMessageError):
 
 
 class HeartbeatEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="tick"):
-    """A heartbeat.
+    """The periodic message that shows peers that an agent is alive, and how far its stream is.
 
     Attributes:
-        boot: the incarnation of the sending agent.
+        boot: the unique ID of this run of the sending agent.
         seq: the number of its last record, 0 before the first.
         sent_ms: POSIX time on the sender's clock.
     """
@@ -114,7 +114,7 @@ class HeartbeatEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="tick
 
 
 class RecordEnvelope(msgspec.Struct, frozen=True):
-    """Record number `seq` in the stream of the agent incarnation `boot`."""
+    """A broadcast state change, such as a process event: number `seq` of the agent run `boot`."""
 
     boot: str
     seq: int
@@ -140,7 +140,7 @@ class StreamRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="ask"):
 
 
 class RecordsReply(msgspec.Struct, frozen=True):
-    """A response with the records after number `after` in the stream of incarnation `boot`."""
+    """A response that resends missed records: those after number `after` of agent run `boot`."""
 
     number: int
     address: str
@@ -150,7 +150,7 @@ class RecordsReply(msgspec.Struct, frozen=True):
 
 
 class SnapshotReply(msgspec.Struct, frozen=True, tag_field="kind", tag="list"):
-    """A response with a snapshot that covers the stream of `boot` up to record `seq`."""
+    """A response with a host's process states, current up to record `seq` of agent run `boot`."""
 
     number: int
     address: str
@@ -160,7 +160,7 @@ class SnapshotReply(msgspec.Struct, frozen=True, tag_field="kind", tag="list"):
 
 
 class NothingYet(msgspec.Struct, frozen=True, tag_field="kind", tag="not yet"):
-    """The response of an agent that has no snapshot of this address yet."""
+    """The response to a fetch if the agent does not know the processes of that host yet."""
 
     number: int
     address: str
@@ -175,7 +175,7 @@ class CallEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="call"):
 class CallResultEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="outcome"):
     """The result of a call, for the agent that made it."""
 
-    answer: CallAnswer
+    answer: CallResult
 
 
 class ClaimEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="claim"):
@@ -190,23 +190,24 @@ class DecisionEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="verdi
     verdict: NameResponse
 
 
-class PastRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="past wanted"):
+class HistoryRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="past wanted"):
     """A request for process events that the sender has missed."""
 
     wanted: HistoryQuery
 
 
-class PastReply(msgspec.Struct, frozen=True, tag_field="kind", tag="past"):
+class HistoryReply(msgspec.Struct, frozen=True, tag_field="kind", tag="past"):
     """A response with the past events that the agent still has."""
 
     past: EventHistory
 
 
 class RelayRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="relay"):
-    """A member's request to a director. `agent/relay/messages.py` decodes its data.
+    """A request from a member (a host without the cluster state) to a director, which has it.
 
     Attributes:
         number: the request ID, which the response repeats.
+        data: JSON, which `agent/relay/messages.py` decodes.
     """
 
     number: int
@@ -214,7 +215,7 @@ class RelayRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="relay"):
 
 
 class RelayReply(msgspec.Struct, frozen=True, tag_field="kind", tag="relayed"):
-    """A director's response to a `RelayRequest`."""
+    """A director's JSON response to the member's `RelayRequest` that has the same `number`."""
 
     number: int
     data: msgspec.Raw
@@ -229,16 +230,16 @@ class TablePart(msgspec.Struct, frozen=True, tag_field="kind", tag="table"):
     data: bytes
 
 
-Answer = RecordsReply | SnapshotReply | NothingYet
+FetchReply = RecordsReply | SnapshotReply | NothingYet
 Directed = CallEnvelope | CallResultEnvelope | ClaimEnvelope | DecisionEnvelope
 Envelope = (
     HeartbeatEnvelope
     | RecordEnvelope
     | StreamRequest
-    | PastRequest
+    | HistoryRequest
     | RelayRequest
-    | Answer
-    | PastReply
+    | FetchReply
+    | HistoryReply
     | RelayReply
     | Directed
     | TablePart
@@ -300,8 +301,8 @@ _Form = (
     | CallResultEnvelope
     | ClaimEnvelope
     | DecisionEnvelope
-    | PastRequest
-    | PastReply
+    | HistoryRequest
+    | HistoryReply
     | RelayRequest
     | RelayReply
     | TablePart
@@ -369,7 +370,7 @@ class Codec:
         Raises:
             PeerMessageError: the data is too long, is invalid, or has another bus version.
         """
-        if len(data) > ANSWER_BYTES_MAX:
+        if len(data) > RESPONSE_BYTES_MAX:
             raise PeerMessageError("message too long", f"{len(data)} bytes")
         try:
             incoming = self._decode(data)
@@ -464,11 +465,11 @@ def _validated(form: _Form) -> Envelope:
         case ClaimEnvelope(message) | DecisionEnvelope(message):
             check_name_message(message)
             return form
-        case PastRequest(wanted):
-            check_replay_request(wanted)
+        case HistoryRequest(query):
+            check_replay_request(query)
             return form
-        case PastReply(past):
-            check_replay(past)
+        case HistoryReply(history):
+            check_replay(history)
             return form
         case RelayRequest() | RelayReply() | TablePart():
             check_range(form.number)

@@ -43,7 +43,7 @@ class Engine(Protocol):
 
     @property
     def bus(self) -> Bus:
-        """The transport."""
+        """The interface on which this agent sends messages to its peers."""
 
     @property
     def server(self) -> str:
@@ -56,7 +56,7 @@ class Engine(Protocol):
         """Do the periodic work. The agent calls this at each heartbeat."""
 
     def update_roster(self, entries: Sequence[RosterEntry]) -> None:
-        """Connect to the hosts that were added, and disconnect from those that were removed."""
+        """Apply a new list of cluster hosts: connect to added ones, disconnect removed ones."""
 
     def lease(self, operation: LeaseOutput) -> None:
         """Read or write the master lease. This is called only in NATS mode."""

@@ -21,10 +21,10 @@ MUTE_MAX_S: Final = 60
 
 
 class FloodLimit:
-    """Counts the messages of all members.
+    """Limits the message rate of each member host, and mutes a member that exceeds it.
 
     Attributes:
-        muted: the muted members. The owner removes a member when its time is over.
+        muted: the members whose messages are not received. The owner removes them after their time.
     """
 
     def __init__(self) -> None:

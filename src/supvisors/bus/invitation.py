@@ -23,7 +23,7 @@ _CHECK_BYTES: Final = 4
 
 
 class Invitation(msgspec.Struct, frozen=True, array_like=True):
-    """The decoded content of an invitation.
+    """The data that a new host needs to contact a director and join its cluster.
 
     Attributes:
         director: the address of the inviting director, which identifies the cluster.

@@ -21,7 +21,7 @@ from supvisors.bus.codec import (
     ClaimEnvelope,
     Codec,
     Directed,
-    PastRequest,
+    HistoryRequest,
     RelayRequest,
     TablePart,
 )
@@ -78,7 +78,7 @@ class NetworkTransport(ABC):
             address,
             agent.incarnation,
             peers,
-            agent.lists,
+            agent.snapshots,
             codec,
             self._dropped,
             inbox_size,
@@ -124,9 +124,9 @@ class NetworkTransport(ABC):
 
     # Sending
 
-    def tick(self, heartbeat: Heartbeat) -> None:
+    def send_heartbeat(self, heartbeat: Heartbeat) -> None:
         now_ms = wall_clock_ms()
-        self._broadcast(Broadcast.HEARTBEAT, self._session.tick(heartbeat, now_ms))
+        self._broadcast(Broadcast.HEARTBEAT, self._session.encode_heartbeat(heartbeat, now_ms))
         if self._agent.interest is Interest.DIRECTOR:
             self._broadcast(
                 Broadcast.SHORT_HEARTBEAT, self._session.short_heartbeat(heartbeat, now_ms)
@@ -148,16 +148,18 @@ class NetworkTransport(ABC):
         # Each received snapshot triggers the next fetch. If that were sent at once, one loop
         # iteration could process the snapshots of all peers and delay every heartbeat.
         peer = via or address
-        self._loop.call_soon(self._send, peer, self._session.ask(address, boot, whole, peer, had))
+        self._loop.call_soon(
+            self._send, peer, self._session.encode_fetch(address, boot, whole, peer, had)
+        )
 
-    def ask_past(self, address: str, wanted: HistoryQuery) -> None:
-        self._send(address, self._session.ask_past(wanted))
+    def request_history(self, address: str, query: HistoryQuery) -> None:
+        self._send(address, self._session.encode_history_request(query))
 
     def call(self, address: str, call: Call) -> None:
         self._send(address, self._session.codec.encode(CallEnvelope(call)))
 
-    def answer(self, address: str, answer: CallResult) -> None:
-        self._send(address, self._session.codec.encode(CallResultEnvelope(answer)))
+    def send_call_result(self, address: str, result: CallResult) -> None:
+        self._send(address, self._session.codec.encode(CallResultEnvelope(result)))
 
     def send_table(self, address: str | None, message: TableMessage) -> None:
         for data in self._session.table_parts(message, self.bytes_max):
@@ -172,14 +174,14 @@ class NetworkTransport(ABC):
         if isinstance(message, NameResponse) and address in self._claim_replies:
             self._claim_replies.pop(address)(data)
 
-    def request(self, address: str, request: bytes, answered: ResponseCallback) -> None:
-        self._send(address, self._session.request(address, request, answered))
+    def request(self, address: str, request: bytes, on_response: ResponseCallback) -> None:
+        self._send(address, self._session.request(address, request, on_response))
 
     def set_directors(self, names: Sequence[str]) -> None:
         self._session.set_directors(names)
 
-    def cut(self, address: str) -> None:
-        self._session.cut(address)
+    def disconnect(self, address: str) -> None:
+        self._session.disconnect(address)
         self._loop.call_soon(self._deliver_facts, address, [LinkCut(address)])
 
     def join(self, address: str) -> None:
@@ -188,7 +190,7 @@ class NetworkTransport(ABC):
     # Receiving
 
     def _is_within_limit(self, peer: str, size: int, weight: float = 1) -> bool:
-        """Count a message of a member, and mute the member if it has sent too many."""
+        """Count a member's message against its rate limit; mute it and return False if exceeded."""
         if not self._is_director or not peer:
             return True
         if peer in self._flood_limit.muted:
@@ -229,22 +231,28 @@ class NetworkTransport(ABC):
             self._deliver_facts(peer, [session.handle_directed(peer, envelope)])
         elif isinstance(envelope, TablePart):
             self._deliver_facts(peer, session.handle_table_part(peer, envelope, wall_clock_ms()))
-        elif isinstance(envelope, PastRequest):
-            agent.recall(envelope.wanted, lambda past: reply(session.past(past)))
+        elif isinstance(envelope, HistoryRequest):
+            agent.recall(
+                envelope.wanted, lambda history: reply(session.encode_history_reply(history))
+            )
         elif isinstance(relayed := envelope, RelayRequest):
             self._guarded(
                 peer,
                 lambda: agent.serve(
-                    peer, bytes(relayed.data), lambda answer: reply(session.reply(relayed, answer))
+                    peer,
+                    bytes(relayed.data),
+                    lambda response: reply(session.reply(relayed, response)),
                 ),
             )
-        elif envelope is not None and (answer := session.handle_request(peer, envelope)):
-            reply(answer)
+        elif envelope is not None and (response := session.handle_request(peer, envelope)):
+            reply(response)
 
     def _deliver_facts(self, peer: str, facts: Sequence[BusInput]) -> None:
         """Pass the inputs received from a peer to the agent, until the peer is disconnected."""
         for fact in facts:
-            gone = self._session.is_cut(fact.address) or self._session.is_cut(peer)
+            gone = self._session.is_disconnected(fact.address) or self._session.is_disconnected(
+                peer
+            )
             if self._is_closed or (gone and not isinstance(fact, LinkCut)):
                 return
             try:

@@ -15,11 +15,9 @@ from types import MappingProxyType
 import msgspec
 
 from supvisors.bus import NO_GUARD, NameGuard, ResponseCallback, SnapshotSource
-from supvisors.bus.authors import has_valid_author
 from supvisors.bus.codec import (
-    ANSWER_BYTES_MAX,
+    RESPONSE_BYTES_MAX,
     STREAM_BYTES_MAX,
-    Answer,
     BusVersionError,
     CallEnvelope,
     CallResultEnvelope,
@@ -28,10 +26,11 @@ from supvisors.bus.codec import (
     DecisionEnvelope,
     Directed,
     Envelope,
+    FetchReply,
     HeartbeatEnvelope,
+    HistoryReply,
+    HistoryRequest,
     NothingYet,
-    PastReply,
-    PastRequest,
     PeerMessageError,
     RecordEnvelope,
     RecordsReply,
@@ -58,6 +57,7 @@ from supvisors.core.inputs import (
     StreamRecord,
 )
 from supvisors.core.messages import (
+    Call,
     EventHistory,
     Heartbeat,
     HistoryQuery,
@@ -101,7 +101,7 @@ class BusSession:
         address: this host's address.
         boot: this agent's incarnation.
         peers: the other addresses.
-        lists: returns a process snapshot when a peer fetches one.
+        snapshots: returns a process snapshot when a peer fetches one.
         codec: the codec to use, by default that of the current bus version.
         noticed: called with the peer, the reason and the total for each dropped message.
         inbox_size: how many records of each peer are buffered for third hosts to fetch.
@@ -114,7 +114,7 @@ class BusSession:
         address: str,
         boot: str,
         peers: Sequence[str],
-        lists: SnapshotSource,
+        snapshots: SnapshotSource,
         codec: Codec | None = None,
         noticed: Callable[[str, str, int], None] = _ignore_drop,
         inbox_size: int = INBOX_RECORDS_MAX,
@@ -125,7 +125,7 @@ class BusSession:
         self.address = address
         self.codec = codec or Codec()
         self._heartbeats = HeartbeatCache(self.codec)
-        self._lists = lists
+        self._snapshots = snapshots
         self._names = names
         self._on_drop = noticed
         self._inbox_size = inbox_size
@@ -134,7 +134,7 @@ class BusSession:
             peer: StreamInbox(peer, partial(self.drop, peer), inbox_size) for peer in peers
         }
         self._allowances = {peer: TokenBucket() for peer in peers}
-        self._cut: set[str] = set()
+        self._disconnected: set[str] = set()
         self._table = TableChannel(directors, self.drop)
         self._request_number = 0
         self._requests: dict[int, tuple[str, ResponseCallback]] = {}
@@ -206,7 +206,7 @@ class BusSession:
             self.drop(peer, SUSPENDED)
         elif not _is_plausible(envelope, local_ms * 1_000_000):
             self.drop(peer, "a counter or timestamp is too far in the future")
-        elif not has_valid_author(peer, envelope):
+        elif not _has_valid_author(peer, envelope):
             self.drop(
                 peer,
                 "the sender claimed that a command or an operator's request came from another host",
@@ -219,7 +219,7 @@ class BusSession:
         """Return whether messages from `peer` are accepted. If not, count a dropped message."""
         if peer not in self._inboxes:
             self.drop(peer, "unknown sender")
-        elif peer in self._cut:
+        elif peer in self._disconnected:
             self.drop(peer, "the sender is isolated")
         else:
             return True
@@ -227,14 +227,14 @@ class BusSession:
 
     # Sending
 
-    def tick(self, heartbeat: Heartbeat, sent_ms: int) -> bytes:
+    def encode_heartbeat(self, heartbeat: Heartbeat, sent_ms: int) -> bytes:
         """Encode this agent's heartbeat."""
         return self.codec.encode(
             HeartbeatEnvelope(self._outbox.boot, self._outbox.seq, sent_ms, heartbeat)
         )
 
     def short_heartbeat(self, heartbeat: Heartbeat, sent_ms: int) -> bytes:
-        """Encode the heartbeat for members, which omits the stream position and other members."""
+        """Encode a director's heartbeat for member hosts, omitting host lists to keep it small."""
         short = replace(
             heartbeat,
             reachable=(),
@@ -265,13 +265,13 @@ class BusSession:
         self.drop(self.address, "record too long")
         return None
 
-    def ask(
+    def encode_fetch(
         self, address: str, boot: str, whole: bool, peer: str, had: HostSets | None = None
     ) -> bytes:
         """Encode a request to `peer` for the records or the process snapshot of host `address`."""
         assert peer in self._inboxes, f"{peer} is no peer"
         self._request_number += 1
-        after = self._inboxes[address].ask(self._request_number, peer, boot, whole)
+        after = self._inboxes[address].begin_fetch(self._request_number, peer, boot, whole)
         return self.codec.encode(StreamRequest(self._request_number, address, boot, after, had))
 
     def table_parts(self, message: TableMessage, bytes_max: int) -> list[bytes]:
@@ -284,30 +284,30 @@ class BusSession:
             return self.codec.encode(ClaimEnvelope(message))
         return self.codec.encode(DecisionEnvelope(message))
 
-    def ask_past(self, wanted: HistoryQuery) -> bytes:
+    def encode_history_request(self, query: HistoryQuery) -> bytes:
         """Encode a request for past events."""
-        return self.codec.encode(PastRequest(wanted))
+        return self.codec.encode(HistoryRequest(query))
 
-    def past(self, past: EventHistory) -> bytes:
+    def encode_history_reply(self, history: EventHistory) -> bytes:
         """Encode the response to a request for past events."""
-        return self.codec.encode(PastReply(past))
+        return self.codec.encode(HistoryReply(history))
 
-    def request(self, peer: str, request: bytes, answered: ResponseCallback) -> bytes:
-        """Encode a JSON request to a peer, and register `answered` to receive the response."""
+    def request(self, peer: str, request: bytes, on_response: ResponseCallback) -> bytes:
+        """Encode a JSON request to a peer, and register `on_response` to receive the response."""
         self._request_number += 1
-        self._requests[self._request_number] = peer, answered
+        self._requests[self._request_number] = peer, on_response
         if len(self._requests) > REQUESTS_MAX:
             del self._requests[next(iter(self._requests))]
         return self.codec.encode(RelayRequest(self._request_number, msgspec.Raw(request)))
 
-    def reply(self, request: RelayRequest, answer: bytes) -> bytes:
-        """Encode the response to a `RelayRequest`."""
-        return self.codec.encode(RelayReply(request.number, msgspec.Raw(answer)))
+    def reply(self, request: RelayRequest, response: bytes) -> bytes:
+        """Encode `response` (JSON) as the reply to a member's request, with the same request ID."""
+        return self.codec.encode(RelayReply(request.number, msgspec.Raw(response)))
 
     # Receiving
 
     def handle_broadcast(self, peer: str, envelope: Envelope, local_ms: int) -> list[BusInput]:
-        """Handle a broadcast message, and return the resulting facts.
+        """Convert a peer's heartbeat, record or table part to a list of inputs for the core.
 
         Args:
             peer: the sender, which `admit` has accepted.
@@ -320,7 +320,7 @@ class BusSession:
                     peer, heartbeat.machine
                 ):
                     return [NameMessageReceived(peer, NameClaim(heartbeat.machine))]
-                return inbox.tick(boot, seq, sent_ms, heartbeat, local_ms)
+                return inbox.handle_heartbeat(boot, seq, sent_ms, heartbeat, local_ms)
             case TablePart():
                 return self.handle_table_part(peer, envelope, local_ms)
             case RecordEnvelope(boot, seq, record):
@@ -340,13 +340,13 @@ class BusSession:
         return self._table.handle_part(peer, part, local_ms * 1_000_000)
 
     def handle_request(self, peer: str, envelope: Envelope) -> bytes | None:
-        """Return the response to an admitted peer's fetch, or None if the request is invalid."""
+        """Return the encoded records or snapshot that a peer requests; None if it is invalid."""
         if not isinstance(envelope, StreamRequest):
             self.drop(peer, "unexpected message type")
         elif envelope.address != self.address and envelope.address not in self._inboxes:
             self.drop(peer, "refers to an unknown host")
         else:
-            return self._answer(envelope)
+            return self._serve_fetch(envelope)
         return None
 
     def handle_directed(self, peer: str, envelope: Directed) -> BusInput:
@@ -358,32 +358,32 @@ class BusSession:
         match envelope:
             case CallEnvelope(call):
                 return CallReceived(peer, call)
-            case CallResultEnvelope(answer):
-                return CallResultReceived(peer, answer)
+            case CallResultEnvelope(result):
+                return CallResultReceived(peer, result)
             case ClaimEnvelope(message) | DecisionEnvelope(message):
                 return NameMessageReceived(peer, message)
 
     def handle_reply(self, peer: str, envelope: Envelope) -> list[BusInput]:
-        """Handle a response from an admitted peer, and return the resulting facts."""
-        if isinstance(envelope, PastReply):
+        """Match a peer's response to this agent's request, and return the inputs for the core."""
+        if isinstance(envelope, HistoryReply):
             return [HistoryReceived(peer, envelope.past)]
         if isinstance(envelope, DecisionEnvelope):
             return [self.handle_directed(peer, envelope)]
         if isinstance(envelope, RelayReply):
             self._handle_relay_reply(peer, envelope)
             return []
-        if not isinstance(envelope, Answer):
+        if not isinstance(envelope, FetchReply):
             self.drop(peer, "unexpected message type")
             return []
         inbox = self._inboxes.get(envelope.address)
-        if inbox is None or envelope.address in self._cut:
+        if inbox is None or envelope.address in self._disconnected:
             self.drop(
                 peer, "refers to an unknown host" if inbox is None else "the sender is isolated"
             )
             return []
         match envelope:
             case NothingYet(number):
-                return inbox.no_answer(number, peer)
+                return inbox.handle_nothing_yet(number, peer)
             case SnapshotReply(number, _, boot, seq, peer_list):
                 return inbox.handle_snapshot(number, peer, boot, seq, peer_list)
             case RecordsReply(number, address, boot, after, records):
@@ -402,37 +402,37 @@ class BusSession:
         else:
             self.drop(peer, "late response")
 
-    def _answer(self, ask: StreamRequest) -> bytes:
-        for answer_for in (self._records_for, self._snapshot_for):
-            if (answer := answer_for(ask)) is not None:
-                data = self.codec.encode(answer)
-                if len(data) <= ANSWER_BYTES_MAX:
+    def _serve_fetch(self, request: StreamRequest) -> bytes:
+        for reply_for in (self._records_for, self._snapshot_for):
+            if (reply := reply_for(request)) is not None:
+                data = self.codec.encode(reply)
+                if len(data) <= RESPONSE_BYTES_MAX:
                     return data
                 self.drop(self.address, "response too long")
-        return self.codec.encode(NothingYet(ask.number, ask.address))
+        return self.codec.encode(NothingYet(request.number, request.address))
 
-    def _records_for(self, ask: StreamRequest) -> RecordsReply | None:
-        if ask.after is None:
+    def _records_for(self, request: StreamRequest) -> RecordsReply | None:
+        if request.after is None:
             return None
-        source = self._outbox if ask.address == self.address else self._inboxes[ask.address]
-        records = source.after(ask.boot, ask.after)
+        source = self._outbox if request.address == self.address else self._inboxes[request.address]
+        records = source.after(request.boot, request.after)
         if records is None:
             return None
-        return RecordsReply(ask.number, ask.address, ask.boot, ask.after, records)
+        return RecordsReply(request.number, request.address, request.boot, request.after, records)
 
-    def _snapshot_for(self, ask: StreamRequest) -> SnapshotReply | None:
+    def _snapshot_for(self, request: StreamRequest) -> SnapshotReply | None:
         boot = self._outbox.boot
         seq = self._outbox.seq
-        if ask.address != self.address:
-            inbox = self._inboxes[ask.address]
+        if request.address != self.address:
+            inbox = self._inboxes[request.address]
             if inbox.delivered_seq is None:
                 return None
             boot = inbox.boot
             seq = inbox.delivered_seq
-        peer_list = self._lists(ask.address, ask.had)
+        peer_list = self._snapshots(request.address, request.had)
         if peer_list is None:
             return None
-        return SnapshotReply(ask.number, ask.address, boot, seq, peer_list)
+        return SnapshotReply(request.number, request.address, boot, seq, peer_list)
 
     # Peers
 
@@ -446,29 +446,29 @@ class BusSession:
         """Accept messages from a new peer, and discard any earlier state under its name."""
         self._inboxes[peer] = StreamInbox(peer, partial(self.drop, peer), self._inbox_size)
         self._allowances[peer] = TokenBucket()
-        self._cut.discard(peer)
+        self._disconnected.discard(peer)
 
     def set_directors(self, names: Sequence[str]) -> None:
         """Accept changes of the assignment table from these hosts from now on."""
         self._table.set_directors(names)
 
-    def cut(self, peer: str) -> None:
+    def disconnect(self, peer: str) -> None:
         """Drop messages from `peer`, and its records sent by other hosts, until `join`."""
-        self._cut.add(peer)
+        self._disconnected.add(peer)
         if peer in self._inboxes:  # a host that cannot be linked yet has none
             self._inboxes[peer].forget()
 
     def join(self, peer: str) -> None:
-        """Accept messages from `peer` again. Its stream resumes with a snapshot."""
-        self._cut.discard(peer)
+        """Accept messages from a disconnected peer again, starting with a new process snapshot."""
+        self._disconnected.discard(peer)
 
-    def is_cut(self, peer: str) -> bool:
-        """Return whether `peer` was disconnected with `cut`."""
-        return peer in self._cut
+    def is_disconnected(self, peer: str) -> bool:
+        """Return whether messages from `peer` are being dropped because it was disconnected."""
+        return peer in self._disconnected
 
 
 def _may_report(address: str, record: StreamRecord) -> bool:
-    """Return whether a record may appear in the stream of `address`.
+    """Return whether host `address` is allowed to send this record.
 
     A host may report the loss or recovery of any host, and desired state, but only its own process
     events.
@@ -530,3 +530,22 @@ def _is_plausible_record(record: StreamRecord, wall_ns: int) -> bool:
         case DesiredState():
             return are_plausible((record,), wall_ns)
     return True
+
+
+def _has_valid_author(peer: str, envelope: Envelope) -> bool:
+    """Return False if a peer's message names another host as the author of a command.
+
+    Data that hosts pass on for each other may name any author. This applies to the desired state,
+    to the list of fenced hosts in a heartbeat, and to a master's commands for a forwarded request.
+    """
+    return not isinstance(envelope, CallEnvelope) or _is_own_call(peer, envelope.call)
+
+
+def _is_own_call(peer: str, call: Call) -> bool:
+    if call.request is not None:
+        return call.request.by.startswith(f"{peer}#")
+    if call.leader is not None:  # a master names the operator whose request it carries out
+        return call.leader.address == peer
+    return call.action not in ("start", "stop", "cancel") or call.cause.startswith(
+        f"operator {peer}#"
+    )

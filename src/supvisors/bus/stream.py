@@ -64,10 +64,10 @@ class _Ring:
 
 
 class StreamOutbox:
-    """This agent's stream. It numbers the records from 1, and buffers the latest ones.
+    """Numbers the records that this agent broadcasts, and buffers the latest for resending.
 
     Args:
-        boot: this agent's incarnation.
+        boot: the unique ID of this run of the agent.
         size: how many records are buffered.
     """
 
@@ -111,7 +111,7 @@ class StreamInbox:
         self.boot = ""
         self._dropped = dropped
         self._early_max = early_max
-        self._past_boots: deque[str] = deque(maxlen=PAST_BOOTS_MAX)
+        self._replaced_boots: deque[str] = deque(maxlen=PAST_BOOTS_MAX)
         #: Whether the peer itself has confirmed `boot`, and not only a third host.
         self._is_first_hand = False
         self._heartbeat_number = -1
@@ -141,7 +141,7 @@ class StreamInbox:
 
     # Broadcasts
 
-    def tick(
+    def handle_heartbeat(
         self, boot: str, last_seq: int, sent_ms: int, heartbeat: Heartbeat, local_ms: int
     ) -> list[BusInput]:
         """Handle a heartbeat sent after record `last_seq`, and return the inputs for the core."""
@@ -149,7 +149,7 @@ class StreamInbox:
             if not self._accept_successor(boot, sent_ms, heartbeat.number):
                 return []
             if self._is_first_hand:
-                self._past_boots.append(self.boot)
+                self._replaced_boots.append(self.boot)
             self._follow(boot)
         elif heartbeat.number <= self._heartbeat_number:
             self._dropped("late heartbeat")
@@ -165,7 +165,7 @@ class StreamInbox:
         ]
 
     def _accept_successor(self, boot: str, sent_ms: int, number: int) -> bool:
-        """Return whether the incarnation `boot` replaces the current one.
+        """Return whether a heartbeat with a new run ID (`boot`) means that the peer restarted.
 
         A delayed heartbeat from a dead incarnation that this agent never saw must not replace the
         live one. Its older timestamp reveals it. But the peer's clock may have been set back, so
@@ -177,11 +177,11 @@ class StreamInbox:
         again under the same condition.
         """
         is_later = sent_ms > self._sent_ms
-        is_past = boot in self._past_boots
-        if is_past and not is_later:
+        is_replaced = boot in self._replaced_boots
+        if is_replaced and not is_later:
             self._dropped("sent before the agent restarted")
             return False
-        if not is_past and (is_later or not self._is_first_hand):
+        if not is_replaced and (is_later or not self._is_first_hand):
             return True
         candidate, last, count = self._candidate
         if boot != candidate:
@@ -190,26 +190,31 @@ class StreamInbox:
         if number > last:
             self._candidate = (boot, number, count + 1)
         if self._candidate[2] >= CONFIRMING_HEARTBEATS:
-            if is_past:
-                self._past_boots.remove(boot)
+            if is_replaced:
+                self._replaced_boots.remove(boot)
             return True
-        self._dropped("sent before the agent restarted" if is_past else "unconfirmed agent restart")
+        self._dropped(
+            "sent before the agent restarted" if is_replaced else "unconfirmed agent restart"
+        )
         return False
 
     def _follow(self, boot: str) -> None:
-        asks = dict(self._fetches)  # the pending responses may come from the new agent
+        fetches = dict(self._fetches)  # the pending responses may come from the new agent
         self.forget()
-        self._fetches = asks
+        self._fetches = fetches
         self.boot = boot
         self._heartbeat_number = -1
         self._is_first_hand = False
 
     def record(self, boot: str, seq: int, record: StreamRecord) -> list[BusInput]:
-        """Handle a broadcast record, and return the resulting inputs for the core."""
+        """Accept record number `seq` from the peer, and return the records that are now in order.
+
+        The result is a list of inputs for the core, which may also report a gap.
+        """
         if boot != self.boot:
             self._dropped(
                 "sent before the agent restarted"
-                if boot in self._past_boots
+                if boot in self._replaced_boots
                 else "from an unknown agent process"
             )
             return []
@@ -227,7 +232,7 @@ class StreamInbox:
 
     # Fetches
 
-    def ask(self, number: int, peer: str, boot: str, whole: bool) -> int | None:
+    def begin_fetch(self, number: int, peer: str, boot: str, whole: bool) -> int | None:
         """Register a request to `peer`, and return the record number after which to fetch.
 
         Return None if a snapshot must be fetched instead. If a snapshot of the current stream is
@@ -240,7 +245,7 @@ class StreamInbox:
         self._fetches[number] = peer
         return self._delivered.seq if follows and not whole else None
 
-    def no_answer(self, number: int, peer: str) -> list[BusInput]:
+    def handle_nothing_yet(self, number: int, peer: str) -> list[BusInput]:
         """Handle a response that `peer` has no snapshot yet, and return the inputs for the core.
 
         Records that were waiting for that snapshot are now delivered.
@@ -256,10 +261,10 @@ class StreamInbox:
         if not self._close_request(number, peer):
             return []
         if boot != self.boot:
-            if peer == self.address or boot in self._past_boots:
+            if peer == self.address or boot in self._replaced_boots:
                 self._dropped(
                     "sent before the agent restarted"
-                    if boot in self._past_boots
+                    if boot in self._replaced_boots
                     else "from an unknown agent process"
                 )
                 return []
@@ -305,7 +310,7 @@ class StreamInbox:
         if self._fetches.get(number) != peer:
             self._dropped("late response")
             return False
-        for older in [ask for ask in self._fetches if ask <= number]:
+        for older in [each for each in self._fetches if each <= number]:
             del self._fetches[older]
         return True
 

@@ -132,7 +132,7 @@ def check_names(what: str, *names: str) -> None:
 
 
 def check_texts(*texts: str) -> None:
-    """Reject texts about a process that are too long."""
+    """Raise `InvalidValueError` if a text, such as a spawn error, exceeds the length limit."""
     if any(len(each) > PEER_TEXT_LENGTH_MAX for each in texts):
         raise InvalidValueError("a process description is too long")
 
@@ -152,7 +152,7 @@ def check_address_sets(*texts: str) -> None:
 
 
 def check_heartbeat(heartbeat: Heartbeat) -> None:
-    """Validate a heartbeat."""
+    """Raise `InvalidValueError` if a peer's heartbeat has an invalid name or number."""
     check_range(
         heartbeat.number,
         heartbeat.grace_s,
@@ -259,8 +259,8 @@ def _check_request(request: Request) -> None:
     """Validate an operator's request."""
     check_range(request.at_a_time)
     check_names("a name in a request", *request.names)
-    wanted = _NAME_COUNTS.get(request.action, 0)
-    if len(request.names) != wanted and not (wanted < 0 and request.names):
+    expected_count = _NAME_COUNTS.get(request.action, 0)
+    if len(request.names) != expected_count and not (expected_count < 0 and request.names):
         raise InvalidValueError(
             f"wrong number of names ({len(request.names)}) for {request.action}"
         )
@@ -337,14 +337,14 @@ def _check_endpoint(host: str, port: int) -> None:
 
 
 def check_hosts(hosts: HostSets | None) -> None:
-    """Validate the encoded sets of hosts that a requester already knows and a snapshot omits."""
+    """Raise `InvalidValueError` if the encoded sets of lost and silent hosts are malformed."""
     if hosts is not None:
         check_address_sets(hosts.lost, hosts.silent)
         check_range(hosts.rules_timestamp)
 
 
 def check_snapshot(peer_list: PeerSnapshot) -> None:
-    """Validate a process snapshot."""
+    """Raise `InvalidValueError` if a peer's list of process states has an invalid value."""
     check_range(peer_list.tap_seq, peer_list.tap_number, maximum=PUBLISHED_MAX)
     check_hosts(peer_list.left_out)
     for entry in peer_list.roster:
@@ -366,7 +366,7 @@ def check_snapshot(peer_list: PeerSnapshot) -> None:
 
 
 def check_record(record: StreamRecord) -> None:
-    """Validate a stream record."""
+    """Raise `InvalidValueError` if a broadcast record, such as a process event, is invalid."""
     match record:
         case DesiredState():
             check_desired(record)
@@ -382,28 +382,28 @@ def check_record(record: StreamRecord) -> None:
 
 
 def check_desired(record: DesiredState) -> None:
-    """Validate a record of desired state."""
+    """Raise `InvalidValueError` if a replicated operator command has a bad target or number."""
     scope = [each for each in (record.name, record.address) if each]
     check_names("the target of an operator's command", *(scope or [""]))
     for cause in record.causes:
         check_range(cause.timestamp, cause.at_a_time)
 
 
-def check_replay_request(wanted: HistoryQuery) -> None:
+def check_replay_request(query: HistoryQuery) -> None:
     """Validate a request for past events."""
-    check_names("the host name or boot ID", wanted.address, wanted.boot)
-    check_range(wanted.number, wanted.after)
+    check_names("the host name or boot ID", query.address, query.boot)
+    check_range(query.number, query.after)
 
 
-def check_replay(past: EventHistory) -> None:
+def check_replay(history: EventHistory) -> None:
     """Validate a response with past events."""
-    check_names("the host name", past.address)
-    check_range(past.number)
-    for boot, number in past.incarnations:
+    check_names("the host name", history.address)
+    check_range(history.number)
+    for boot, number in history.incarnations:
         check_names("the boot ID", boot)
         check_range(number, maximum=PUBLISHED_MAX)
     before = 0
-    for event in past.events:
+    for event in history.events:
         body = event.body
         check_range(
             event.number - before - 1,
@@ -417,9 +417,9 @@ def check_replay(past: EventHistory) -> None:
         check_process_names("a group or process name", body.group, body.name)
         check_texts(event.reason)
         _check_expected(body.state, body.expected)
-        if body.address != past.address:
+        if body.address != history.address:
             raise InvalidValueError(
-                f"an event of {body.address} is listed among the events of {past.address}"
+                f"an event of {body.address} is listed among the events of {history.address}"
             )
         _check_exit(event.exit)
 

@@ -94,8 +94,8 @@ def _set_default_conf(command: Any, conf: str | None) -> None:
             parameter.default = conf
 
 
-def _show_version(wanted: bool) -> None:
-    if wanted:
+def _show_version(is_requested: bool) -> None:
+    if is_requested:
         import_command("version")()
         raise typer.Exit
 

@@ -1,4 +1,4 @@
-"""The exit statuses of commands, and helpers for reporting errors."""
+"""The exit statuses of commands, and helpers that print errors and notices."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from supvisors.shared.plain_text import printable
 
 SUCCESS: Final = 0
 FAILURE: Final = 1
-USAGE: Final = 2
 
 
 @contextmanager
@@ -32,3 +31,8 @@ def print_error(text: str) -> None:
     with suppress(CommandError), suppress_broken_pipe():
         pass  # leaving the block flushes standard output
     print(printable(f"supvisors: {' '.join(text.split())}"), file=sys.stderr)
+
+
+def print_notice(text: str) -> None:
+    """Print a message on standard error, with non-printable characters made visible."""
+    print(printable(f"supvisors: {text}"), file=sys.stderr, flush=True)

@@ -1,7 +1,7 @@
 """Selects the notifications that a client passes to its user.
 
-The filter does not affect the client's copy of the cluster state. A gap passes the filter whenever
-a selected message could have been lost.
+The filter does not affect the client's copy of the cluster state. A report of lost messages passes
+the filter whenever a selected message could have been among them.
 """
 
 from __future__ import annotations

@@ -131,7 +131,7 @@ def connected(
     """Return a new socket that has started to connect. The caller must close it.
 
     Args:
-        kind: SUB, or XSUB for dialect 2 (see `set_topic`).
+        kind: SUB, or XSUB for the protocol with sequence numbers (see `set_topic`).
         queue_length: the maximum number of unread messages that ZeroMQ queues; None for the default
             in `SOCKET_OPTIONS`.
 
@@ -157,8 +157,9 @@ def connected(
 def set_topic(socket: zmq.Socket[bytes], option: int, topic: bytes) -> None:
     """Subscribe to a topic or unsubscribe from it, on a SUB or an XSUB socket.
 
-    Dialect 2 requires an XSUB socket. Its topics start with 0x01, and a SUB socket of libzmq 4.3
-    never removes such a topic. It would repeat all earlier requests after each reconnection.
+    The protocol with sequence numbers and replay (dialect 2) requires an XSUB socket. Its topics
+    start with 0x01, and a SUB socket of libzmq 4.3 never removes such a topic. It would repeat all
+    earlier requests after each reconnection.
     """
     if socket.type == zmq.XSUB:
         socket.send((b"\x01" if option == zmq.SUBSCRIBE else b"\x00") + topic)
@@ -175,7 +176,7 @@ class Subscriptions:
     """
 
     def subscribe(self, prefix: str) -> None:
-        """Subscribe to all messages whose header starts with `prefix`."""
+        """Subscribe to all messages whose header (type, such as `process`) starts with `prefix`."""
         raise NotImplementedError
 
     def unsubscribe(self, prefix: str) -> None:

@@ -58,7 +58,7 @@ class EventStream:
         self._endpoint = endpoint
         self._filter = event_filter
         self._curve = curve
-        self._refused = 0
+        self._malformed_count = 0
         since_ms = None
         ago_ms = None
         if isinstance(since, timedelta):
@@ -84,14 +84,14 @@ class EventStream:
     def cursor(self) -> str | None:
         """A string that you can pass to `connect` to resume after the last yielded item.
 
-        It is None if the agent has no journal.
+        It is None if the agent does not store past events (its journal is disabled).
         """
         return self._session.cursor
 
     @property
     def refused(self) -> int:
         """The number of malformed messages that were dropped."""
-        return self._refused
+        return self._malformed_count
 
     async def __aenter__(self) -> EventStream:
         self._loop = asyncio.get_running_loop()
@@ -180,7 +180,7 @@ class EventStream:
         self._read()
 
     def _schedule_timer(self) -> None:
-        """Schedule a read for the session's next deadline."""
+        """Schedule a read for the time at which the next request to the agent is due."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -193,7 +193,7 @@ class EventStream:
         set_topic(self._socket, option, topic)
 
     def _count_malformed(self, error: WireError) -> None:
-        self._refused += 1
+        self._malformed_count += 1
 
     def _close(self) -> None:
         for handle in (self._timer, self._next_read):

@@ -13,6 +13,7 @@ import math
 import sys
 import threading
 import time
+from collections import Counter
 from collections.abc import Mapping
 from contextlib import closing
 from types import MappingProxyType
@@ -21,8 +22,8 @@ from typing import Any, Final
 import zmq
 
 from supvisors import wire
+from supvisors.client.event_filter import EventFilter
 from supvisors.client.eventsocket import LOCALHOST, Curve, EventSubscriber, Subscriptions
-from supvisors.client.filtered_subscriber import FilteredSubscriber
 from supvisors.client.sync_session import SyncSession
 from supvisors.shared.plain_text import json_text
 from supvisors.utils import (
@@ -32,6 +33,7 @@ from supvisors.utils import (
     PROCESS_STATUS_HEADER,
     SUPVISORS_STATUS_HEADER,
 )
+from supvisors.wire import HEADERS
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 
@@ -77,6 +79,42 @@ def _main_thread_was_interrupted() -> bool:
     return not threading.main_thread().is_alive()
 
 
+class _FilteredSubscriber(EventSubscriber):
+    """Implements `subscribe` and `unsubscribe` for a client with `synchronised=True`.
+
+    Such a client needs all messages to keep its copy of the cluster state, so its subscriptions
+    only select which callbacks are called. Prefixes are counted as in ZeroMQ. Until the first
+    subscription change, every notification passes.
+    """
+
+    _KIND = zmq.XSUB
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._lock = threading.Lock()
+        self._prefixes: Counter[str] = Counter()
+        self._filter = EventFilter()
+
+    def subscribe(self, prefix: str) -> None:
+        with self._lock:
+            self._prefixes[prefix] += 1
+            self._update_filter()
+
+    def unsubscribe(self, prefix: str) -> None:
+        with self._lock:
+            if self._prefixes[prefix]:
+                self._prefixes[prefix] -= 1
+            self._update_filter()
+
+    def matches(self, notification: Notification) -> bool:
+        """Return whether a notification matches the subscriptions."""
+        return self._filter.matches(notification)
+
+    def _update_filter(self) -> None:
+        prefixes = tuple(prefix for prefix, count in self._prefixes.items() if count)
+        self._filter = EventFilter(frozenset(h for h in HEADERS if h.startswith(prefixes)))
+
+
 class SupvisorsEventInterface(Subscriptions, threading.Thread):
     """A thread that connects to Supvisors and receives the events published.
 
@@ -102,7 +140,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         event_port: the `event_port` option in the `[supvisors]` section.
         logger: the logger for received messages, malformed messages and callback errors.
         host: the host of the agent.
-        synchronised: use dialect 2 of the protocol (see wire/README.md).
+        synchronised: keep the cluster state and recover lost messages (wire/README.md, dialect 2).
         cursor: the saved `cursor` of an earlier run. The process events since then are replayed
             after the snapshot.
         curve: the keys for a connection to another host.
@@ -139,7 +177,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             )
         threading.Thread.__init__(self, name="supvisors-events", daemon=False)
         self.logger = logger
-        kind = FilteredSubscriber if synchronised else EventSubscriber
+        kind = _FilteredSubscriber if synchronised else EventSubscriber
         self.subscriber: EventSubscriber = kind(zmq_context, event_port, host, curve)
         self._session: SyncSession | None = None
         if synchronised:
@@ -149,7 +187,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         self.stop_event = threading.Event()
         self._ended = threading.Event()
         self._received = 0
-        self._refused = dict.fromkeys(wire.Reason, 0)
+        self._malformed_counts = dict.fromkeys(wire.Reason, 0)
         self._callback_errors = 0
 
     @property
@@ -165,7 +203,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     def cursor(self) -> str | None:
         """A string that a later client can use to resume after the most recent callback.
 
-        It is None before the first snapshot, and if the agent has no journal.
+        It is None before the first snapshot, and if the agent does not store past events.
         """
         return self._session.cursor if self._session is not None else None
 
@@ -177,7 +215,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     @property
     def refused(self) -> Mapping[wire.Reason, int]:
         """The number of dropped messages for each reason. wire/README.md lists the reasons."""
-        return MappingProxyType(self._refused)
+        return MappingProxyType(self._malformed_counts)
 
     @property
     def callback_errors(self) -> int:
@@ -330,8 +368,8 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         self._call(CALLBACKS[wire.header_of(body)], wire.body_as_dict(body))
 
     def _dispatch(self, notification: Notification) -> None:
-        assert isinstance(self.subscriber, FilteredSubscriber)
-        if not self.subscriber.wants(notification):
+        assert isinstance(self.subscriber, _FilteredSubscriber)
+        if not self.subscriber.matches(notification):
             return
         self._received += 1
         match notification:
@@ -358,7 +396,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
 
         This keeps the log short if a newer agent keeps sending unknown headers.
         """
-        self._refused[error.reason] += 1
-        count = self._refused[error.reason]
+        self._malformed_counts[error.reason] += 1
+        count = self._malformed_counts[error.reason]
         if count & (count - 1) == 0:
             self.logger.warning("dropped a malformed message (%s so far): %.300s", count, error)

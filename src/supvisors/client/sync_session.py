@@ -22,7 +22,7 @@ from supvisors.wire.sync.watermarks import Cursor, DeliveredCursor
 
 @dataclass(frozen=True, slots=True)
 class _Checkpoint:
-    """A queue entry that advances the cursor once all earlier notifications are delivered."""
+    """A queue entry that advances the resume position once earlier entries are delivered."""
 
     position: tuple[str, int] | None
     delivered: int
@@ -70,7 +70,10 @@ class SyncSession:
 
     @property
     def cursor(self) -> str | None:
-        """The position after the last popped notification, or None without a journal."""
+        """The position to resume from after the last delivered notification.
+
+        It is None if the agent does not store past events.
+        """
         cursor = self._delivered.cursor
         return None if cursor is None else cursor.encode()
 
@@ -87,7 +90,7 @@ class SyncSession:
 
     @property
     def waiting(self) -> int:
-        """The number of queued entries."""
+        """The number of queue entries that the caller has not consumed yet."""
         return len(self._waiting)
 
     def start(self) -> None:
@@ -95,7 +98,7 @@ class SyncSession:
         self._apply(self._synchroniser.start(time.monotonic()))
 
     def wake(self) -> None:
-        """Send the requests that are due. Safe to call at any time."""
+        """Send the snapshot and replay requests that are due. Safe to call at any time."""
         self._apply(self._synchroniser.wake(time.monotonic()))
 
     def handle(self, frames: Sequence[bytes]) -> None:
@@ -125,7 +128,7 @@ class SyncSession:
         return item
 
     def _apply_checkpoints(self) -> None:
-        """Advance the cursor past the checkpoints at the head of the queue."""
+        """Remove the position markers at the head of the queue, and advance the resume position."""
         while self._waiting and isinstance(checkpoint := self._waiting[0], _Checkpoint):
             for source in checkpoint.sources:
                 self._delivered.advance(source, None)

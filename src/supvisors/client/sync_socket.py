@@ -16,7 +16,10 @@ from supvisors.wire.sync.synchroniser import Synchroniser
 
 
 class SyncSocket:
-    """Passes messages to a synchroniser and applies its subscriptions to the socket.
+    """The ZeroMQ socket of an event client that recovers lost messages.
+
+    It passes received messages to a `Synchroniser`, which puts them in order, and sends the
+    subscriptions that the synchroniser requests.
 
     No method blocks. The socket can be closed and connected again, and the synchroniser then
     recovers the messages that it missed. `now_s` is a monotonic time in seconds.
@@ -69,7 +72,7 @@ class SyncSocket:
         return self._apply(self._synchroniser.receive(now_s, frames))
 
     def wake(self, now_s: float) -> None:
-        """Send the requests that are due. Call this at the synchroniser's `deadline`."""
+        """Send the snapshot and replay requests that are due at the synchroniser's `deadline`."""
         self._apply(self._synchroniser.wake(now_s))
 
     def _apply(self, outputs: Iterable[Output]) -> list[Notification]:

@@ -311,7 +311,7 @@ class Core:
         self._handle_bus_input(input_)
 
     def _is_bulk_input(self, input_: Input) -> TypeGuard[_BulkInput]:
-        """Return whether an input arrives in bursts, so that the decision steps can run later."""
+        """Return whether an input arrives in bursts, so that decisions can wait for the last."""
         if isinstance(input_, StreamRecordReceived):
             return isinstance(input_.record, ProcessChanged)
         if isinstance(input_, CallResultReceived) and not input_.answer.fault:
@@ -359,7 +359,7 @@ class Core:
                 self._handle_local_input(input_)
 
     def deadline(self) -> float | None:
-        """Return the monotonic time at which the next `Wake` is due, or None if none is needed."""
+        """Return the monotonic time at which the core next needs a `Wake` input, or None."""
         if self._left:
             return None
         if self._batch:
@@ -381,12 +381,15 @@ class Core:
 
     @property
     def table(self) -> Table:
-        """This agent's copy of the assignment table."""
+        """This agent's copy of the master's records of where each program was started."""
         return self._coordinator.table
 
     @property
     def is_partial(self) -> bool:
-        """Whether the statuses lack the reports of hosts that may be running programs."""
+        """Whether the cluster view is incomplete, because some hosts have not reported.
+
+        Only hosts that may be running programs count.
+        """
         return self._member is not None or self._coordinator.is_starting
 
     @property
@@ -396,9 +399,9 @@ class Core:
 
     @property
     def own_name(self) -> OwnName:
-        """The tracker of whether this agent may use its host name, which a clone may also claim.
+        """The component that tracks whether this machine, or a clone, owns the host name.
 
-        The bus reads it to decide whose messages to deliver.
+        The transport between agents reads it to decide whose messages to deliver.
         """
         return self._coordinator.own_name
 
@@ -417,11 +420,11 @@ class Core:
 
     @property
     def may_exit(self) -> bool:
-        """Whether a host that is shutting down is no longer needed for the quorum."""
+        """Whether this host can finish shutting down, because the quorum no longer needs it."""
         return self._coordinator.store.may_exit
 
     def peer_list(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
-        """Return the process snapshot for a peer's fetch, or None if it is not available yet.
+        """Return the snapshot of a host's processes for a peer, or None if it is not ready.
 
         Args:
             address: the local address, or that of a reachable peer.
@@ -435,7 +438,7 @@ class Core:
         return self._report.view()
 
     def statuses(self) -> Statuses:
-        """Return the master and the published statuses, which is much cheaper than `view()`."""
+        """Return the master's name and the last published statuses. Cheaper than `view()`."""
         return self._report.statuses()
 
     def lease(self) -> LeaseState | None:
@@ -447,12 +450,12 @@ class Core:
         return self._report.addresses()
 
     def directors(self) -> tuple[ReachableDirector, ...]:
-        """Return the directors whose heartbeats arrive on time."""
+        """Return the hosts that may become master and whose heartbeats arrive on time."""
         return self._report.directors()
 
     @property
     def director_names(self) -> tuple[str, ...]:
-        """All directors, whether they are reachable or not; empty if every host may lead."""
+        """The hosts that may become master, reachable or not; empty if every host may."""
         return self._coordinator.directors.names
 
     def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
@@ -460,14 +463,14 @@ class Core:
         return self._report.infos(named)
 
     def standing(self, name: str) -> Standing:
-        """Return whether a host is admitted, unconfirmed, fenced or removed.
+        """Return a host's membership status: admitted, unconfirmed, fenced or removed.
 
-        This director serves a member's requests only if the member is admitted.
+        This agent serves another host's requests only if that host is admitted.
         """
         return self._coordinator.standing(name)
 
     def preview_removal(self, names: Sequence[str]) -> list[RemovalPreview]:
-        """Return what removing each of these hosts of the cluster would mean."""
+        """Return for each host whether it can be removed, and which programs that affects."""
         return self._orchestrator.removals.preview(names)
 
     def why(self, named: str) -> ProcessExplanation | None:

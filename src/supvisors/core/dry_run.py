@@ -44,7 +44,7 @@ _NEVER_SIMULATED: Final = frozenset({Reason.CRASHED, Reason.START_FAILED, Reason
 
 @dataclass(frozen=True, slots=True)
 class PlannedCommand:
-    """A command that the master would send. Those of one `step` are sent together."""
+    """A start or stop that a dry run predicts. Commands with the same `step` are sent together."""
 
     step: int
     action: str
@@ -117,7 +117,7 @@ def _why_skipped(request: Request, slot: Slot) -> str:
 
 
 def _stop_at_once(view: ClusterView, request: Request) -> DryRunOutcome:
-    """Return the stops of named processes, which their hosts execute without the master."""
+    """Predict a request to stop named processes, which hosts execute without the master."""
     named = frozenset(request.names)
     commands: list[PlannedCommand] = []
     down = []
@@ -309,7 +309,7 @@ class _Simulation:
         return slot
 
     def _hosts_of(self, slot: Slot) -> set[str]:
-        """Return the hosts on which a slot runs or is about to."""
+        """Return the hosts on which a program or replica runs or is about to start."""
         hosts = set()
         for host, report in slot.reports.items():
             is_reporting = self._cluster.host(host).state is HostState.REPORTING
@@ -335,7 +335,7 @@ def _may_change(outcomes: Sequence[Outcome]) -> bool:
 
 
 def _after_success(slot: Slot, run: Run) -> Run:
-    """Return a run after its start or stop has succeeded."""
+    """Return the state that a simulated process has after its start or stop has succeeded."""
     if run.phase not in ACTIVE_PHASES:
         return replace(run, is_alive=False) if run.is_alive else run
     if slot.rule.wait_exit:

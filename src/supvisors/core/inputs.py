@@ -73,7 +73,7 @@ class Started:
 
 @dataclass(frozen=True, slots=True)
 class Wake:
-    """The time returned by `Core.deadline` has been reached."""
+    """A timer input: the time at which the core asked to be called again has been reached."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,9 @@ class LocalTick:
 
 @dataclass(frozen=True, slots=True)
 class ProcessListLoaded:
-    """A snapshot of all processes of an address, as of record `seq` of its tap.
+    """A snapshot of all processes of a host has been loaded from its supervisord.
+
+    Later changes arrive as numbered records from the tap, the event listener inside supervisord.
 
     Attributes:
         boot: the boot ID of the supervisord that numbers the records.
@@ -191,7 +193,7 @@ class GroupRemoved:
 
 @dataclass(frozen=True, slots=True)
 class GroupsReset:
-    """A supervisord has reloaded, and these processes replace all its previous ones.
+    """A supervisord has reloaded, and this process list replaces its previous one.
 
     An agent also sends this when it has loaded a new snapshot from its supervisord.
 
@@ -256,7 +258,7 @@ class HeartbeatReceived:
 
 @dataclass(frozen=True, slots=True)
 class PeerSnapshot:
-    """The state of one address, sent to an agent that fetches it.
+    """A snapshot of one host's processes and related cluster state, sent to another agent.
 
     Attributes:
         tap_boot, tap_seq: the last record of that address's tap that the snapshot includes.
@@ -295,7 +297,7 @@ class PeerSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class StreamRecordReceived:
-    """The next record of a peer's stream. The bus delivers each record once, and in order.
+    """The next record of a peer's event stream. Each record arrives once, and in order.
 
     Attributes:
         address: the owner of the stream. If the record is a `TapRecord`, it has the same address.
@@ -309,7 +311,7 @@ class StreamRecordReceived:
 
 @dataclass(frozen=True, slots=True)
 class StreamGap:
-    """Records of a peer's stream were missed. The stream pauses until the next `FetchStream`."""
+    """Records of a peer's event stream were missed. Delivery pauses until the core fetches them."""
 
     address: str
     incarnation: str
@@ -330,7 +332,7 @@ class SnapshotReceived:
 
 @dataclass(frozen=True, slots=True)
 class HistoryReceived:
-    """A peer's response to `FetchHistory`."""
+    """A peer has returned the past process events that this agent had missed and requested."""
 
     address: str
     past: EventHistory
@@ -338,7 +340,7 @@ class HistoryReceived:
 
 @dataclass(frozen=True, slots=True)
 class LinkCut:
-    """The link to a peer has been closed, as requested by `CutLink`."""
+    """The connection to a peer has been closed, as the core requested with `CutLink`."""
 
     address: str
 
@@ -390,16 +392,17 @@ class ProbeReport:
 
 @dataclass(frozen=True, slots=True)
 class HolderResponded:
-    """The supervisord that owns a disputed host name has answered a probe, so it is still alive."""
+    """Two machines use one host name, and the current owner has just proved that it is alive."""
 
     address: str
 
 
 @dataclass(frozen=True, slots=True)
 class NameMessageReceived:
-    """A peer asks whether it may use a host name, or sends the decision on such a claim.
+    """A peer asks for permission to use a host name, or answers such a request from this agent.
 
-    A heartbeat from a machine that does not hold its name is also delivered as a claim.
+    This detects cloned machines. A heartbeat from a machine that does not own its name is also
+    delivered as such a request.
     """
 
     address: str
@@ -444,7 +447,7 @@ class LeaseResult:
 
 @dataclass(frozen=True, slots=True)
 class TableMessageReceived:
-    """A peer has sent a message that replicates the assignment table."""
+    """A peer has sent a message that replicates the master's table of process assignments."""
 
     address: str
     message: TableMessage
@@ -452,7 +455,7 @@ class TableMessageReceived:
 
 @dataclass(frozen=True, slots=True)
 class TableSaved:
-    """The write that `SaveTable` asked for has been synced, or has failed."""
+    """A write of the assignment table to the local disk has been synced, or has failed."""
 
     is_saved: bool = True
 
@@ -520,14 +523,17 @@ class ExtraArgsChanged:
 
 @dataclass(frozen=True, slots=True)
 class SetAbsence:
-    """An operator declares that an address is switched off. The caller has validated this."""
+    """An operator marks a host as switched off on purpose, or removes that mark.
+
+    The caller has validated the request.
+    """
 
     address: str
 
 
 @dataclass(frozen=True, slots=True)
 class RecoverQuorum:
-    """An operator declares that the voters which cannot be reached are lost for good."""
+    """An operator declares the unreachable voters permanently lost, to restore the quorum."""
 
 
 TapRecord = (
@@ -539,7 +545,9 @@ RequestId = int | str
 
 @dataclass(frozen=True, slots=True)
 class DirectCommand:
-    """An operator starts processes on this host, without the master. `CompleteRequest` follows.
+    """An operator starts processes on this host, without the master.
+
+    The core responds with a `CompleteRequest` output.
 
     Attributes:
         request: the ID of the request.
@@ -558,7 +566,9 @@ class DirectCommand:
 
 @dataclass(frozen=True, slots=True)
 class MasterRequest:
-    """An operator's request for the master. `CompleteRequest` follows.
+    """An operator's request, such as a start or stop, that is forwarded to the master.
+
+    The core responds with a `CompleteRequest` output.
 
     Attributes:
         request: the ID of the request.
@@ -575,7 +585,9 @@ class MasterRequest:
 
 @dataclass(frozen=True, slots=True)
 class RemoteQuery:
-    """An operator's query or maintenance action for one host. `CompleteRequest` follows.
+    """An operator's query or maintenance action for one host, such as reading a log.
+
+    The core responds with a `CompleteRequest` output.
 
     Attributes:
         request: the ID of the request.
@@ -595,7 +607,7 @@ class RemoteQuery:
 
 @dataclass(frozen=True, slots=True)
 class LocalResult:
-    """The local supervisord has accepted or rejected a `RunLocal`.
+    """The local supervisord has accepted or rejected an action that the core requested.
 
     Attributes:
         fault: the name of one of Supervisor's `Faults`, or '' if the action was accepted.

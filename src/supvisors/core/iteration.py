@@ -39,7 +39,7 @@ class Iteration:
         self._report = report
 
     def finish(self, *, is_tick: bool) -> None:
-        """Run all steps once.
+        """Run failure detection, the election, the orchestration and the heartbeat once.
 
         Args:
             is_tick: the input was the periodic `LocalTick`.
@@ -67,7 +67,7 @@ class Iteration:
             self._coordinator.calls.heartbeat(heartbeat.number)
 
     def _orchestrate(self, is_tick: bool) -> None:
-        """Run the orchestrator, and apply the change of the Supvisors state that it asks for."""
+        """Start and stop programs as needed, and update the cluster state (such as OPERATION)."""
         coordinator = self._coordinator
         trigger = self._orchestrator.advance(
             self._system_state.state,
@@ -79,7 +79,7 @@ class Iteration:
             self._system_state.move(trigger)
 
     def _is_too_soon(self, trigger: StateTrigger) -> bool:
-        """Return whether a state change would end CONCILIATION before a heartbeat has shown it."""
+        """Return whether leaving CONCILIATION must wait until a heartbeat has announced it."""
         is_over = trigger is StateTrigger.CONFLICTS_OVER
         return (
             is_over

@@ -30,7 +30,7 @@ from supvisors.runs import RunCommand
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """An agent's candidate for master. Once elected, it identifies that master's term.
+    """An agent's vote for a master. The winning vote also identifies that master's term.
 
     Attributes:
         epoch: increases with every election. A master's commands carry it.
@@ -128,7 +128,7 @@ class LeaseValue:
 
 @dataclass(frozen=True, slots=True)
 class AbsentPeer:
-    """An agent's report on an address that is unreachable or fenced.
+    """The part of a heartbeat that describes a host which is unreachable or isolated.
 
     Attributes:
         agent: the state of its agent according to a liveness probe; see `ProbeReport.agent`. It is
@@ -356,7 +356,7 @@ class HostRecovered:
 
 @dataclass(frozen=True, slots=True)
 class NameClaim:
-    """An agent asks a director whether its machine may use the name under which it sends this.
+    """An agent's request for permission to use its host name, which a clone may also be using.
 
     Attributes:
         is_duplicate: it knows that it has been running at the same time as the holder of the name.
@@ -373,7 +373,9 @@ NameDecision = Literal["granted", "checking", "in_use", "reserved"]
 
 @dataclass(frozen=True, slots=True)
 class NameResponse:
-    """The response to a `NameClaim`, or to the heartbeat of a machine that does not hold its name.
+    """The decision on whether a machine may use a host name.
+
+    It answers a `NameClaim`, or the heartbeat of a machine that does not own its name.
 
     Attributes:
         holder: None if the name has none, in which case it is granted.
@@ -395,7 +397,9 @@ NameMessage = NameClaim | NameResponse
 
 @dataclass(frozen=True, slots=True)
 class Location:
-    """Where a single-instance program is assigned, for the other hosts that have it.
+    """The host to which a single-instance program is assigned.
+
+    The other hosts that have the program use this to avoid starting a second copy.
 
     Attributes:
         stopped_at: the timestamp at which an operator stopped that run on its host, otherwise 0.
@@ -408,7 +412,9 @@ class Location:
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """The position that a director's journal had reached at some time. Members save these.
+    """A saved position in another host's event journal, with the time at which it was reached.
+
+    Members (hosts that cannot become master) save these positions in their director's journal.
 
     Attributes:
         at_ms: that time by the member's clock, in POSIX ms.
@@ -421,7 +427,9 @@ class Checkpoint:
 
 @dataclass(frozen=True, slots=True)
 class LastKnown:
-    """The statuses that a member had when it lost contact with all directors.
+    """The cluster statuses that a host last saw before it lost contact with all directors.
+
+    Directors are the hosts that can become master.
 
     They are saved in `state_dir`, with the field names as keys.
 
@@ -549,7 +557,7 @@ NO_VERSION: Final = Version()
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """A set of changed table records, which turns the version `base` into `version`.
+    """A set of changes to the assignment table, which turns the version `base` into `version`.
 
     A batch without a base contains the whole table.
     """
@@ -561,7 +569,7 @@ class Batch:
 
 @dataclass(frozen=True, slots=True)
 class SavedTable:
-    """The table on a host's disk, or one write to that disk.
+    """The assignment table as a host stores it on disk, or one incremental write to that file.
 
     Attributes:
         disk: the ID of this copy, or '' if there is none yet. A copy that was lost gets a new ID.
@@ -592,7 +600,7 @@ class TableProbe:
 
 @dataclass(frozen=True, slots=True)
 class TableState:
-    """A director's report on the copy of the assignment table that it has synced to disk.
+    """A host's report to the master on which version of the assignment table it has on disk.
 
     The fields are as in `SavedTable`. `disk` is '' if the director cannot save anything.
     """
@@ -671,14 +679,14 @@ class PublishedEvent:
 
     @classmethod
     def of(cls, number: int, body: ProcessEvent, facts: ProcessFacts | None) -> PublishedEvent:
-        """Build an instance from an event and the facts that were published with it, if any."""
+        """Create an instance from a process event and its optional details, such as the exit."""
         if facts is None:
             return cls(number, body)
         return cls(number, body, facts.exit, facts.restarts, facts.reason)
 
     @property
     def facts(self) -> ProcessFacts:
-        """The facts to publish with the event."""
+        """The details to publish with the event: exit, restart count and reason."""
         return ProcessFacts.of(self.exit, self.restarts, self.reason)
 
 

@@ -1,4 +1,4 @@
-"""Runs `reconcile()` on every change, and connects it to operators, the table and the hosts.
+"""Decides and executes starts and stops, by running `reconcile()` after every change.
 
 Every agent except a member keeps the outcomes up to date, because it shows them. Only the master
 writes them to the table and sends their commands.
@@ -139,7 +139,7 @@ class Orchestrator:
 
     @property
     def has_work(self) -> bool:
-        """Whether a change is waiting to be reconciled."""
+        """Whether a state change has not been evaluated yet, so that `advance` must run."""
         return not self.reconciler.is_up_to_date or self._table.has_changes
 
     @property
@@ -152,7 +152,10 @@ class Orchestrator:
 
     @property
     def lease_s(self) -> int:
-        """The shortest `self_fence` timeout of the local programs, or 0 if none has one."""
+        """The shortest `self_fence` timeout of the local programs, or 0 if none has one.
+
+        A program with this timeout is stopped when its host loses contact with the master.
+        """
         return self._instructions.lease_s
 
     # --- operators and peers ---------------------------------------------------------------
@@ -183,7 +186,11 @@ class Orchestrator:
         self._forwarder.respond()
 
     def translate(self, request: Request) -> list[DesiredState]:
-        """Return the records that a request would write; raises `RequestRejectedError`."""
+        """Return the desired state that a request would write, without writing it.
+
+        Raises:
+            RequestRejectedError: the request cannot be carried out.
+        """
         return self._requests.translate(request, self.desired.new_timestamp())
 
     def snapshot(self, extra: Sequence[DesiredState] = ()) -> tuple[Cluster, list[Application]]:
@@ -413,7 +420,7 @@ class Orchestrator:
     def advance(
         self, state: SupvisorsState, *, may_act: bool, stays: bool, is_tick: bool
     ) -> StateTrigger | None:
-        """Reconcile, send the resulting commands, and return a trigger for the Supvisors state.
+        """Decide and send starts and stops, and return a cluster state transition or None.
 
         Args:
             may_act: this host knows no rival master and is not cut off from the cluster.

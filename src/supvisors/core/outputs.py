@@ -51,14 +51,14 @@ class Publish:
 
 @dataclass(frozen=True, slots=True)
 class PublishRemoval:
-    """Publish the removal of a process, application or address whose status is unchanged."""
+    """Notify clients that a process, application or host was removed without a status change."""
 
     body: Body
 
 
 @dataclass(frozen=True, slots=True)
 class EventsBegin:
-    """The process events of a newly seen address will be published starting after `number`."""
+    """Announces the event number after which a newly seen host's process events are published."""
 
     address: str
     boot: str
@@ -82,7 +82,7 @@ class EventGap:
 
 @dataclass(frozen=True, slots=True)
 class LogEntry:
-    """The reason for a decision, which goes to the log, the transcript and the history.
+    """A message that explains a decision of the core, for the log and the event history.
 
     Attributes:
         reason: a short message without variable parts, so that it can be searched for.
@@ -115,7 +115,7 @@ class PersistDesiredState:
 
 @dataclass(frozen=True, slots=True)
 class PersistRules:
-    """Save the stored rules, so that the next agent begins with them."""
+    """Save the cluster-wide rules to the local disk, so that they survive an agent restart."""
 
     record: RulesRecord
 
@@ -136,14 +136,14 @@ class PersistReports:
 
 @dataclass(frozen=True, slots=True)
 class PersistRoster:
-    """Replace the saved roster, although the active one has not changed."""
+    """Save the list of the cluster's hosts to disk, without changing any connection."""
 
     entries: tuple[RosterEntry, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class RosterChanged:
-    """Save the roster, connect to the added addresses, and disconnect from the removed ones.
+    """Save the new list of hosts, connect to the added ones, and disconnect from removed ones.
 
     Attributes:
         entries: the whole roster, sorted by slot.
@@ -156,7 +156,7 @@ class RosterChanged:
 
 @dataclass(frozen=True, slots=True)
 class DirectorsChanged:
-    """Save the record of the directors, and restart the agent if it changes this host's role.
+    """Save which hosts may become master, and restart the agent if this host's role changes.
 
     Attributes:
         added: the directors to which this agent has no link yet.
@@ -178,7 +178,7 @@ class SendHeartbeat:
 
 @dataclass(frozen=True, slots=True)
 class AppendRecord:
-    """Append a record to our stream, which every peer follows."""
+    """Append a record to this agent's event stream, to which every peer subscribes."""
 
     record: StreamRecord
 
@@ -223,7 +223,7 @@ class CutLink:
 
 @dataclass(frozen=True, slots=True)
 class RestoreLink:
-    """Reconnect to a peer after `CutLink`."""
+    """Reconnect to a peer from which the core had disconnected on purpose."""
 
     address: str
 
@@ -265,7 +265,10 @@ class WriteLease:
 
 @dataclass(frozen=True, slots=True)
 class SendTableMessage:
-    """Send a message to a peer, or to all that hold a table if `address` is None."""
+    """Send a message that replicates the assignment table to a peer.
+
+    If `address` is None, it goes to all hosts that keep a copy of the table.
+    """
 
     address: str | None
     message: TableMessage
@@ -273,14 +276,20 @@ class SendTableMessage:
 
 @dataclass(frozen=True, slots=True)
 class SaveTable:
-    """Append a batch to the table on disk, or replace that table; answered by one `TableSaved`."""
+    """Append changes to the assignment table on disk, or replace the whole file.
+
+    The result arrives as one `TableSaved` input.
+    """
 
     saved: SavedTable
 
 
 @dataclass(frozen=True, slots=True)
 class ReadTableStream:
-    """Read the changes since a version from JetStream; answered by one `TableStreamRead`."""
+    """Read the assignment table's changes since a version from NATS JetStream.
+
+    The result arrives as one `TableStreamRead` input.
+    """
 
     number: int
     after: Version
@@ -321,7 +330,7 @@ class ProbeTarget:
 
 @dataclass(frozen=True, slots=True)
 class MonitorProbes:
-    """Monitor exactly these supervisords from now on. The results arrive as `ProbeReport`."""
+    """Set the supervisords that receive liveness probes. The results arrive as `ProbeReport`."""
 
     targets: tuple[ProbeTarget, ...]
 
@@ -338,7 +347,7 @@ class ProbeHolders:
 
 @dataclass(frozen=True, slots=True)
 class SendNameMessage:
-    """Ask a director for the right to use a host name, or send the decision on such a claim.
+    """Send a request for permission to use a host name, or the decision on such a request.
 
     A decision goes to all machines that use the peer's name.
     """
@@ -352,9 +361,9 @@ class SendNameMessage:
 
 @dataclass(frozen=True, slots=True)
 class RunLocal:
-    """Execute an action in the local supervisord or in this agent. `LocalResult` follows.
+    """Execute an action, such as a start or stop, in the local supervisord or in this agent.
 
-    The fields have the same meaning as in `Call`.
+    The result arrives as `LocalResult`. The fields have the same meaning as in `Call`.
     """
 
     call_id: str
@@ -367,7 +376,7 @@ class RunLocal:
 
 @dataclass(frozen=True, slots=True)
 class InstructPlugin:
-    """Send the plugin its instructions, such as which programs must not start.
+    """Send the plugin in supervisord its per-program settings, such as which must not start.
 
     They are also saved for the next start of supervisord, and reach the plugin before any later
     `RunLocal`.

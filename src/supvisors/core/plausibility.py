@@ -36,7 +36,10 @@ WAIT_MAX_S: Final = 600
 
 
 def is_plausible_counter(number: int, wall_ns: int) -> bool:
-    """Return whether an epoch or a fence generation is possible at `wall_ns` (POSIX ns)."""
+    """Return whether a peer's counter, such as an election number, is not implausibly high.
+
+    The limit rises with the current time `wall_ns`, which is in POSIX ns.
+    """
     return number * NS_PER_S <= max(0, wall_ns) + DAY_NS
 
 
@@ -51,15 +54,16 @@ def is_plausible_wait(seconds: int) -> bool:
 
 
 def is_plausible_run(run: Run | RunCommand, wall_ns: int) -> bool:
-    """Return whether a run's ID, counters and timestamps are low enough to be exceeded later.
+    """Return whether the ID, counters and timestamps of a program run are not implausibly high.
 
-    IDs and rounds have the same bound as timestamps, because that bound rises faster than they do.
+    Later values must be able to exceed them. Run IDs and restart counters have the same limit as
+    timestamps, because that limit rises faster than they do.
     """
     return is_plausible_timestamp(max(run.run_id, run.generation, run.round), wall_ns)
 
 
 def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> bool:
-    """Return whether the run IDs and timestamps in reports are low enough to be exceeded later."""
+    """Return whether the run IDs and timestamps in a host's reports are not implausibly high."""
     for report in reports:
         run = report.run
         if not is_plausible_timestamp(
@@ -72,7 +76,7 @@ def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> boo
 
 
 def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
-    """Return whether a table record's timestamps and counter are low enough to be exceeded later.
+    """Return whether the timestamps and counter of a table record are not implausibly high.
 
     Run IDs have no limit here. They follow a member's reports, which the master checks by its own
     clock, so a member could otherwise make a director with a slower clock reject a whole batch.
@@ -98,7 +102,11 @@ def is_plausible_backup(backup: Backup, wall_ns: int) -> bool:
 def are_plausible(
     records: Iterable[Fence | Absence | DesiredState | RosterEntry], wall_ns: int
 ) -> bool:
-    """Return whether newer records could still supersede these ones at `wall_ns` (POSIX ns)."""
+    """Return whether the timestamps and counters of records are not implausibly high.
+
+    A record above the limit could never be replaced by a newer one. `wall_ns` is the current time
+    in POSIX ns.
+    """
     return all(_is_plausible(record, wall_ns) for record in records)
 
 

@@ -50,7 +50,7 @@ class StatusPublisher:
             self._application(process.group)
 
     def processes(self, touched: Sequence[Process]) -> None:
-        """Publish the statuses that changed: all processes, then each application once."""
+        """Publish the changed statuses of these processes, and then of their applications."""
         for group in dict.fromkeys([p.group for p in touched if self._process(p)]):
             self._application(group)
 
@@ -82,7 +82,7 @@ class StatusPublisher:
             self._application(group)
 
     def loading(self, address: Address) -> None:
-        """Publish the status of an address if its loading changed."""
+        """Publish a host's status if the total expected load of its processes has changed."""
         published = address.status
         if published is not None and published.loading != self._processes.loading(address):
             self.address(address)

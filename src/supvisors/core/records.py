@@ -9,16 +9,16 @@ knows. They are compared only with each other, never with the current time.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import MISSING, dataclass, field, fields, is_dataclass
 from enum import StrEnum
-from typing import Final
+from typing import Any, Final
 
 from supvisors.runs import ACTIVE_PHASES, Phase
 
 
 class CauseKind(StrEnum):
-    """Why something is started or stopped."""
+    """The kind of command or event that starts or stops a program."""
 
     NONE = ""
 
@@ -62,7 +62,9 @@ class CauseKind(StrEnum):
 
 @dataclass(frozen=True, slots=True, order=True)
 class Cause:
-    """A command or an event that starts or stops something. Later causes compare higher.
+    """The reason for a start or stop: an operator's command, or an event such as a crash.
+
+    Later causes compare higher.
 
     Attributes:
         timestamp: of a command, or 0 for an event that the master derives from the records.
@@ -154,7 +156,7 @@ class DesiredState:
         return self.disable.timestamp > self.enable.timestamp
 
     def merge(self, *others: DesiredState) -> DesiredState:
-        """Return this record with the latest value of each field."""
+        """Combine this record with others, keeping the latest command of each kind."""
         causes: Iterable[Cause] = self.causes
         for other in others:
             causes = map(_later, causes, other.causes)
@@ -162,7 +164,7 @@ class DesiredState:
 
 
 def _later(one: Cause, other: Cause) -> Cause:
-    """Return `max(one, other)`, which is slow because it compares all fields."""
+    """Return the later of two causes. This is faster than `max()`, which compares all fields."""
     if one.timestamp != other.timestamp or one is other:
         return one if one.timestamp > other.timestamp else other
     return max(one, other)
@@ -201,18 +203,18 @@ class RunRecord:
 
     @property
     def is_active(self) -> bool:
-        """Whether the run has not begun to end, and the master has not requested its stop."""
+        """Whether the run is pending, starting or running, and no stop has been requested."""
         return self.phase in ACTIVE_PHASES and self.stop_requested is None
 
 
 def slot_key(namespec: str, replica: str = "") -> Key:
-    """Return the table key of a single-instance program, or of its replica on one host."""
+    """Return the assignment table's key for a program, or for its replica on one host."""
     return "slot", namespec, replica
 
 
 @dataclass(frozen=True, slots=True)
 class Assignment:
-    """The current run of a slot: a single-instance program, or one replica.
+    """The master's record of where a program or replica was last started, and with what result.
 
     Attributes:
         replica: the host of a replica, or '' for a single-instance program.
@@ -243,7 +245,7 @@ class Assignment:
 
 @dataclass(frozen=True, slots=True)
 class ApplicationRecord:
-    """How often the master has restarted a whole application by itself.
+    """The master's count of the automatic restarts of a whole application.
 
     Attributes:
         round, cause: the number of the latest such restart, called a round, and its cause. It
@@ -282,11 +284,11 @@ class Machine:
     hardware: str = ""
 
     def has_other_hardware(self, other: Machine) -> bool:
-        """Return whether both have a MAC address, and the two differ."""
+        """Return whether the two machines have known and different MAC addresses."""
         return "" not in (self.hardware, other.hardware) and self.hardware != other.hardware
 
     def is_same_host(self, other: Machine) -> bool:
-        """Return whether both describe the same supervisord, or one and its replacement."""
+        """Return whether `other` is the same supervisord, or its successor on the same machine."""
         if self.run == other.run:
             return True
         is_same_port = self.ip != "" and (self.ip, self.port) == (other.ip, other.port)
@@ -295,7 +297,7 @@ class Machine:
 
 @dataclass(frozen=True, slots=True)
 class HostRecord:
-    """The identity of a host, for a new master that has received no heartbeat from it.
+    """The stored identity of a host, so that a new master can probe a host that is silent.
 
     Attributes:
         incarnation: of its supervisord.
@@ -317,7 +319,7 @@ class HostRecord:
 
 @dataclass(frozen=True, slots=True)
 class ClusterRecord:
-    """The facts that concern all applications.
+    """The cluster-wide record of the table: its creation time and its number of cold starts.
 
     Attributes:
         cold_starts: how often the supervisords of all directors were down together.
@@ -363,7 +365,7 @@ NO_STORED_RULES: Final = RulesRecord()
 
 @dataclass(frozen=True, slots=True)
 class VoterRecord:
-    """The hosts that count for the quorum. Only the store writes it.
+    """The stored list of the hosts that count for the quorum. Only the table's store writes it.
 
     Attributes:
         voters: the name of each, with the ID of its disk or '' if it has reported none.
@@ -376,7 +378,7 @@ class VoterRecord:
 
     @classmethod
     def of(cls, disks: Mapping[str, str]) -> VoterRecord:
-        """Return the record for these disk IDs, by host."""
+        """Create the record from a mapping of each voting host to the ID of its disk."""
         return cls(tuple(sorted(disks.items())))
 
     @property
@@ -391,7 +393,7 @@ class VoterRecord:
 
 @dataclass(frozen=True, slots=True)
 class Director:
-    """A director's name, with the connection details that members need to reach it.
+    """A host that may become master, with the details that other hosts need to connect to it.
 
     Attributes:
         key: its public CURVE key when it was promoted; '' for a director of the option.
@@ -405,7 +407,9 @@ class Director:
 
 @dataclass(frozen=True, slots=True)
 class DirectorRecord:
-    """The directors after a promotion or a demotion. It overrides the option `directors`.
+    """The stored list of the hosts that may become master, after a promotion or a demotion.
+
+    It overrides the option `directors`.
 
     Attributes:
         stamp: a timestamp above that of the previous record.
@@ -438,3 +442,23 @@ TableRecord = (
     | VoterRecord
     | DirectorRecord
 )
+
+
+def without_defaults(value: Any, omit: Collection[str] = ()) -> Any:
+    """Convert nested dataclasses to dicts and lists, leaving out fields that have default values.
+
+    Fields whose names are in `omit` are left out too, at any depth.
+    """
+    if is_dataclass(value):
+        return {
+            spec.name: without_defaults(each, omit)
+            for spec in fields(value)
+            if spec.name not in omit
+            and (each := getattr(value, spec.name)) != spec.default
+            and (each or spec.default_factory is MISSING)
+        }
+    if isinstance(value, Mapping):
+        return {key: without_defaults(each, omit) for key, each in value.items()}
+    if isinstance(value, tuple):
+        return [without_defaults(each, omit) for each in value]
+    return value

@@ -20,7 +20,7 @@ def disabled(named: str) -> str:
 
 
 def not_in_conflict(named: str) -> str:
-    """Return the message for a `keep` request about a process or group without a conflict."""
+    """Return the error for a request to keep one copy of a process that has no duplicates."""
     return (
         f"{named} is not in conflict, so there is no copy to choose. Hint: 'supvisors conflicts' "
         "lists the conflicts, and 'supvisors move' moves a program"

@@ -161,7 +161,7 @@ class SelfReport:
         )
 
     def _update_peer_sets(self, leads: bool) -> None:
-        """Rebuild the `PeerSets` for the heartbeat if any of the sets has changed."""
+        """Update the heartbeat's sets of unreachable and late peers, if they have changed."""
         alive = self._membership.presumed_alive
         masks = _Masks(
             self._addresses.others - alive,
@@ -191,7 +191,10 @@ class SelfReport:
         return (silent | (running & down)) & self._addresses.others
 
     def peer_list(self, address: str, had: HostSets | None) -> PeerSnapshot | None:
-        """Return the process snapshot for a peer's fetch; see `Core.peer_list`."""
+        """Return the snapshot of a host's processes for a peer, or None if it is not ready.
+
+        See `Core.peer_list` for the arguments.
+        """
         known = self._addresses.get(address)
         if known is None or known.stream.boot is None:
             return None
@@ -226,7 +229,9 @@ class SelfReport:
         )
 
     def _for_member(self, had: HostSets) -> PeerSnapshot | None:
-        """Return the snapshot for a member, or None until its processes are known here.
+        """Return the snapshot for a host that cannot become master (a member).
+
+        The result is None until this agent knows the member's processes.
 
         Two fields show how recent the response is: `tap_seq` is the last record received from the
         member, and `tap_number` is the version of the desired state.
@@ -279,7 +284,7 @@ class SelfReport:
         )
 
     def statuses(self) -> Statuses:
-        """Return the master and the published statuses."""
+        """Return the master's name and the statuses that were last published to clients."""
         master = self._leadership.master
         return Statuses(
             self._system_state.status,
@@ -336,7 +341,7 @@ class SelfReport:
         return tuple(a.status for a in self._addresses if a.status is not None)
 
     def directors(self) -> tuple[ReachableDirector, ...]:
-        """Return the directors whose heartbeats arrive on time."""
+        """Return the hosts that may become master and whose heartbeats arrive on time."""
         if self._coordinator.own_name.is_suspended or self._roster.has_left:
             return ()
         membership = self._membership

@@ -31,7 +31,7 @@ def replica_name(namespec: str, address: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Intent:
-    """The command that currently applies to a program, a replica or a host.
+    """An operator's command, such as a stop or drain, that still applies to a program or host.
 
     Attributes:
         name: a namespec, the result of `replica_name`, or a host.
@@ -70,7 +70,7 @@ class PlanStatus:
 
 @dataclass(frozen=True, slots=True)
 class ReachableDirector:
-    """A director, as described by its latest heartbeat.
+    """A reachable host that may become master, as described by its latest heartbeat.
 
     Attributes:
         sent_ms: when that heartbeat was sent, by the director's clock, in POSIX ms.
@@ -99,7 +99,7 @@ class LeaseState:
 
 
 class Statuses(NamedTuple):
-    """The master and the published statuses: the part of `ClusterView` that is cheap to build."""
+    """The master's name and the statuses last published to clients, without further details."""
 
     supvisors: SupvisorsStatus
     master: str | None
@@ -168,7 +168,7 @@ class ClusterView:
 
 @dataclass(frozen=True, slots=True)
 class SlotStatus:
-    """The state of a single-instance program, or of one replica.
+    """The state of a program or of one replica, with an explanation and a hint for operators.
 
     Attributes:
         replica: the host of a replica, otherwise ''.

@@ -135,7 +135,7 @@ class Database(JournalReader):
             raise CorruptJournalError(f"event {invalid[0]} is invalid")
 
     def append(self, rows: Sequence[JournalRow]) -> None:
-        """Append rows, which must be sorted by `seq`, and update their watermarks."""
+        """Append events, sorted by `seq`, and update each supervisord's highest event number."""
         # Avoid a Python loop over the rows, which would hold the GIL and delay the event loop.
         latest = dict(zip(map(_INCARNATION, map(_SOURCE, rows)), rows, strict=True))
         highest = [(*row.source, row.seq) for row in latest.values()]
@@ -160,7 +160,10 @@ class Database(JournalReader):
                 )
 
     def skip_to(self, sources: Sequence[tuple[str, str, int]]) -> None:
-        """Mark all events up to each source as seen, although the missing ones are never added."""
+        """Raise the highest seen event numbers to `sources`, skipping events that were lost.
+
+        Each source is (address, boot ID of its supervisord, event number).
+        """
         with as_corruption(), self._transaction():
             self._update_watermarks((*source, self.last) for source in sources)
 

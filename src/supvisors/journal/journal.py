@@ -142,7 +142,7 @@ class Journal:
         return self._seq
 
     def skip(self, count: int) -> None:
-        """Count events as lost, and leave a gap for them in the numbers."""
+        """Count `count` events as lost, and skip as many sequence numbers so replays show a gap."""
         with self._lock:
             self._seq += count
             self.lost_count += count
@@ -150,7 +150,7 @@ class Journal:
         self._wake()
 
     def skip_to(self, source: tuple[str, str, int]) -> None:
-        """Record that all events up to `source` have been added or never will be."""
+        """Stop expecting a host's events up to `source`, which is (address, boot ID, number)."""
         if self._high.advance(source):
             self._pending_history.skip_to(source)
             with self._lock:
@@ -158,7 +158,7 @@ class Journal:
             self._wake()
 
     def add_history(self, entry: HistoryEntry) -> None:
-        """Store a history entry."""
+        """Store an entry of the human-readable cluster history, such as a change of master."""
         self._pending_history.add_history(entry)
         self._wake()
 
@@ -198,9 +198,10 @@ class Journal:
         after: int,
         count: int,
     ) -> None:
-        """Read the events of one incarnation, and pass them to `respond` in the event loop.
+        """Read the events of one run (`boot`) of a host's supervisord, and pass them to `respond`.
 
-        `respond` is not called if the database cannot be read. See `IncarnationRequest`.
+        `respond` is called in the event loop, and not at all if the database cannot be read. See
+        `IncarnationRequest` for its arguments.
 
         Args:
             after: only events with a higher event number are read.
@@ -247,7 +248,7 @@ class Journal:
     # --- event loop side -------------------------------------------------------------------
 
     def _append_to_spool(self, data: bytes) -> None:
-        """Write a record to the spool, so that it survives if the agent is killed."""
+        """Append an uncommitted event to a spool file, so it survives if the agent is killed."""
         try:
             self._spool.append(data)
         except OSError as error:

@@ -98,7 +98,7 @@ class EventOutbox:
 
     @property
     def lost_count(self) -> int:
-        """How many events left the journal before the stream had stored them."""
+        """The number of events that were deleted from the journal before they reached NATS."""
         return self._lost_count
 
     def warnings(self) -> list[str]:
@@ -160,7 +160,7 @@ class EventOutbox:
         self._is_logged = False
 
     async def _write(self, boot: str) -> None:
-        """Write the next events of one incarnation, skipping those missing from the journal."""
+        """Copy the next events of the supervisord run `boot` to NATS, skipping lost ones."""
         after = self._stored.get(boot, 0)
         last = self._last[boot]
         while self._recent and self._recent[0][1].number <= self._stored.get(self._recent[0][0], 0):
@@ -192,9 +192,9 @@ class EventOutbox:
     async def _read_journal(self, boot: str, after: int) -> Sequence[PublishedEvent]:
         page: asyncio.Future[EventHistory] = asyncio.get_running_loop().create_future()
 
-        def on_page(past: EventHistory) -> None:
+        def on_page(history: EventHistory) -> None:
             if not page.done():
-                page.set_result(past)
+                page.set_result(history)
 
         self._recall(HistoryQuery(0, self._address, boot, after), on_page)
         async with asyncio.timeout(RECALL_TIMEOUT_S):
@@ -207,39 +207,39 @@ class EventOutbox:
                 self._mark.write(boot, number)
 
 
-async def read_past(store: EventStore, wanted: HistoryQuery) -> EventHistory:
-    """Read the first page of the requested events from the stream.
+async def read_history(store: EventStore, query: HistoryQuery) -> EventHistory:
+    """Read the first page of a host's past process events from the NATS event stream.
 
     If the stream fails, return the events that were read until then.
     """
-    address = wanted.address
-    boot = wanted.boot
+    address = query.address
+    boot = query.boot
     events: list[PublishedEvent] = []
     incarnations: tuple[tuple[str, int], ...] = ()
     with contextlib.suppress(StoreError):
         last = await store.last(address, boot)
-        if last is not None and (highest := _number_of(last)) > wanted.after:
+        if last is not None and (highest := _number_of(last)) > query.after:
             incarnations = ((boot, highest),)
-            seq = await _first_after(store, wanted, last[0])
+            seq = await _first_after(store, query, last[0])
             while len(events) < PAGE_EVENTS and (
                 found := await store.first_from(address, boot, seq)
             ):
                 seq = found[0] + 1
                 event = _event_in(found[1])
-                before = events[-1].number if events else wanted.after
+                before = events[-1].number if events else query.after
                 if event is not None and event.number > before and event.body.address == address:
                     events.append(event)
-    return EventHistory(wanted.number, address, incarnations, tuple(events))
+    return EventHistory(query.number, address, incarnations, tuple(events))
 
 
-async def _first_after(store: EventStore, wanted: HistoryQuery, last_seq: int) -> int:
+async def _first_after(store: EventStore, query: HistoryQuery, last_seq: int) -> int:
     """Return the stream position at which the requested events start, using binary search."""
     low = 1
     high = last_seq
     while low < high:
         middle = (low + high) // 2
-        found = await store.first_from(wanted.address, wanted.boot, middle)
-        if found is not None and _number_of(found) <= wanted.after:
+        found = await store.first_from(query.address, query.boot, middle)
+        if found is not None and _number_of(found) <= query.after:
             low = found[0] + 1
         else:
             high = middle

@@ -71,13 +71,13 @@ class PendingJournal:
         self._on_open: Callable[[Journal], None] | None = None
 
     def start(self, on_open: Callable[[Journal], None]) -> None:
-        """Begin to retry. `on_open` is called in the event loop, and owns the journal from then."""
+        """Retry opening the journal; on success, pass it to `on_open` in the event loop."""
         self._on_open = on_open
         self._log.write("warn", "the event journal cannot be opened; retrying", self._facts())
         self._thread.start()
 
     def add(self, source: Source, t_ms: int, record: Callable[[int, int], bytes]) -> None:
-        """Buffer an event; the arguments are those of `Journal.add`."""
+        """Buffer a process event in memory until the journal is open, or count it as lost."""
         if not self._seen.advance(source):
             return
         if self._has_capacity():
@@ -87,7 +87,7 @@ class PendingJournal:
             self.lost_count += 1
 
     def skip_to(self, source: Source) -> None:
-        """Record that the events up to this one will not be added."""
+        """Stop expecting a host's events up to `source`, which is (address, boot ID, number)."""
         if self._seen.advance(source) and self._has_capacity():
             self._buffer.append(_Buffered(source))
 

@@ -47,26 +47,29 @@ class EventRing:
         self._events.append((address, boot, PublishedEvent.of(number, event.body, event.facts)))
 
     def skip_to(self, source: tuple[str, str, int]) -> None:
-        """Record that all events up to `source` have been published or never will be."""
+        """Stop expecting a host's events up to `source`, which is (address, boot ID, number)."""
         self._high.advance(source)
 
-    def read(self, wanted: HistoryQuery) -> EventHistory:
+    def read(self, query: HistoryQuery) -> EventHistory:
         """Return the first page of the requested events that are still in the buffer."""
-        incarnation = (wanted.address, wanted.boot)
+        incarnation = (query.address, query.boot)
         found = [
             event
             for address, boot, event in self._events
-            if (address, boot) == incarnation and event.number > wanted.after
+            if (address, boot) == incarnation and event.number > query.after
         ]
-        incarnations = tuple(self.incarnations.get(wanted.address, ()))
-        return EventHistory(wanted.number, wanted.address, incarnations, tuple(found[:PAGE_EVENTS]))
+        incarnations = tuple(self.incarnations.get(query.address, ()))
+        return EventHistory(query.number, query.address, incarnations, tuple(found[:PAGE_EVENTS]))
 
 
-def recall(journal: Journal, wanted: HistoryQuery, respond: Callable[[EventHistory], None]) -> None:
-    """Read the first page of the requested events, and pass it to `respond` in the event loop."""
+def recall(journal: Journal, query: HistoryQuery, respond: Callable[[EventHistory], None]) -> None:
+    """Read a page of the past events that a peer requests from the journal.
+
+    The page is passed to `respond` in the event loop.
+    """
 
     def read(records: Sequence[bytes], written: Sequence[tuple[str, int]]) -> None:
-        latest = journal.incarnations().get(wanted.address, [])
+        latest = journal.incarnations().get(query.address, [])
         known = {boot for boot, _ in latest}
         incarnations = (
             *latest,
@@ -74,11 +77,11 @@ def recall(journal: Journal, wanted: HistoryQuery, respond: Callable[[EventHisto
         )
         events = map(event_of, decode_records(b",".join(records)))
         respond(
-            EventHistory(wanted.number, wanted.address, incarnations, tuple(events)[:PAGE_EVENTS])
+            EventHistory(query.number, query.address, incarnations, tuple(events)[:PAGE_EVENTS])
         )
 
-    after = min(wanted.after, NUMBER_MAX)  # a peer's number may overflow an SQLite integer
-    journal.recall(read, wanted.address, wanted.boot, after, PAGE_EVENTS)
+    after = min(query.after, NUMBER_MAX)  # a peer's number may overflow an SQLite integer
+    journal.recall(read, query.address, query.boot, after, PAGE_EVENTS)
 
 
 def event_of(record: RecordMessage) -> PublishedEvent:

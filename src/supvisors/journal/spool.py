@@ -57,7 +57,7 @@ def parse_item(line: bytes) -> SpoolItem | None:
 
 
 class Spool:
-    """The two spool files. Records are appended to the active one.
+    """Two alternating append-only files that hold events until the database has committed them.
 
     Args:
         directory: an existing directory.
@@ -80,7 +80,10 @@ class Spool:
 
     @property
     def is_long(self) -> bool:
-        """Whether the active file exceeds `LONG_BYTES`, which skip markers alone can cause."""
+        """Whether the active file exceeds `LONG_BYTES`, which can happen even without new events.
+
+        Markers for lost events are written to the file too.
+        """
         return self._size > LONG_BYTES
 
     def read(self) -> Iterator[bytes]:

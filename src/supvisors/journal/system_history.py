@@ -26,7 +26,7 @@ LENGTH_MAX: Final = 2_000
 
 @dataclass(frozen=True, slots=True)
 class _Template:
-    """The texts of a history entry. `{name}` is replaced by that fact of the log entry."""
+    """The texts of a history entry, with `{name}` placeholders for the fields of a log entry."""
 
     kind: str
     who: str
@@ -110,7 +110,7 @@ _FAILED_HOST_STATES: Final = (AddressState.SILENT.name, AddressState.ISOLATED.na
 
 
 class SystemHistory:
-    """The latest history entries.
+    """Keeps the recent history for operators: host losses, master changes, commands and so on.
 
     Args:
         journal: saves the entries across restarts. With None they are held only in memory.
@@ -129,7 +129,7 @@ class SystemHistory:
         self._journal = journal
 
     def add(self, log_entry: LogEntry) -> None:
-        """Add a log entry of the core to the history, if `TEMPLATES` has its message."""
+        """Turn a log entry into a history entry if it is one of the kinds listed in `TEMPLATES`."""
         template = TEMPLATES.get(log_entry.reason)
         if template is None:
             return

@@ -43,7 +43,7 @@ class WriteBuffer:
         self._length += len(row.record)
 
     def begin(self) -> None:
-        """Move the queued events to `writing`."""
+        """Make the queued events the batch that is being written to the database (`writing`)."""
         assert not self.writing, "they are not written yet"
         self.writing = self.queued
         self.queued = []
@@ -79,7 +79,7 @@ class PendingHistory:
             del self._entries[:-HISTORY_ENTRIES_MAX]
 
     def skip_to(self, source: tuple[str, str, int]) -> None:
-        """Record that the missing events up to `source` will never be added."""
+        """Queue a note that a host's missing events up to (address, boot ID, number) are lost."""
         with self._lock:
             address, boot, number = source
             self._skipped[address, boot] = max(number, self._skipped.get((address, boot), 0))

@@ -98,7 +98,11 @@ def read_secret(path: str, missing_message: str, invalid_hint: str) -> str:
 
 
 def public_of(secret: str, path: str, invalid_hint: str) -> str:
-    """Derive the public key from a secret key. The other arguments are for the `KeysError`."""
+    """Return the public key for a secret key.
+
+    Raises:
+        KeysError: the secret key is invalid. The message has `path` and `invalid_hint`.
+    """
     try:
         return zmq.curve_public(secret.encode("ascii")).decode("ascii")
     except zmq.ZMQError as error:

@@ -52,7 +52,7 @@ _BAD_OWN: Final = "Restore the file, or remove it and run 'supvisors keys init'"
 
 
 class KeyKind(Enum):
-    """Whether a public key gives access to the bus or to the event interface; never to both."""
+    """Whether a public key belongs to another host or to a client that only receives events."""
 
     PEER = "host"
     CLIENT = "client"
@@ -80,7 +80,7 @@ class Keys:
 
     Attributes:
         public, secret: this host's key pair.
-        peers: address -> public key, for the bus.
+        peers: address -> public key, for connections between hosts.
         clients: name -> public key, for the event interface.
         problems: a problem and a hint for each key file that is ignored.
         pending: address -> the key that the peer is rotating to. It is valid beside the current
@@ -196,7 +196,7 @@ class KeyStore:
     def revoke(self, name: str) -> None:
         """Revoke the key of a removed host.
 
-        The key is kept under another name, so that the host can be recognised and sent the reason.
+        The key file is renamed, not deleted, so that the host can be sent why it is rejected.
 
         Raises:
             KeysError: the file cannot be renamed.

@@ -126,7 +126,7 @@ class SupervisorActions:
         self._tracker.cancel(namespec, command_from_json(run))
 
     def _target(self, namespec: str, command: RunCommand | None) -> ProcessHooks:
-        """Return the hooks of the process to start or stop, or raise `RPCError`.
+        """Return the plugin's state for the process to start or stop, or raise `RPCError`.
 
         On an error, the command's run ID is still marked as used, so it cannot start anything
         later.

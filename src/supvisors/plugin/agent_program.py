@@ -147,7 +147,7 @@ def user_of(process: Any) -> int:
 
 
 def is_agent(process: Any) -> bool:
-    """Return whether a process is the agent, whose environment has the path of our tap socket."""
+    """Return whether a process is the agent, recognised by our socket's path in its environment."""
     environment = process.config.environment
     return bool(environment) and environment.get(TAP_VARIABLE) == PATHS.tap
 

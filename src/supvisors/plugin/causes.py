@@ -22,7 +22,7 @@ BY_LOCAL_COMMAND = "operator: a command of Supervisor, for its host alone"
 
 
 class Causes:
-    """The cause of one process's last start or stop.
+    """Tracks why one process was last started or stopped, such as by `autostart` or a command.
 
     Args:
         is_local: returns whether the current request to Supervisor may affect only this host.
@@ -43,7 +43,7 @@ class Causes:
 
     @contextmanager
     def attributed_to(self, cause: str) -> Iterator[None]:
-        """Use `cause` for the starts and stops that are requested within the block."""
+        """Record the message `cause` as the reason for the starts and stops within the block."""
         self._requested_cause = cause
         try:
             yield
@@ -59,7 +59,7 @@ class Causes:
             self.is_automatic = False
 
     def record_start(self, state: int) -> None:
-        """Record the cause of a spawn. `state` is the `ProcessStates` value before it."""
+        """Record why the process is starting. `state` is its previous `ProcessStates` value."""
         if not self.is_automatic:
             self.cause = self._requested_cause or self._command_cause()
             self.restarts = 0
@@ -71,11 +71,11 @@ class Causes:
             self.restarts = 0
 
     def record_stop(self, mood: int) -> None:
-        """Record the cause of a stop. `mood` is supervisord's `SupervisorStates` value."""
+        """Record why the process is stopping. `mood` is supervisord's `SupervisorStates` value."""
         self.cause = shutdown_cause(mood) or self._requested_cause or self._command_cause()
 
     def set_cause(self, cause: str) -> None:
-        """Set the cause of a change that does not go through `spawn` or `stop`."""
+        """Record the reason for a state change that does not go through `spawn` or `stop`."""
         self.cause = cause
 
     def _command_cause(self) -> str:
@@ -83,7 +83,7 @@ class Causes:
 
 
 def shutdown_cause(mood: int) -> str:
-    """Return the cause for a supervisord that is shutting down or reloading, otherwise ''."""
+    """Return the reason to report for stops while supervisord shuts down or reloads, else ''."""
     if mood == SupervisorStates.RESTARTING:
         return BY_RELOAD
     return BY_SHUTDOWN if mood < SupervisorStates.RESTARTING else ""

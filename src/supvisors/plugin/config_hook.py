@@ -117,7 +117,7 @@ PATHS = RuntimePaths()
 
 @dataclass(frozen=True)
 class ExpandedOptions:
-    """The options of one section, with `%(name)s` expanded.
+    """The options of one section of supervisord's configuration, with `%(name)s` expanded.
 
     Attributes:
         file: the configuration file in which the section begins.

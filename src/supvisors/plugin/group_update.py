@@ -107,7 +107,9 @@ class GroupUpdate:
         }
 
     def begin(self, digest: str) -> dict[str, Any]:
-        """Start the update with this digest, unless it has already started; return `progress()`.
+        """Start to apply the configuration changes that `digest` identifies; return the progress.
+
+        An update that has already started is not started again.
 
         Raises:
             RPCError: the changes no longer match the digest, or the configuration cannot be reread.
@@ -285,7 +287,10 @@ def _failure(process: Any) -> str:
 
 
 def _group_health(group: Any) -> dict[str, Any] | None:
-    """Return a `GroupHealthBody`, or None if no process of the group runs or has failed."""
+    """Return a group's uptime, crashes and starting or failed processes, as a `GroupHealthBody`.
+
+    Return None if no process of the group runs or has failed.
+    """
     now_s = monotonic_ns() / 1e9
     healthy_s = []
     starting = []

@@ -28,7 +28,7 @@ CONFIG_ERROR_BYTES_MAX = 64 * 1024
 
 
 class HttpProgram(OwnProgram):
-    """The HTTP server's process in one supervisord."""
+    """Supervises the Supvisors HTTP server, and reports why it has rejected its configuration."""
 
     def __init__(self, guard: Guard) -> None:
         super().__init__(guard, "the HTTP server", is_http_server)

@@ -24,7 +24,7 @@ BYTES_MAX: Final = 4096
 
 
 class ProbeFile:
-    """The file of one supervisord.
+    """The file that preserves the secret and address of the liveness probe across restarts.
 
     Args:
         path: returns the file's current path, which moves with the PID table.
@@ -34,7 +34,7 @@ class ProbeFile:
         self._guard = guard
         self._path = path
         self._written: ProbeEndpoint | None = None
-        self._wanted: ProbeEndpoint | None = None
+        self._desired: ProbeEndpoint | None = None
         self._has_failed = False
 
     def read(self) -> ProbeEndpoint | None:
@@ -52,7 +52,7 @@ class ProbeFile:
 
     def write(self, endpoint: ProbeEndpoint) -> None:
         """Save the endpoint, unless the file already has it. An empty secret deletes the file."""
-        self._wanted = endpoint if endpoint[0] else None
+        self._desired = endpoint if endpoint[0] else None
         if not endpoint[0]:
             self.delete()
         elif endpoint != self._written or not os.path.exists(self._path()):
@@ -68,8 +68,8 @@ class ProbeFile:
 
     def repair(self) -> None:
         """Write the file again if it has been removed or the last write failed."""
-        if self._wanted is not None:
-            self.write(self._wanted)
+        if self._desired is not None:
+            self.write(self._desired)
 
     def delete(self) -> None:
         """Delete the file, ignoring errors."""

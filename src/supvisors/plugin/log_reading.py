@@ -85,7 +85,7 @@ class _LogFile:
 
 
 class ProgramLog:
-    """The files of one output channel of one process.
+    """Tracks and reads the current and rotated log files of a process's stdout or stderr.
 
     Args:
         path: the configured log file.

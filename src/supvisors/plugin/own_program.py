@@ -28,7 +28,7 @@ STABLE_S = 10.0
 
 
 class OwnProgram:
-    """The process of the agent or the HTTP server.
+    """Supervises the agent or the HTTP server, and restarts it with back-off after each exit.
 
     Args:
         title: its name in supervisord's log.
@@ -67,7 +67,7 @@ class OwnProgram:
         return next((p for g in groups for p in g.processes.values() if self._matches(p)), None)
 
     def mark_serving(self) -> None:
-        """Clear the recorded startup errors, as when the program accepts its configuration."""
+        """Clear the program's recorded configuration error and temporary start-up failure."""
         self.config_error = ""
         self.wait_reason = ""
 

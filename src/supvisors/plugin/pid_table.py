@@ -17,7 +17,9 @@ from supvisors.shared.pid_table import PidEntry, PidTableFile, survivors
 
 
 class PidTable:
-    """The PID table of one supervisord, across its reloads. No method raises `OSError`.
+    """Maintains the file that lists supervisord's running processes, for adoption after a kill.
+
+    The same instance is used across reloads. No method raises `OSError`.
 
     Attributes:
         problem: why the table cannot be written and how to fix that; '' if it is up to date.
@@ -41,7 +43,10 @@ class PidTable:
         return self._directory and os.path.join(self._directory, pid_table_files.SECRET_NAME)
 
     def open(self, instance: Instance) -> tuple[PidEntry, ...]:
-        """Start the table after a start or a reload; return the predecessor's running processes."""
+        """Create the PID table, and return the processes that a killed supervisord left running.
+
+        Call this after a start or a reload.
+        """
         self._instance = instance
         still_running: list[PidEntry] = []
         ended: list[Instance] = []

@@ -40,7 +40,11 @@ class ProcessHealth:
         will_restart: bool = False,
         exit_facts: Mapping[str, Any] | None = None,
     ) -> None:
-        """Record a state change. `exit_facts` is the result of `ProcessHooks.exit_facts`."""
+        """Update the process's crash count and healthy time after a state change.
+
+        Args:
+            exit_facts: the exit code, signal and run time, if the process has exited.
+        """
         if self.has_recovered(now_s):
             self._recovery_s = None
         if state == ProcessStates.RUNNING:

@@ -67,7 +67,7 @@ class RunFiles:
         self._writer_path = ""
 
     def open(self, options: Any, directory: str, uid: int) -> None:
-        """Use a directory, after supervisord has started or reloaded.
+        """Set the directory for the plugin's state files, after a start or reload of supervisord.
 
         Args:
             options: Supervisor's `ServerOptions`.
@@ -154,7 +154,7 @@ class RunFiles:
             self._wait()
 
     def finish(self, _pid: int, status: int) -> None:
-        """Handle the writer's exit. Supervisor calls this as it does for its own children."""
+        """Handle the exit of the child that writes the files. Supervisor calls this method."""
         self._writer_pid = 0
         code = os.WEXITSTATUS(status) if os.WIFEXITED(status) else errno.EINTR
         self._guard.wrap(self._note_result, None)(code)
@@ -206,7 +206,7 @@ class RunFiles:
             os._exit(code)
 
     def _wait(self) -> bool:
-        """Wait for the writer outside supervisord's loop; return False if it takes too long."""
+        """Wait for the child that writes the files; return False if it takes too long."""
         deadline_s = time.monotonic() + WRITE_TIMEOUT_S
         while self._writer_pid:
             pid, status = os.waitpid(self._writer_pid, os.WNOHANG)

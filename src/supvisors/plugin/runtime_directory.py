@@ -18,7 +18,7 @@ from supvisors.shared import run_directory
 
 
 class RuntimeDirectory:
-    """The runtime directory of one supervisord, across its reloads.
+    """Maintains the directory with the socket through which the agent connects to supervisord.
 
     Args:
         agent_uid: returns the user that the agent runs as.

@@ -59,7 +59,7 @@ Socket = zmq.Socket[Any]
 
 
 class CurvePort:
-    """An `EventPort` with encryption.
+    """The port on which events are published to remote clients, with CURVE encryption.
 
     Args:
         host, port: the address to listen on.
@@ -74,7 +74,7 @@ class CurvePort:
         self._endpoint = host, port
         self._auth = auth
         self._registrations = Registrations()
-        self._wanted: dict[bytes, bool] = {}
+        self._subscribed_cache: dict[bytes, bool] = {}
         self._is_shifted = False
         #: by connection: the messages received since the last `tick`
         self._message_counts: Counter[int] = Counter()
@@ -115,11 +115,11 @@ class CurvePort:
 
     def wants(self, topic: bytes) -> bool:
         """Return whether any client subscribes to a topic."""
-        wanted = self._wanted.get(topic)
-        if wanted is None:
-            wanted = self._registrations.wants(topic)
-            self._wanted[topic] = wanted
-        return wanted
+        is_subscribed = self._subscribed_cache.get(topic)
+        if is_subscribed is None:
+            is_subscribed = self._registrations.wants(topic)
+            self._subscribed_cache[topic] = is_subscribed
+        return is_subscribed
 
     def send(self, frames: Sequence[bytes], *, copy: bool = True) -> None:
         """Send a message to the subscribers of its first frame.
@@ -182,14 +182,14 @@ class CurvePort:
         return received
 
     def disconnect_keys(self, keys: frozenset[str]) -> None:
-        """Disconnect the clients with one of the keys that `ClientAuth.reload_keys` returned."""
+        """Disconnect the clients that use one of these public keys, after a key store change."""
         self._connections.disconnect_keys(keys)
 
     def tick(self) -> None:
         """Reset the rate limits and expire temporary subscriptions. Call at most once a second."""
         self._message_counts.clear()
         self._registrations.tick()
-        self._wanted.clear()
+        self._subscribed_cache.clear()
 
     def _handle_frame(self, frame: zmq.Frame) -> list[ClientRequest]:
         data = frame.bytes
@@ -203,7 +203,7 @@ class CurvePort:
         topic = data[1:]
         if connection >= 0 and not self._admit(connection, frame):
             return []
-        self._wanted.clear()
+        self._subscribed_cache.clear()
         change = self._change(connection, is_subscription, topic)
         if change.disconnect:
             self._connections.disconnect(connection, Violation.SUBSCRIPTIONS)

@@ -112,7 +112,7 @@ class EventPort(Protocol):
         """Do the port's housekeeping, such as sending the messages that `batch` held back."""
 
     def has_messages(self) -> bool:
-        """Return whether `drain` has work to do."""
+        """Return whether there is unread client input, which `drain` must process."""
 
     def drain(self) -> list[ClientRequest]:
         """Process a limited amount of client input. Repeat it while `has_messages` is true."""
@@ -128,7 +128,11 @@ class EventPort(Protocol):
 
 
 def connection_limit_warning(owners: Sequence[str], host: str, port: int) -> str:
-    """Return the text for `EventPort.capacity_warning`, given the owner of each connection."""
+    """Return a warning if a port is near its connection limit, naming the top user; else ''.
+
+    Args:
+        owners: the user or host of each connection.
+    """
     if len(owners) < FULL * CONNECTIONS_MAX:
         return ""
     owner, most = Counter(owners).most_common(1)[0]
@@ -168,7 +172,7 @@ class _Client:
 
 
 class Port:
-    """An `EventPort` without encryption. Its methods are described there.
+    """The unencrypted port on which events are published to local clients. See `EventPort`.
 
     Raises:
         EventPortInUseError: another process listens on the port.

@@ -109,7 +109,7 @@ class SourcePositions:
             self._recent[source[0]] = POSITION_REPEATS
 
     def all(self) -> dialect2.Sources:
-        """Return the positions of all addresses, for a snapshot or the last page of a replay."""
+        """Return how far each host's events have been published, as a boot ID and event number."""
         return {address: known[0] for address, known in self._high.incarnations().items()}
 
     def recent(self) -> dialect2.Sources:
@@ -120,7 +120,7 @@ class SourcePositions:
 
 
 class Publisher:
-    """Sends messages in both dialects to the clients of one or more ports.
+    """Sends statuses and events to the clients of one or more ports, in both protocol versions.
 
     Args:
         ports: the ports, which this object closes.
@@ -148,7 +148,7 @@ class Publisher:
         self._sources = SourcePositions()
 
     def attach(self, journal: Journal) -> None:
-        """Read replays from a journal that was opened late, unless there is another source."""
+        """Serve replays from a journal that opened after startup, unless a source is set."""
         if self._journal is None:
             self._journal = journal
 
@@ -277,7 +277,7 @@ class Publisher:
 
     @property
     def due_s(self) -> float | None:
-        """When `serve` is due, or None if no request is queued."""
+        """The monotonic time at which to call `serve` for queued client requests; None if none."""
         return self._waiting.due_s()
 
     def has_messages(self) -> bool:
@@ -285,7 +285,7 @@ class Publisher:
         return any(port.has_messages() for port in self.ports)
 
     def disconnect_keys(self, keys: frozenset[str]) -> None:
-        """Disconnect the clients with one of the keys that `ClientAuth.reload_keys` returned."""
+        """Disconnect the clients that use one of these public keys, after a key store change."""
         for port in self.ports:
             port.disconnect_keys(keys)
 

@@ -63,7 +63,7 @@ _DISCONNECT: Final = SubscriptionChange(disconnect=True)
 
 
 class Registrations:
-    """The subscriptions of one socket."""
+    """Tracks which topics each client connection of one port has subscribed to."""
 
     def __init__(self) -> None:
         self._topics: dict[int, set[bytes]] = {}
@@ -128,7 +128,10 @@ class Registrations:
         )
 
     def end_topic(self, topic: bytes) -> SubscriptionChange:
-        """Handle a cancellation from a closed connection, which ZeroMQ does not identify."""
+        """Return the actions for an unsubscription whose connection is closed and so unknown.
+
+        If the topic was a snapshot or replay request, that request is withdrawn.
+        """
         return SubscriptionChange(withdrawn=topic) if topic.startswith(MARK) else _NOTHING
 
     def forget(self, connection: int) -> set[bytes]:

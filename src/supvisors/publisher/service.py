@@ -49,9 +49,9 @@ class RelaySource(ReplaySource, Protocol):
 
 
 class EventService:
-    """The event interface of one agent. Requires a running event loop.
+    """Publishes one agent's statuses and events to clients, and stores events in the journal.
 
-    Closing it also closes the ports, the journal and `auth`.
+    Requires a running event loop. Closing it also closes the ports, the journal and `auth`.
 
     Args:
         ports: the event ports, the unencrypted one first.
@@ -110,7 +110,7 @@ class EventService:
 
     @property
     def stream(self) -> str:
-        """The publisher's stream ID."""
+        """The ID of this run of the publisher. Clients detect a restart by its change."""
         return self._publisher.stream
 
     def publish(self, output: EventOutput) -> None:
@@ -126,7 +126,7 @@ class EventService:
                 self._drain_soon()
 
     def _skip_to(self, source: tuple[str, str, int]) -> None:
-        """Record that all events up to `source` have been published or never will be."""
+        """Stop expecting a host's events up to `source`, which is (address, boot ID, number)."""
         self._store_gap(source)
         self._publisher.skip_to(source)
 
@@ -223,12 +223,12 @@ class EventService:
         """Return the local journal's (boot ID, highest event number) pairs by host, or `{}`."""
         return self._journal.incarnations() if self._journal is not None else {}
 
-    def recall(self, wanted: HistoryQuery, respond: Callable[[EventHistory], None]) -> None:
+    def recall(self, query: HistoryQuery, respond: Callable[[EventHistory], None]) -> None:
         """Pass the past events that a peer has requested to `respond`."""
         if self._journal is not None:
-            recall(self._journal, wanted, respond)
+            recall(self._journal, query, respond)
         else:
-            respond(self._ring.read(wanted))
+            respond(self._ring.read(query))
 
     def journal_counts(self) -> tuple[int, int, int] | None:
         """Return the journal's size in bytes, last record number and lost event count, or None."""

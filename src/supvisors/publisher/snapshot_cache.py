@@ -54,7 +54,7 @@ class SnapshotCache:
             items[_key(body)] = (data, facts) if isinstance(body, ProcessStatus) else data
 
     def snapshot(self, headers: tuple[str, ...]) -> bytes:
-        """Return the third frame of a snapshot, which is cached until a status changes."""
+        """Return the current statuses of the types in `headers` as JSON, which is cached."""
         version, data = self._snapshots.get(headers, (-1, b""))
         if version != self._version:
             if any(cached[0] != self._version for cached in self._snapshots.values()):

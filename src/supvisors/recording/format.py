@@ -44,7 +44,7 @@ class Recorder:
         self._write(FORMAT)
 
     def write(self, entry: RecordingEntry) -> None:
-        """Write one line."""
+        """Append an entry to the recording as one line of JSON."""
         self._write({"at_ms": entry.at_ms, **_as_json(entry.item)})
 
     def _write(self, value: dict[str, Any]) -> None:

@@ -1,7 +1,7 @@
 """Plays a recording on an event port, so that clients can be tested without an agent.
 
-Clients of both dialects receive the same messages as from an agent. The player's journal is in a
-temporary directory that is deleted afterwards.
+Clients receive the same messages as from an agent, with or without sequence numbers. Events are
+stored for replay requests in a temporary directory that is deleted afterwards.
 """
 
 from __future__ import annotations
@@ -57,7 +57,10 @@ class FaultRates:
 
 
 class FaultyPort(Port):
-    """A port that drops, duplicates and reorders messages, including snapshots and pages."""
+    """A publishing socket that drops, duplicates and reorders messages, to test clients.
+
+    Responses to snapshot and replay requests are affected too.
+    """
 
     def __init__(self, port: int, faults: FaultRates) -> None:
         super().__init__(HOST, port)
@@ -132,7 +135,10 @@ async def _wait_for_client(port: Port) -> None:
 
 
 def _outputs(entries: Iterable[RecordingEntry]) -> Iterator[tuple[int, Publish]]:
-    """Yield each message with its time in ms. A removal is merged with its final status."""
+    """Yield each message to publish, with its time in ms since the start of the recording.
+
+    The removal of a process or application is merged with the status that precedes it.
+    """
     before: RecordingEntry | None = None
     for entry in entries:
         gone = entry.item
@@ -159,7 +165,7 @@ def _output(entry: RecordingEntry) -> Iterator[tuple[int, Publish]]:
 
 
 def _last_status(entry: RecordingEntry, gone: Vanished) -> Body | None:
-    """Return the status in `entry` if it belongs to the removed object."""
+    """Return the status in `entry` if it describes the removed process or application, or None."""
     match entry.item:
         case Status(body=ProcessStatus(application, process) as body):
             return body if (application, process) == (gone.application, gone.process) else None

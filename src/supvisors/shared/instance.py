@@ -53,7 +53,7 @@ class Instance:
     has_fixed_addresses: bool = False
 
     def is_same(self, other: Instance) -> bool:
-        """Return whether both records describe the same instance, possibly in different runs."""
+        """Return whether both describe the same supervisord installation, even across restarts."""
         is_same_file = self.conf[-1] == other.conf[-1]  # the last spelling has links resolved
         if is_same_file and self.has_fixed_addresses and other.has_fixed_addresses:
             return True
@@ -65,7 +65,7 @@ class Instance:
         return sum(not set(ours).isdisjoint(theirs) for ours, theirs in pairs) >= 2
 
     def is_earlier_run_of(self, other: Instance) -> bool:
-        """Return whether this record describes `other` before a restart.
+        """Return whether this is the supervisord `other` as it was before a restart.
 
         A matching supervisord that is still running on other addresses is a separate instance.
         """
@@ -122,7 +122,7 @@ def _spellings(path: str) -> list[str]:
 
 
 def from_json(text: str | bytes) -> Instance | None:
-    """Return the record in a JSON text, or None if the text is not a valid record."""
+    """Parse the JSON description of a supervisord; return None if it is invalid."""
     try:
         instance = Instance(**json.loads(text))
     except (ValueError, TypeError, RecursionError):

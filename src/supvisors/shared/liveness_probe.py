@@ -49,20 +49,20 @@ RETRY_ERRNOS = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
 ProbeEndpoint = tuple[str, str, int]
 
 
-def proof(secret: str, speaker: str, nonce: str, payload: str = "") -> str:
+def proof(secret: str, kind: str, nonce: str, payload: str = "") -> str:
     """Return the HMAC-SHA-256 of a message, in hexadecimal.
 
     Args:
-        speaker: `peer`, `challenge` or `witness`, so that a proof is valid for one kind of message.
+        kind: `peer`, `challenge` or `witness`, so that a proof is valid for one kind of message.
         nonce: the request's nonce, which binds a response to that request.
         payload: the content of the message.
     """
-    text = f"{speaker} {nonce} {payload}".encode()
+    text = f"{kind} {nonce} {payload}".encode()
     return hmac.new(secret.encode(), text, "sha256").hexdigest()
 
 
 def request_proof(secret: str, nonce: str, challenge: str, sequence: int) -> str:
-    """Return the proof of a request.
+    """Return the HMAC that authenticates a liveness probe request.
 
     Args:
         challenge: the challenge of the connection, or '' for its first request.
@@ -81,7 +81,7 @@ class Reporter(Protocol):
 
 
 class ProbeClient:
-    """One accepted connection.
+    """The server side of one peer's connection to the liveness probe port.
 
     Attributes:
         received_s: when it was accepted or last sent an authenticated request, on `time.monotonic`.
@@ -110,8 +110,8 @@ class ProbeClient:
         """Send a response to the last request. Close the connection if the send would block."""
         self._send("witness", self.nonce, payload)
 
-    def _send(self, speaker: str, nonce: str, payload: str) -> None:
-        line = f"{proof(self._owner.secret, speaker, nonce, payload)} {payload}\n".encode()
+    def _send(self, kind: str, nonce: str, payload: str) -> None:
+        line = f"{proof(self._owner.secret, kind, nonce, payload)} {payload}\n".encode()
         try:
             is_sent = self._sock.send(line) == len(line)
         except OSError:
@@ -258,7 +258,7 @@ class ProbePort:
         self._listen()
 
     def status_json(self, *, reloads: bool = False) -> str:
-        """Return the payload of a response, as JSON."""
+        """Return the JSON for a probe response: supervisord's boot ID and the agent's status."""
         agent, why = self._agent()
         status = {"boot": self._boot, "agent": agent, "why": why[:WHY_CHARACTERS_MAX]}
         return json.dumps({**status, "reloads": True} if reloads else status)

@@ -105,15 +105,15 @@ def boot_ns(started: int) -> int:
 
 
 class PidTableFile:
-    """Writes the PID table of this supervisord.
+    """Writes the PID table, the file that lists this supervisord's running processes.
 
     Args:
-        living: the processes that are already running.
+        running: the processes that are already running.
     """
 
-    def __init__(self, path: str, living: tuple[PidEntry, ...] = ()) -> None:
+    def __init__(self, path: str, running: tuple[PidEntry, ...] = ()) -> None:
         self.path = path
-        self._living: dict[int, PidEntry] = {entry.pid: entry for entry in living}
+        self._running: dict[int, PidEntry] = {entry.pid: entry for entry in running}
         self._fd = -1
         self._stale_lines = 0
 
@@ -123,8 +123,8 @@ class PidTableFile:
         Raises:
             OSError: the file cannot be written.
         """
-        self._stale_lines += entry.pid in self._living
-        self._living[entry.pid] = entry
+        self._stale_lines += entry.pid in self._running
+        self._running[entry.pid] = entry
         self._append(asdict(entry))
 
     def remove(self, pid: int) -> None:
@@ -133,7 +133,7 @@ class PidTableFile:
         Raises:
             OSError: the file cannot be written.
         """
-        if self._living.pop(pid, None) is not None:
+        if self._running.pop(pid, None) is not None:
             self._stale_lines += 2
             self._append({"ended": pid})
 
@@ -144,7 +144,7 @@ class PidTableFile:
             self._fd = -1
 
     def _append(self, content: dict[str, Any]) -> None:
-        if self._fd == -1 or self._stale_lines > STALE_LINES_MAX + len(self._living):
+        if self._fd == -1 or self._stale_lines > STALE_LINES_MAX + len(self._running):
             self.rewrite()
             return
         try:
@@ -167,7 +167,7 @@ class PidTableFile:
             os.unlink(temporary)
         own_pid = os.getpid()
         writer = {"v": VERSION, "boot": boot_id(), "pid": own_pid, "started": start_time(own_pid)}
-        lines = [writer, *map(asdict, self._living.values())]
+        lines = [writer, *map(asdict, self._running.values())]
         flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
         # World-readable, because the agent may run as another user. `ps` shows the same data.
         fd = os.open(temporary, flags, 0o644)
@@ -206,12 +206,12 @@ def survivors(path: str, dead_pid: int | None = None) -> tuple[PidEntry, ...]:
             return ()
         raise
     try:
-        return _living(data, dead_pid)
+        return _parse_survivors(data, dead_pid)
     except (KeyError, TypeError, IndexError, AttributeError) as error:
         raise ValueError(f"the file is not a valid PID table ({error!r})") from error
 
 
-def _living(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
+def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
     # The last line may be incomplete if the writer was killed.
     lines = [json.loads(line) for line in data.splitlines(keepends=True) if line[-1:] == b"\n"]
     writer = lines[0]
@@ -223,14 +223,14 @@ def _living(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
             raise PidTableReplacedError
     elif writer.get("boot") != boot_id() or start_time(writer["pid"]) == writer["started"]:
         return ()
-    living: dict[int, PidEntry] = {}
+    running: dict[int, PidEntry] = {}
     for change in changes:
         if "ended" in change:
-            living.pop(change["ended"], None)
+            running.pop(change["ended"], None)
         else:
             run = change.pop("run", None)
-            living[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
-    return tuple(entry for entry in living.values() if entry.is_running())
+            running[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
+    return tuple(entry for entry in running.values() if entry.is_running())
 
 
 def _write_all(fd: int, data: bytes) -> None:

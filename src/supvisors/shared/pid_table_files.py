@@ -40,7 +40,7 @@ def is_trusted(directory: str, uids: Collection[int]) -> bool:
 
 
 def find(uids: Collection[int]) -> Iterator[tuple[str, Instance]]:
-    """Yield each directory of these users, with the supervisord that last wrote it."""
+    """Yield each PID table directory of these users, with the supervisord that last wrote it."""
     for parent in PARENTS:
         for directory in glob.glob(os.path.join(parent, f"{PREFIX}*")):
             if is_trusted(directory, uids) and (owner := owner_of(directory)) is not None:

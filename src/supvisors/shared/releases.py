@@ -19,7 +19,7 @@ RELEASES: Final = "releases"
 
 
 class StablePath(NamedTuple):
-    """A path that does not depend on the release.
+    """A path that stays the same when a deployment moves a link such as `current` to a new release.
 
     Attributes:
         path: leads through `link` if there is one; otherwise its directory contains no links.
@@ -32,7 +32,9 @@ class StablePath(NamedTuple):
 
 @functools.cache
 def stable_path(path: str) -> StablePath:
-    """Return the stable spelling of an absolute path, which need not exist.
+    """Rewrite an absolute path to use a deployment's `current` link instead of a release directory.
+
+    The path need not exist.
 
     The result is cached, so that it does not change when the link moves under a running process.
     """

@@ -1,4 +1,4 @@
-"""The runtime directory, which holds the tap's socket and belongs to the agent's user.
+"""The runtime directory, which holds the plugin's socket and belongs to the agent's user.
 
 supervisord may run as root, and the agent's user can change the directory between any two system
 calls. The socket is therefore created in a private directory, gets its owner and mode there, and is
@@ -103,7 +103,7 @@ def protect(directory: str) -> int:
 
 
 def open_cursor(directory: str) -> int:
-    """Return a descriptor of the agent's cursor file.
+    """Open the file with the agent's position in the event stream, and return its descriptor.
 
     Raises:
         OSError: it is missing, or is not a regular file of the directory's owner.
@@ -159,7 +159,7 @@ def listen(directory: str, uid: int, connections_max: int) -> socket.socket:
 
 
 def remove_socket(directory: str) -> None:
-    """Remove the tap's socket file.
+    """Remove the socket file through which the agent connects to supervisord.
 
     Raises:
         OSError: the file is missing, or cannot be removed.

@@ -25,7 +25,7 @@ _RUN_FIELDS: Final = tuple(field.name for field in fields(Run))
 
 
 def report_to_json(report: ProgramReport) -> dict[str, Any]:
-    """Return a program's run report as a JSON object, several times faster than `asdict`."""
+    """Convert the report on a program's last run to a JSON object, faster than `asdict`."""
     run = report.run
     return {
         "namespec": report.namespec,
@@ -35,7 +35,7 @@ def report_to_json(report: ProgramReport) -> dict[str, Any]:
 
 
 def run_from_json(content: Any) -> Run:
-    """Parse a JSON object into a `Run`.
+    """Parse a JSON object into a `Run`, the record of one execution of a program.
 
     Raises:
         ValueError: the object is invalid, or has a phase that only the master may set.
@@ -49,7 +49,7 @@ def run_from_json(content: Any) -> Run:
 
 
 def command_from_json(content: Any) -> RunCommand:
-    """Return the run command in a JSON object; raise ValueError if it is invalid."""
+    """Parse the run ID that accompanies a start or stop command; raise ValueError if invalid."""
     return _build(RunCommand, _object(content))
 
 

@@ -90,7 +90,7 @@ class RunTracker:
         #: The runs that wait for `autorestart`, and the phase that their last exit would give.
         self._restarting: dict[str, Phase] = {}
         #: The programs for which `autostart` is over, until their group is added again.
-        self._past_autostart: set[str] = set()
+        self._autostart_handled: set[str] = set()
         self._monotonic_s = monotonic_s
         #: When the host's lease was last renewed. A new incarnation has no lease.
         self._renewed_s = -math.inf
@@ -118,14 +118,14 @@ class RunTracker:
         return run is not None and run.phase in ACTIVE_PHASES
 
     def take_change(self, namespec: str) -> ProgramReport | None:
-        """Return a program's run report and mark it as published, or None if it is unchanged."""
+        """Return a program's last run if it has changed since it was last returned, else None."""
         if namespec not in self._changed:
             return None
         del self._changed[namespec]
         return self._reports[namespec]
 
     def take_changes(self) -> tuple[ProgramReport, ...]:
-        """Return the run reports that have unpublished changes, and mark them as published."""
+        """Return the last run of each program that has changed, and mark these as published."""
         changed = self._changed
         self._changed = {}
         return tuple(self._reports[namespec] for namespec in changed)
@@ -139,7 +139,7 @@ class RunTracker:
         """
         # A new program gets its first instruction before the member has fetched its stops.
         names = (each.namespec for each in instructions.programs)
-        self._past_autostart.update(filter(self._is_unchecked, names))
+        self._autostart_handled.update(filter(self._is_unchecked, names))
         self._instructions = {each.namespec: each for each in instructions.programs}
         self._may_override_stops = instructions.may_override_stops
         self._unchecked_groups = instructions.unchecked_groups
@@ -209,9 +209,9 @@ class RunTracker:
         A rejection holds until the group is added again. Otherwise, lifting an operator's stop
         would start the program here as well as on the host that the master chooses.
         """
-        if namespec in self._past_autostart:
+        if namespec in self._autostart_handled:
             return Rejection.STALE
-        self._past_autostart.add(namespec)
+        self._autostart_handled.add(namespec)
         if rejection := self._obstacle(namespec):
             return rejection
         instruction = self.instruction(namespec)
@@ -246,7 +246,7 @@ class RunTracker:
             self._put(ProgramReport(namespec, command.run_id, report.run))
 
     def is_last_run(self, namespec: str, command: RunCommand) -> bool:
-        """Return whether the command refers to the program's last run."""
+        """Return whether a start or stop command has the ID of the program's latest execution."""
         run = self.run(namespec)
         named = (command.incarnation, command.run_id)
         return run is not None and (run.incarnation, run.run_id) == named
@@ -380,14 +380,14 @@ class RunTracker:
     # --- what happens to supervisord -------------------------------------------------------
 
     def remove(self, namespecs: Iterable[str], caller: Hashable = None) -> None:
-        """Record the removal of a group.
+        """Record that a process group was removed from supervisord, which ends its programs' runs.
 
         Args:
             caller: identifies who removes the group. Earlier stops by the same caller then count as
                 part of an update, and not as an operator's stops.
         """
         for namespec in namespecs:
-            self._past_autostart.discard(namespec)
+            self._autostart_handled.discard(namespec)
             run = self.run(namespec)
             if run is None:
                 continue
@@ -399,7 +399,7 @@ class RunTracker:
             self._update(namespec, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0, error="")
 
     def leave(self, mode: Literal["shutdown", "reload"]) -> list[str]:
-        """Record that supervisord begins to stop everything.
+        """Record that supervisord begins to stop all programs, for a shutdown or reload.
 
         Returns:
             the programs whose runs end at once, because they were waiting for `autorestart`.
@@ -411,9 +411,9 @@ class RunTracker:
         return waiting
 
     def reloaded(self) -> None:
-        """Record that a reload has replaced all groups."""
+        """Record that supervisord has reloaded, which ends the runs of all programs."""
         self.leaving = None
-        self._past_autostart.clear()
+        self._autostart_handled.clear()
         self.remove(list(self._reports))
 
     # --- from one incarnation to the next --------------------------------------------------
@@ -480,7 +480,7 @@ class RunTracker:
         return Run(self.incarnation, self.report(namespec).highest_run_id + 2, origin, generation)
 
     def _begin(self, namespec: str, run: Run) -> None:
-        self._past_autostart.add(namespec)
+        self._autostart_handled.add(namespec)
         self._forget_local_stop(namespec)
         self._learn(namespec, run)
         self._put(ProgramReport(namespec, run.run_id, run))

@@ -20,7 +20,7 @@ RETRY_S: Final = 1.0
 
 
 class BackgroundSaver(Generic[Record]):
-    """Loads and saves the records of one kind.
+    """Loads one state file, and saves it in a thread so that a slow disk cannot block the agent.
 
     Without `state_dir`, or if the disk fails or hangs, changes still apply but do not survive a
     restart. `warnings` reports problems with the disk.

@@ -35,7 +35,10 @@ class StateDirInUseError(Exception):
 
 
 class StateDirLock:
-    """The lock and the owner record of one `state_dir`. The lock ends with this process."""
+    """Locks `state_dir` and records its owner, so that two agents cannot share the directory.
+
+    The lock is released when this process exits.
+    """
 
     def __init__(self, directory: str, instance: Instance) -> None:
         self._directory = directory
@@ -79,7 +82,7 @@ class StateDirLock:
             self._thread.start()
 
     def warnings(self) -> tuple[str, ...]:
-        """Return the conflict that the last `refresh` found, if any."""
+        """Return a warning if the last check found that another agent uses the directory."""
         return self._warnings
 
     def _check_owner(self) -> None:

@@ -165,7 +165,7 @@ LAST_KNOWN: Final = RecordKind(
 
 
 class StateFile(Generic[Record]):
-    """Reads and writes the file of one kind of record, and blocks until the disk has finished.
+    """Reads and writes one JSON file in `state_dir`, and blocks until the disk has finished.
 
     Args:
         state_dir: the directory, which is created by the first save.

@@ -1,4 +1,6 @@
-"""Reads the saved roster and directors, and applies them to the settings.
+"""Reads the saved lists of hosts and of possible masters, and applies them to the settings.
+
+The list of hosts is called the roster, and the possible masters are called directors.
 
 Once the roster has been changed, it defines which hosts belong to the cluster. `address_list` then
 only identifies this host.
@@ -17,14 +19,20 @@ from supvisors.storage.record_file import DIRECTORS, ROSTER, StateFile
 
 
 def saved_roster(settings: Settings) -> tuple[RosterEntry, ...]:
-    """Return the saved roster without modifying its file; empty if it cannot be read."""
+    """Return the saved list of the cluster's hosts, or an empty one if it cannot be read.
+
+    The file is never modified, even if it is damaged.
+    """
     if settings.state_dir is None or settings.is_member:
         return ()
     return StateFile(settings.state_dir, ROSTER).peek()
 
 
 def saved_directors(settings: Settings) -> DirectorRecord | None:
-    """Return the saved directors without modifying their file; None if they cannot be read."""
+    """Return the saved list of the hosts that may become master, or None if it is unreadable.
+
+    The file is never modified, even if it is damaged.
+    """
     if settings.state_dir is None or settings.cluster == MESH:
         return None
     return next(iter(StateFile(settings.state_dir, DIRECTORS).peek()), None)
@@ -77,7 +85,10 @@ def _with_earlier_hosts(
 
 
 def with_roster(settings: Settings, roster: Sequence[RosterEntry]) -> Settings:
-    """Return the settings with the roster's addresses, unless the roster has never changed."""
+    """Return the settings with `address_list` replaced by the saved list of hosts.
+
+    The settings are unchanged if no host has ever been added or removed.
+    """
     if not any(entry.stamp for entry in roster):
         return settings
     local = settings.local
@@ -97,7 +108,7 @@ def with_roster(settings: Settings, roster: Sequence[RosterEntry]) -> Settings:
 def ignored_address_warnings(
     settings: Settings, roster: Sequence[RosterEntry], where: Where
 ) -> Iterator[ConfigProblem]:
-    """Yield a warning for each entry of `address_list` that the roster overrides."""
+    """Yield a warning for each entry of `address_list` that the saved list of hosts overrides."""
     known = {entry.name: entry for entry in roster if entry.stamp}
     if not known or settings.servers:  # NATS admits any host that has a credential
         return

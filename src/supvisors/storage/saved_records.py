@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypeVar
 
 from supvisors.core.inputs import Started
@@ -20,10 +20,16 @@ from supvisors.core.outputs import (
     RosterChanged,
 )
 from supvisors.core.plausibility import are_plausible
-from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, RulesRecord
+from supvisors.core.records import (
+    NO_STORED_RULES,
+    Cause,
+    CauseKind,
+    DesiredState,
+    DirectorRecord,
+    RulesRecord,
+)
 from supvisors.runs import Instructions
 from supvisors.storage.background_save import BackgroundSaver
-from supvisors.storage.intents_import import to_desired_state
 from supvisors.storage.record_file import (
     ABSENCES,
     DESIRED,
@@ -34,10 +40,34 @@ from supvisors.storage.record_file import (
     REPORTS,
     ROSTER,
     RULES,
+    SavedIntent,
 )
 from supvisors.system.log import Log
 
 Record = TypeVar("Record", Fence, DesiredState, Absence, RosterEntry)
+
+
+def _convert_intents(intents: Iterable[SavedIntent]) -> Iterator[DesiredState]:
+    """Convert the entries of an earlier version's `intents.json` to desired state records."""
+    for intent in intents:
+        if intent.kind == "address":
+            if intent.wanted == "drained":
+                cause = Cause(intent.stamp, CauseKind.DRAIN, intent.by, address=intent.name)
+                yield DesiredState("", intent.name, stop=cause)
+            continue
+        namespec, _, replica = intent.name.partition(" at ")
+        if intent.wanted == "stopped":
+            cause = Cause(intent.stamp, CauseKind.STOP, intent.by, "", namespec, replica)
+            yield DesiredState(namespec, replica, stop=cause)
+            continue
+        if intent.wanted == "disabled":
+            cause = Cause(intent.stamp, CauseKind.DISABLE, intent.by, "", namespec, replica)
+            yield DesiredState(namespec, replica, disable=cause)
+        if intent.argument:
+            cause = Cause(
+                intent.stamp, CauseKind.START, intent.by, "", namespec, arguments=intent.argument
+            )
+            yield DesiredState(namespec, replica, arguments=cause)
 
 
 class SavedRecords:
@@ -71,13 +101,13 @@ class SavedRecords:
         )
 
     def load_roster(self) -> tuple[RosterEntry, ...]:
-        """Return the saved roster, which is needed before the core can be created."""
+        """Return the saved list of the cluster's hosts, which is needed to create the core."""
         return self._plausible(self._roster.load())
 
     def load_directors(self, *, is_mesh: bool) -> DirectorRecord | None:
-        """Return the saved list of directors, or None if there is none.
+        """Return the saved list of the hosts that may become master, or None if there is none.
 
-        In a mesh, the configuration decides, so a saved list is discarded.
+        In the mesh topology the configuration decides, so a saved list is discarded.
         """
         saved = [record for record in self._directors.load() if record.directors]
         if saved and is_mesh:
@@ -87,7 +117,7 @@ class SavedRecords:
 
     @property
     def is_role_saved(self) -> bool:
-        """Whether the next agent of this host will find the current directors and roster."""
+        """Whether the current lists of hosts and of possible masters are on disk."""
         return self._has_disk and self._directors.is_saved and self._roster.is_saved
 
     def load_rules(self) -> RulesRecord:
@@ -112,7 +142,7 @@ class SavedRecords:
         intents = self._intents.load()
         if not intents:
             return saved
-        imported = self._plausible(tuple(to_desired_state(intents)))
+        imported = self._plausible(tuple(_convert_intents(intents)))
         self._desired.save(saved + imported)
         if self._desired.is_saved:  # otherwise the next agent imports them again, which is harmless
             self._intents.set_aside(".imported")

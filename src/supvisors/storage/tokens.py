@@ -28,7 +28,7 @@ FILE_BYTES_MAX: Final = 256
 
 @dataclass(frozen=True, slots=True)
 class TokenRecord:
-    """The stored part of a token.
+    """The stored form of an HTTP access token: its hash and metadata, without the secret.
 
     Attributes:
         expires_s: POSIX time, 0 for never.
@@ -73,7 +73,10 @@ def record_of(name: str, line: str) -> TokenRecord:
 
 
 class TokenStore:
-    """The tokens of one host. Methods raise `OSError`, or `ValueError` for a bad name or file."""
+    """Stores and verifies the HTTP access tokens of one host.
+
+    Methods raise `OSError`, or `ValueError` for an invalid name or file.
+    """
 
     def __init__(self, state_dir: str) -> None:
         self.directory = os.path.join(state_dir, "tokens")
@@ -98,7 +101,7 @@ class TokenStore:
         sync_directory(self.directory)
 
     def verify(self, token: str) -> TokenRecord | None:
-        """Return the record of a token that is valid now, else None. It raises nothing."""
+        """Return a token's record, or None if the token is unknown or expired. Never raises."""
         match = _TOKEN.fullmatch(token)
         if match is None:
             return None

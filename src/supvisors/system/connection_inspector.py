@@ -24,7 +24,7 @@ _SOCK_DIAG: Final = 4
 _BY_FAMILY: Final = 20
 _REQUEST: Final = 1
 _HEAD: Final = struct.Struct("=IHHII")
-_WANTED: Final = struct.Struct("=BBBBI")
+_DIAG_REQUEST: Final = struct.Struct("=BBBBI")
 _PORTS: Final = struct.Struct("!HH16s16s")
 _ANY: Final = struct.pack("=III", 0, 0xFFFFFFFF, 0xFFFFFFFF)
 _FOUND: Final = struct.Struct("=xB")
@@ -85,7 +85,7 @@ class ConnectionInspector:
             ends = [
                 sockets.inet_pton(sock.family, end[0]).ljust(16, b"\0") for end in (peer, local)
             ]
-            query = _WANTED.pack(sock.family, sockets.IPPROTO_TCP, 0, 0, 0xFFFFFFFF)
+            query = _DIAG_REQUEST.pack(sock.family, sockets.IPPROTO_TCP, 0, 0, 0xFFFFFFFF)
             query += _PORTS.pack(peer[1], local[1], *ends) + _ANY
             head = _HEAD.pack(_HEAD.size + len(query), _BY_FAMILY, _REQUEST, 0, 0)
             self._netlink.send(head + query)

@@ -1,8 +1,9 @@
-"""Stores the agent's position in the tap in a memory-mapped file, so the next agent can resume.
+"""Remembers the last supervisord event that the agent handled, so the next agent can resume.
 
-An update is a single store to memory. It is atomic, needs no system call, and survives a `kill -9`
-of the agent. It need not survive a reboot, because record numbers are valid only for one
-incarnation of supervisord.
+The position refers to the tap, the plugin's numbered stream of events from supervisord. It is
+stored in a memory-mapped file. An update is a single store to memory. It is atomic, needs no system
+call, and survives a `kill -9` of the agent. It need not survive a reboot, because record numbers
+are valid only for one incarnation of supervisord.
 """
 
 from __future__ import annotations
@@ -17,11 +18,11 @@ FILE_BYTES = BOOT_BYTES + 8
 
 
 class MappedPosition:
-    """The position of the last record that the agent has handled completely.
+    """Stores the number of the last handled supervisord event in a memory-mapped file.
 
     Args:
-        path: a file beside the tap's socket, which is created if necessary. If the disk is full,
-            the position stays in memory, and the next agent reports a gap for what it has missed.
+        path: the file, which is created if necessary. If the disk is full, the position stays in
+            memory, and the next agent reports a gap for what it has missed.
 
     Raises:
         OSError: the file cannot be created.
@@ -40,7 +41,7 @@ class MappedPosition:
         self._boot = ""
 
     def read(self) -> tuple[str, int] | None:
-        """Return the boot identity and the record number, or None if none was written yet."""
+        """Return the saved supervisord boot ID and record number, or None if none was written."""
         boot = self._memory[:BOOT_BYTES]
         return (boot.decode("ascii"), self._number[0]) if boot.isalnum() else None
 

@@ -18,7 +18,7 @@ _FORMAT: Final = struct.Struct(f"={BOOT_BYTES}sQ")
 
 
 class PositionFile:
-    """Stores an identity and a number. No method raises an error for a failed write.
+    """Saves a stream's ID and a position in that stream to a file. Failed writes do not raise.
 
     The file is overwritten in place, so on most file systems only its first write needs free space.
     It survives a kill of the process, but not necessarily a power cut.

@@ -142,7 +142,7 @@ class _Connection:
 
 
 class ReceiveGuard:
-    """Disconnects the senders whose pending input exceeds a limit.
+    """Disconnects senders that make libzmq buffer too much input, to bound the agent's memory.
 
     Create one per process, in the main thread.
     """
@@ -295,7 +295,7 @@ class ReceiveGuard:
         return _Connection(sock.fileno(), cookie, limit) if limit is not None else None
 
     def _sockets(self) -> Iterator[socket.socket]:
-        """Yield a view of each socket of the process, which must only be queried.
+        """Yield a socket object for each open socket of the process; do not close or modify it.
 
         Listing /proc/self/fd would release the GIL for each entry, and then wait for it again.
         """

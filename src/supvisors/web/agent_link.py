@@ -101,7 +101,7 @@ class AgentLink:
             self._calls.pop(number, None)
         return response.result() if response.done() else _no_response(number)
 
-    async def ask(
+    async def query(
         self,
         method: str,
         *params: Any,

@@ -155,7 +155,7 @@ class HttpServer:
         return {
             "readers": self._sender.readers,
             "readers_ended_total": self._sender.ended,
-            "http_refusals_total": self._access.refusals,
+            "http_refusals_total": self._access.rejections,
             "http_connections_cut_total": self._dropped_connections,
             **{
                 f"hook_{what}_total": self._hooks.counts(what)

@@ -58,7 +58,7 @@ class HookConfigs:
 
 
 def read_sections(collected: Mapping[str, Mapping[str, Any]]) -> tuple[ConfSection, HookConfigs]:
-    """Split the result of the plugin's `collect_http_options` into `[supvisors]` and the hooks."""
+    """Split the options from supervisord into the `[supvisors]` section and the hook sections."""
     sections = {name: ConfSection(name, **fields) for name, fields in collected.items()}
     main = sections.pop(SECTION)
     hooks = HookConfigs()

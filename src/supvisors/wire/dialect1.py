@@ -23,7 +23,7 @@ _PARSER: Final = msgspec.json.Decoder()
 
 
 def header_of(body: Body) -> str:
-    """Return the header under which a body is published."""
+    """Return the topic, such as `process` or `event`, under which a status or event is sent."""
     return _BY_BODY[type(body)].header
 
 
@@ -37,7 +37,7 @@ def body_as_dict(body: Body) -> dict[str, object]:
 
 
 def encode(body: Body) -> tuple[bytes, bytes]:
-    """Return the header frame and the JSON frame of a body.
+    """Encode a status or an event as two ZeroMQ frames: its topic (header) and its JSON body.
 
     The JSON is compact UTF-8. The ranges of times, pid and loading are not checked, because the
     model guarantees them.
@@ -56,7 +56,7 @@ def encode(body: Body) -> tuple[bytes, bytes]:
 
 
 def decode(frames: Sequence[bytes]) -> Body:
-    """Return the body of a message.
+    """Decode a message of the original event protocol (dialect 1) to a status or an event.
 
     Args:
         frames: all frames of one message, as received.

@@ -34,7 +34,7 @@ LEFT_OUT: Final = msgspec.UNSET
 
 
 def check_facts(facts: ProcessFacts | None) -> None:
-    """Check that the numbers in `facts` are within the ranges of the schema.
+    """Check that a process's exit code, signal, run time and restart count can be encoded.
 
     Raises:
         ValueError: a number is out of range.
@@ -71,7 +71,7 @@ class Meta(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Position(msgspec.Struct, frozen=True):
-    """The end of a journal.
+    """How far the publisher's journal (its on-disk log of process events) has been written.
 
     Attributes:
         id: the journal's ID. Each journal has its own record numbers.
@@ -124,14 +124,14 @@ class PageMeta(msgspec.Struct, frozen=True):
 
 
 class Gone(msgspec.Struct, frozen=True):
-    """The third frame of a `removed` message. `process` is '' for a whole application."""
+    """Names the process or application that was removed. `process` is '' for an application."""
 
     application: str
     process: str = ""
 
 
 class Live(msgspec.Struct, frozen=True):
-    """A live status or event. Its body is the same as in dialect 1."""
+    """A decoded status or event that was published as it happened, with its sequence number."""
 
     header: str
     meta: Meta
@@ -179,7 +179,7 @@ class RecordMessage(msgspec.Struct, frozen=True):
 
 
 class Page(msgspec.Struct, frozen=True):
-    """A page of a replay, oldest record first."""
+    """One batch of past process events that a client requested from the journal, oldest first."""
 
     topic: bytes
     meta: PageMeta
@@ -199,12 +199,12 @@ def _to_json(value: Any) -> bytes:
 
 
 def encode_live(header: str, meta: Meta, data: bytes) -> list[bytes]:
-    """Return the frames of a live message. `data` is the JSON frame of dialect 1."""
+    """Return the ZeroMQ frames that publish a status or event: topic, metadata and JSON `data`."""
     return [TOPICS[header], _to_json(meta), data]
 
 
 def encode_removed(meta: Meta, gone: Gone) -> list[bytes]:
-    """Return the frames of a `removed` message."""
+    """Return the ZeroMQ frames that announce the removal of a process or an application."""
     return [REMOVED, _to_json(meta), _to_json(gone)]
 
 
@@ -214,32 +214,32 @@ def encode_heartbeat(positions: Positions) -> list[bytes]:
 
 
 def process_item(data: bytes, facts: ProcessFacts | None) -> bytes:
-    """Return a process entry for a snapshot. `data` is the JSON frame of dialect 1."""
+    """Combine a JSON process status and its details (exit code, etc.) into one snapshot entry."""
     return b'{"body":%b,"facts":%b}' % (data, _to_json(facts))
 
 
 def encode_statuses(items: Mapping[str, Iterable[bytes]]) -> bytes:
-    """Return the third frame of a snapshot.
+    """Join encoded statuses into the JSON frame of a snapshot, with one list per message type.
 
     The frame is the same for all clients, so it can be cached until a status changes.
 
     Args:
-        items: the JSON frames of dialect 1 for each requested header except `event`. For `process`,
-            pass the results of `process_item`.
+        items: the JSON bodies for each requested header except `event`. For `process`, pass the
+            results of `process_item`.
     """
     lists = (b'"%b":[%b]' % (name.encode(), b",".join(bodies)) for name, bodies in items.items())
     return b"{%b}" % b",".join(lists)
 
 
 def encode_snapshot(topic: bytes, positions: Positions, statuses: bytes) -> list[bytes]:
-    """Return the frames of a snapshot, given the request's topic and `encode_statuses()`."""
+    """Return the frames of a snapshot response: topic, sequence numbers and encoded statuses."""
     return [topic, _to_json(positions), statuses]
 
 
 def encode_record(
     seq: int, t_ms: int, source: tuple[str, str, int], facts: ProcessFacts | None, data: bytes
 ) -> bytes:
-    """Return one record of a page. `data` is the JSON frame of dialect 1."""
+    """Encode a process event for the journal and for replays. `data` is the event's JSON body."""
     return b'{"seq":%d,"t":%d,"id":%b,"facts":%b,"body":%b}' % (
         seq,
         t_ms,
@@ -250,6 +250,6 @@ def encode_record(
 
 
 def encode_page(topic: bytes, meta: PageMeta, records: Sequence[bytes]) -> list[bytes]:
-    """Return the frames of a page, given the request's topic and results of `encode_record`."""
+    """Return the frames of a replay response: topic, paging metadata and encoded past events."""
     assert len(records) <= PAGE_RECORDS_MAX
     return [topic, _to_json(meta), b"[%b]" % b",".join(records)]

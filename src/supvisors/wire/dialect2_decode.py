@@ -189,7 +189,7 @@ def _statuses(frames: Sequence[bytes]) -> tuple[tuple[Body, ProcessFacts | None]
 
 
 def decode_records(data: bytes) -> tuple[RecordMessage, ...]:
-    """Decode comma-separated results of `encode_record`, with the same checks as a client.
+    """Decode and validate journal records (past process events) given as comma-separated JSON.
 
     Raises:
         WireError: a record is invalid.

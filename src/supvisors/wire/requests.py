@@ -46,7 +46,7 @@ class LiveRequest:
     """A subscription to all future messages of one topic.
 
     Attributes:
-        name: a header, `removed` or `beat`.
+        name: a message type such as `process`, or `removed`, or `beat` for heartbeats.
     """
 
     name: str
@@ -106,9 +106,9 @@ _LIVE: Final = {
 
 
 def parse(topic: bytes) -> Request | None:
-    """Return the request that a topic encodes, or None if it is not a request of dialect 2.
+    """Parse a client's subscription topic as a request for live messages, a snapshot or a replay.
 
-    The publisher must not register a subscription for which this returns None.
+    Return None if the topic is none of these. The publisher must not register it in that case.
     """
     if len(topic) > TOPIC_BYTES_MAX:
         return None

@@ -40,7 +40,7 @@ Pid = Annotated[int, msgspec.Meta(ge=0, le=2**31 - 1)]
 
 
 class Form(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The JSON representation of a body. The fields are its keys, in the order of encoding."""
+    """Base class for the JSON layout of a status or event. Its fields are the keys, in order."""
 
     @classmethod
     def of(cls, body: Any) -> Self:
@@ -223,7 +223,7 @@ class EventForm(Form, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class SchemaRow:
-    """A header, with its model class and its JSON representation."""
+    """Links one message type (header), such as `process`, to its model class and JSON layout."""
 
     header: str
     body: type[Body]

@@ -9,8 +9,8 @@ import pytest
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay import member
-from supvisors.agent.relay.command_cache import ANSWERS_MAX, CommandCache
 from supvisors.agent.relay.member import MemberCommands
+from supvisors.agent.relay.service import CACHED_RESPONSES_MAX, CommandCache
 from supvisors.api.roles import Role
 from supvisors.bus import ResponseCallback
 from tests.agent.relay.test_relay import RelayCluster, run_scenario
@@ -116,7 +116,7 @@ def test_cache_keeps_only_the_latest_responses_and_separates_members() -> None:
     cache = CommandCache()
     answers = list[bytes]()
     cache.begin("desk", "long", answers.append)
-    for number in range(ANSWERS_MAX + 1):
+    for number in range(CACHED_RESPONSES_MAX + 1):
         cache.begin("desk", str(number), answers.append)(b"done")
     asked = [("desk", "long"), ("desk", "0"), ("desk", "1"), ("other", "1"), ("other", "long")]
     assert [cache.await_response(*each, answers.append) for each in asked] == [

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from supvisors.cli.top.log_buffer import LINES_MAX, LogBuffer
+from supvisors.cli.top.panels import LINES_MAX, LogBuffer
 from supvisors.cli.top.text import cell, fit, plain, width_of, wrap
 
 

@@ -130,7 +130,9 @@ def test_heartbeats_to_and_from_members_do_not_grow_with_the_cluster(topology: T
         stage.handle_input(SetAbsence("m0"))
         heartbeat = replace(of(SendHeartbeat, stage.seconds(12))[-1].heartbeat, number=1)
         session = BusSession(LOCAL, "1", (), stage.core.peer_list, Codec())
-        return len(session.short_heartbeat(heartbeat, 1)), len(session.tick(heartbeat, 1))
+        return len(session.short_heartbeat(heartbeat, 1)), len(
+            session.encode_heartbeat(heartbeat, 1)
+        )
 
     (short, whole), (short_of_many, whole_of_many) = sizes(2), sizes(100)
     assert short == short_of_many

@@ -6,7 +6,13 @@ import itertools
 
 import pytest
 
-from supvisors.core.cluster.system_state import LEAVING, TRANSITIONS, StateTrigger, SystemState, way
+from supvisors.core.cluster.system_state import (
+    LEAVING,
+    TRANSITIONS,
+    StateTrigger,
+    SystemState,
+    shortest_path,
+)
 from supvisors.core.outbox import Outbox
 from supvisors.model import SupvisorsState
 
@@ -103,7 +109,7 @@ WAYS = {
 def test_follower_reaches_the_masters_state_through_valid_transitions(
     state: SupvisorsState, goal: SupvisorsState
 ) -> None:
-    triggers = way(state, goal)
+    triggers = shortest_path(state, goal)
     assert [t.name for t in triggers] == WAYS.get((state.name, goal.name), [])
     for trigger in triggers:
         state = TRANSITIONS[state, trigger]

@@ -21,7 +21,7 @@ def enable(context: CommandContext, named: str) -> Deferred:
     """Allow disabled processes to be started again."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
     held = tuple(
-        name for name in names if lookup.wanted(context.view, "process", name) == "disabled"
+        name for name in names if lookup.desired_state(context.view, "process", name) == "disabled"
     )
     if not held:
         raise CommandRejectedError(
@@ -35,7 +35,9 @@ def disable(context: CommandContext, named: str) -> Deferred:
     """Prevent processes from starting until they are enabled. Running ones keep running."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
     control.check_not_http_server(names)
-    enabled = tuple(n for n in names if lookup.wanted(context.view, "process", n) != "disabled")
+    enabled = tuple(
+        n for n in names if lookup.desired_state(context.view, "process", n) != "disabled"
+    )
     if not enabled:
         raise CommandRejectedError(
             "FAILED",
@@ -51,7 +53,7 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
     """Move the managed programs of a host to other hosts, and start no more programs on it."""
     view = context.view
     lookup.check_address(view.addresses, name)
-    if lookup.wanted(view, "address", name) == "drained":
+    if lookup.desired_state(view, "address", name) == "drained":
         raise CommandRejectedError(
             "FAILED",
             f"{name} is already drained. Hint: run 'supvisors undrain {name}' to undo that",
@@ -64,7 +66,7 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
 def undrain(context: CommandContext, name: str) -> Deferred:
     """Allow programs to be started on a drained host again."""
     lookup.check_address(context.addresses, name)
-    if lookup.wanted(context.view, "address", name) != "drained":
+    if lookup.desired_state(context.view, "address", name) != "drained":
         raise CommandRejectedError("FAILED", f"{name} is not drained: there is nothing to undo")
     return Deferred(lambda request: MasterRequest(request, Request("undrain", (name,))))
 

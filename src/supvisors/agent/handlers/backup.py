@@ -33,8 +33,8 @@ def restore_backup(context: CommandContext, text: str, dry_run: bool, force: boo
     )
     if dry_run or not body["changes"]:
         return body
-    wanted = Request("restore", argument=HOSTS_ONLY if is_hosts_only else "", backup=backup)
-    return Deferred(lambda request: MasterRequest(request, wanted, wait=False), lambda _: body)
+    command = Request("restore", argument=HOSTS_ONLY if is_hosts_only else "", backup=backup)
+    return Deferred(lambda request: MasterRequest(request, command, wait=False), lambda _: body)
 
 
 def _files(context: CommandContext) -> BackupFiles:

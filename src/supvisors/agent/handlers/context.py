@@ -1,4 +1,4 @@
-"""The context that a command is given, and the results that it may return."""
+"""The state that command handlers receive, and the kinds of result that they may return."""
 
 from __future__ import annotations
 
@@ -43,7 +43,9 @@ class CommandRejectedError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Strategies:
-    """The configured defaults, which apply where neither a rule nor a command specifies a value.
+    """The default strategies for placing programs and handling conflicts and failures.
+
+    They apply where neither a rule nor a command specifies a value.
 
     Attributes:
         extra_args: the hosts that may add arguments to programs.
@@ -59,15 +61,15 @@ class JoinHandler(Protocol):
     """Adds hosts to the cluster. Both methods may raise `CommandRejectedError`."""
 
     def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
-        """Return the validated roster entry of a host."""
+        """Validate a new host's name, address and key, and return its entry for the host list."""
 
     def invite(self, minutes: int, name: str) -> str:
-        """Create an invitation and return its text."""
+        """Return the text of an invitation, which lets one host join within `minutes`."""
 
 
 @dataclass(frozen=True, slots=True)
 class CheckedRules:
-    """A valid rules file.
+    """A rules file that has passed validation, and how it differs from the active rules.
 
     Attributes:
         previous_digest: the digest of the active rules.
@@ -141,7 +143,7 @@ class CommandContext:
 
 @dataclass(frozen=True, slots=True)
 class Immediate:
-    """The result of a handler that passes an input to the core and then replies immediately.
+    """Returned by a command handler to pass one input to the core, and then reply at once.
 
     Attributes:
         input_: the input for the core.
@@ -154,7 +156,7 @@ class Immediate:
 
 @dataclass(frozen=True, slots=True)
 class Deferred:
-    """The result of a handler whose reply has to wait for a `CompleteRequest` from the core.
+    """Returned by a command handler whose reply must wait until the core has done the work.
 
     Attributes:
         make_input: returns the input for the core, given the ID of the request.
@@ -167,14 +169,14 @@ class Deferred:
 
 @dataclass(frozen=True, slots=True)
 class ForHttpServer:
-    """The result of a handler whose command the HTTP server executes, with validated parameters."""
+    """Returned by a command handler to have the HTTP server run the command with these params."""
 
     params: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Computation:
-    """The result of a handler whose work would block the event loop for too long.
+    """Returned by a command handler to run slow work in a child process, off the event loop.
 
     Attributes:
         work: runs in a forked child process. It returns a JSON-serializable value, or raises

@@ -55,7 +55,7 @@ def start_process(
 def restart_process(
     context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
 ) -> Deferred:
-    """Stop processes on all hosts, then start them as `start_process` does."""
+    """Stop processes on all hosts, then start them where their rules and the strategy select."""
     targets = _restartable(context, named)
     return _start("restart_process", context, strategy, targets, extra_args, wait)
 
@@ -131,7 +131,7 @@ def restart_on_host(
 def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
     """Stop processes on the host `address` only.
 
-    A process with replicas need not be running there; the command then keeps it stopped.
+    A process that runs on several hosts need not be running there; it is then kept stopped.
     """
     statuses = lookup.processes(context.view, named)
     lookup.check_address(context.addresses, address)
@@ -216,7 +216,7 @@ def _has_replicas(context: CommandContext, status: ProcessStatus) -> bool:
 def start_application(
     context: CommandContext, strategy: str | int, name: str, wait: bool
 ) -> Deferred:
-    """Start an application in the order of its rules."""
+    """Start an application's processes in the start sequence that its rules define."""
     _check_sequence(context, name)
     chosen = _starting_strategy_name(strategy)
     _check_start(context)
@@ -226,7 +226,7 @@ def start_application(
 def restart_application(
     context: CommandContext, strategy: str | int, name: str, wait: bool
 ) -> Deferred:
-    """Stop an application, then start it, both in the order of its rules."""
+    """Stop an application's processes in their stop sequence, then start them in sequence."""
     _check_sequence(context, name)
     chosen = _starting_strategy_name(strategy)
     _check_start(context)
@@ -234,11 +234,13 @@ def restart_application(
 
 
 def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred:
-    """Stop an application in the order of its rules, wherever it runs."""
+    """Stop an application's processes on all hosts, in the stop sequence that its rules define."""
     _check_managed(context, name)
     is_planned = any(plan.application == name for plan in context.view.plans)
     targets = _names(_processes_of(context, name))
-    is_held = all(lookup.wanted(context.view, "process", each) == "stopped" for each in targets)
+    is_held = all(
+        lookup.desired_state(context.view, "process", each) == "stopped" for each in targets
+    )
     runs = any(status.addresses for status in _processes_of(context, name))
     if not is_planned and not runs and is_held:
         raise CommandRejectedError(
@@ -255,7 +257,7 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
 
 
 def conciliate(context: CommandContext, strategy: str | int) -> Deferred:
-    """Resolve every conflict by a strategy."""
+    """Resolve all conflicts (processes that run on too many hosts) with the given strategy."""
     chosen = lookup.strategy(ConciliationStrategy, "conciliation", strategy)
     chosen = chosen or context.strategies.conciliation
     if chosen is ConciliationStrategy.USER:
@@ -267,13 +269,13 @@ def conciliate(context: CommandContext, strategy: str | int) -> Deferred:
 
 
 def restart(context: CommandContext) -> Deferred:
-    """Stop everything in the order of the rules, and restart every supervisord."""
+    """Stop all applications in their stop sequence, then restart every supervisord."""
     lookup.check_master(context.view)
     return _request("restart", wait=False)
 
 
 def shutdown(context: CommandContext) -> Deferred:
-    """Stop everything in the order of the rules, and shut every supervisord down."""
+    """Stop all applications in their stop sequence, then shut down every supervisord."""
     lookup.check_master(context.view)
     return _request("shutdown", wait=False)
 
@@ -281,8 +283,8 @@ def shutdown(context: CommandContext) -> Deferred:
 # --- helpers ---------------------------------------------------------------------------
 
 
-def _request(action: RequestAction, wait: bool, **wanted: Any) -> Deferred:
-    return Deferred(lambda request: MasterRequest(request, Request(action, **wanted), wait))
+def _request(action: RequestAction, wait: bool, **fields: Any) -> Deferred:
+    return Deferred(lambda request: MasterRequest(request, Request(action, **fields), wait))
 
 
 def _check_start(context: CommandContext) -> None:
@@ -319,7 +321,9 @@ def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
         CommandRejectedError: no process matches, or all matching ones are disabled.
     """
     targets = _names(lookup.processes(context.view, named))
-    enabled = tuple(n for n in targets if lookup.wanted(context.view, "process", n) != "disabled")
+    enabled = tuple(
+        n for n in targets if lookup.desired_state(context.view, "process", n) != "disabled"
+    )
     if enabled:
         return enabled
     raise CommandRejectedError("FAILED", rejections.disabled(named))
@@ -380,7 +384,7 @@ def _may_start(context: CommandContext, name: str) -> bool:
     if any(name in plan.active or name in plan.waiting for plan in context.view.plans):
         return True
     is_managed = context.rules.is_managed(name.partition(":")[0])
-    return is_managed and lookup.wanted(context.view, "process", name) != "stopped"
+    return is_managed and lookup.desired_state(context.view, "process", name) != "stopped"
 
 
 def _is_present(context: CommandContext, name: str) -> bool:

@@ -1,4 +1,4 @@
-"""The part of `get_status` that counts the copies of each process, with their pids and uptimes."""
+"""Counts the running and the expected instances of each process, for `get_status`."""
 
 from __future__ import annotations
 
@@ -67,7 +67,9 @@ class _Expectation:
         self._rules = context.rules
         self._hosts = [each.address_name for each in view.addresses]
         self._up = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING}
-        self._wanted = {each.name: each.wanted for each in view.intents if each.kind == "process"}
+        self._desired_states = {
+            each.name: each.wanted for each in view.intents if each.kind == "process"
+        }
         self._unused = {each.address for each in view.absences if each.absent}
         self._unused |= {
             each.name for each in view.intents if (each.kind, each.wanted) == ("address", "drained")
@@ -87,20 +89,20 @@ class _Expectation:
         rule = self._rules.process(info.group, info.name)
         if not self._rules.is_managed(info.group) or rule.wait_exit:
             return None
-        wanted = self._wanted.get(name, "auto")
-        if wanted == "stopped" or (wanted in HELD and not present):
+        desired = self._desired_states.get(name, "auto")
+        if desired == "stopped" or (desired in HELD and not present):
             return 0
         if not present:
             application = self._rules.application(info.group)
             is_automatic = rule.start_sequence > 0 and application.start_sequence > 0
             has_finished = info.state is ProcessState.EXITED and info.expected
-            if has_finished or not (is_automatic or wanted == "started"):
+            if has_finished or not (is_automatic or desired == "started"):
                 return None
         if rule.single:
             return 1
         named = {each.address for each in reports} & set(allowed(rule, info.name, self._hosts))
         return sum(
-            self._wanted.get(replica_name(name, host)) not in HELD
+            self._desired_states.get(replica_name(name, host)) not in HELD
             for host in named
             if host in present or host not in self._unused
         )

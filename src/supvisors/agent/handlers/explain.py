@@ -81,19 +81,19 @@ def _transition(change: Transition, offsets_ms: Mapping[str, int]) -> dict[str, 
 
 
 def process_facts(context: CommandContext, named: str) -> object:
-    """Return the report of each host on the matching processes."""
+    """Return the state, PID, last exit and restart count of the matching processes on each host."""
     names = {lookup.name_of(status) for status in lookup.processes(context.view, named)}
     offsets_ms = clock_offsets_ms(context)
-    wanted = {i.name: i.wanted for i in context.view.intents if i.kind == "process"}
+    desired_states = {i.name: i.wanted for i in context.view.intents if i.kind == "process"}
     return [
-        {**_facts(each, offsets_ms), "wanted": wanted.get(each.info.namespec, "auto")}
+        {**_facts(each, offsets_ms), "wanted": desired_states.get(each.info.namespec, "auto")}
         for each in context.view.infos
         if each.info.namespec in names
     ]
 
 
 def _facts(where: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> dict[str, object]:
-    """Return one host's report on one process. Values that do not apply are None."""
+    """Return a process's state, PID and last exit on one host. Inapplicable values are None."""
     info = where.info
     lost = where.lost
     exit_facts = info.exit or _NO_EXIT

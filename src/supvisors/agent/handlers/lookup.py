@@ -116,7 +116,7 @@ def check_address(addresses: Iterable[AddressStatus], name: str) -> None:
         raise unknown("host", name, names)
 
 
-def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy | None:
+def strategy(kinds: type[_Strategy], what: str, name_or_number: str | int) -> _Strategy | None:
     """Return the strategy with a given name or number, or None for ''.
 
     Names are case-insensitive. Numbers count from 0, in the order that `get_strategies` returns.
@@ -128,7 +128,7 @@ def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy 
         CommandRejectedError: there is no such strategy.
     """
     members = list(kinds)
-    text = str(wanted).strip()
+    text = str(name_or_number).strip()
     if not text:
         return None
     for number, member in enumerate(members):
@@ -143,11 +143,11 @@ def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy 
 
 
 def intent_of(view: ClusterView, kind: str, name: str) -> Intent | None:
-    """Return the stored request (such as a stop or drain) for a process or host, or None."""
+    """Return the operator's request (such as a stop or drain) for a process or host, or None."""
     return next((each for each in view.intents if (each.kind, each.name) == (kind, name)), None)
 
 
-def wanted(view: ClusterView, kind: str, name: str) -> IntentState:
+def desired_state(view: ClusterView, kind: str, name: str) -> IntentState:
     """Return the state that was requested for a process or host, or 'auto' if there is none."""
     intent = intent_of(view, kind, name)
     return intent.wanted if intent is not None else "auto"

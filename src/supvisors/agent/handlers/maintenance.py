@@ -39,7 +39,7 @@ def update(context: CommandContext, name: str, digest: str) -> Deferred:
 
 
 def progress(context: CommandContext, name: str) -> Deferred:
-    """Return the progress of the latest update of a supervisord."""
+    """Return the progress of the latest configuration update on the host `name`."""
     return _query(context, name, "progress", UpdateBody)
 
 

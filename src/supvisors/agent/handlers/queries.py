@@ -157,7 +157,10 @@ def _lease(view: ClusterView) -> dict[str, object]:
 
 
 def cluster_summary(view: ClusterView, stream: str) -> ClusterSummary:
-    """Return the cluster summary: the parts of a view that the event interface does not publish."""
+    """Return the master, quorum, ongoing starts and stops, conflicts and warnings of a view.
+
+    The event interface does not publish these parts of the cluster state.
+    """
     return ClusterSummary(
         address=view.local,
         agent=True,
@@ -177,7 +180,7 @@ def cluster_summary(view: ClusterView, stream: str) -> ClusterSummary:
 
 
 def summary_info(context: CommandContext) -> object:
-    """Return the cluster summary, with the identity of the event stream that it belongs to."""
+    """Return the master, ongoing work, conflicts and warnings, and this agent's event stream ID."""
     found = msgspec.to_builtins(cluster_summary(context.view, context.stream))
     del found["agent"]
     return found
@@ -186,7 +189,7 @@ def summary_info(context: CommandContext) -> object:
 def metrics(
     infos: Iterable[ProcessInfo], journal: tuple[int, int, int] | None, nats: NatsMetrics | None
 ) -> AgentMetrics:
-    """Return the metrics of this host, given its processes and the counts of its journal."""
+    """Return this host's values for `/metrics`: process states, journal counters and NATS state."""
     processes = [
         (p.group, p.name, p.state is ProcessState.RUNNING, p.restarts, (p.exit or ExitFacts()).code)
         for p in infos

@@ -47,7 +47,7 @@ def promote(context: CommandContext, name: str) -> Deferred:
 
 
 def demote(context: CommandContext, name: str) -> Deferred:
-    """Demote a director to an ordinary member, which cannot become the master."""
+    """Demote a director (a master candidate) to a member, which cannot become the master."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, Request("demote", (name,)))
 
@@ -96,9 +96,9 @@ def invite(context: CommandContext, minutes: int, name: str) -> str:
     return _join_handler(context).invite(minutes, name)
 
 
-def _send_to_master(context: CommandContext, wanted: Request) -> Deferred:
+def _send_to_master(context: CommandContext, command: Request) -> Deferred:
     lookup.check_master(context.view)
-    return Deferred(lambda request: MasterRequest(request, wanted, wait=False))
+    return Deferred(lambda request: MasterRequest(request, command, wait=False))
 
 
 def _join_handler(context: CommandContext) -> JoinHandler:

@@ -74,12 +74,12 @@ def _master_request(
     context: CommandContext, checked: CheckedRules
 ) -> Callable[[RequestId], MasterRequest]:
     lookup.check_master(context.view)
-    wanted = Request("apply_rules", rules=checked.record)
-    return lambda request: MasterRequest(request, wanted)
+    command = Request("apply_rules", rules=checked.record)
+    return lambda request: MasterRequest(request, command)
 
 
 def _hosts(context: CommandContext, checked: CheckedRules) -> dict[str, str]:
-    """Return the state of the new rules on each host: 'applied', 'pending' or 'away'."""
+    """Return whether each host has 'applied' the new rules, is 'pending', or is down ('away')."""
     view = context.make_view()
     hosts = dict.fromkeys((status.address_name for status in view.addresses), "away")
     for name, digest in view.rules:

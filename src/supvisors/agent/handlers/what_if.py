@@ -48,7 +48,7 @@ def plan_rolling_restart(context: CommandContext, named: str, at_a_time: int) ->
 
 
 def plan_on_host(context: CommandContext, named: str, action: str, address: str) -> Computation:
-    """Predict the effect of an action on the copy of a process on one host."""
+    """Predict the effect of an action, such as a start or move, on a process on one host."""
     actions: dict[str, Callable[..., Deferred]] = {
         "start": partial(control.start_on_host, extra_args=""),
         "stop": control.stop_on_host,
@@ -63,12 +63,12 @@ def plan_on_host(context: CommandContext, named: str, action: str, address: str)
 
 
 def plan_conciliate(context: CommandContext, strategy: str | int) -> Computation:
-    """Predict the effect of resolving all conflicts."""
+    """Predict the effect of resolving all conflicts (processes that run on too many hosts)."""
     return Computation(partial(_simulate, context, control.conciliate(context, strategy)))
 
 
 def plan_drain(context: CommandContext, name: str) -> Computation:
-    """Predict the effect of draining a host."""
+    """Predict the effect of draining a host, which moves its programs to other hosts."""
     return _dry_run(context, partial(administration.drain, context, name))
 
 

@@ -1,4 +1,4 @@
-"""Records when a member passed each position in a director's journal.
+"""Maps positions in a director's event log (journal) to times, for switching between directors.
 
 Each director numbers its events differently, so a client's cursor is valid in only one journal.
 When the member switches directors, the checkpoints convert the cursor to a time, from which the
@@ -25,7 +25,7 @@ MARGIN_MS: Final = 30_000
 
 
 class Checkpoints:
-    """Stores the times at which this member reached positions in the directors' journals.
+    """Maps positions in other hosts' event journals to the times at which this host reached them.
 
     Args:
         saved: the checkpoints that the previous agent has saved.

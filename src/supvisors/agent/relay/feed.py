@@ -36,7 +36,7 @@ PAUSE_S: Final = 0.001
 
 @dataclass(slots=True)
 class _Follower:
-    """The position of one member in the feed.
+    """The delivery state of one member host that subscribes to this agent's events and statuses.
 
     Attributes:
         snapshot: the statuses of the snapshot that were not sent yet.
@@ -89,7 +89,7 @@ class ClusterFeed:
         self._flushed_s = 0.0
 
     def publish(self, output: EventOutput) -> None:
-        """Queue an output of the core for all followers."""
+        """Queue an event or status for all subscribed member hosts."""
         self._state.apply(output)
         if not self._followers:
             return
@@ -106,7 +106,7 @@ class ClusterFeed:
         return follower is not None and follower.session == request.session
 
     def follow(self, member: str, request: Follow, respond: ResponseCallback) -> None:
-        """Respond with the member's next batch, immediately or as soon as there is one."""
+        """Send a member its next batch of events and statuses, now or as soon as there is one."""
         if not self.knows(member, request):
             self._followers[member] = _Follower(request.session, count=request.number)
             self._start_snapshot(self._followers[member])
@@ -122,7 +122,7 @@ class ClusterFeed:
         self._flush_soon(is_due=bool(follower.backlog))
 
     def close(self) -> None:
-        """Remove all followers without responding to them."""
+        """Drop all subscribed member hosts, without responding to their pending requests."""
         self._followers.clear()
         if self._flush_timer is not None:
             self._flush_timer.cancel()

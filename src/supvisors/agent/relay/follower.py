@@ -58,7 +58,7 @@ OWN: Final = ReachableDirector("", "", 0, SupvisorsState.INITIALIZATION)
 
 
 class _FeedLostError(Exception):
-    """The current feed does not respond, is no longer needed, or should be replaced."""
+    """Raised to stop following a host's events: it timed out, or is no longer the one to follow."""
 
 
 class FeedFollower:
@@ -117,9 +117,9 @@ class FeedFollower:
         self._loop = asyncio.get_running_loop()
         self._began_s = self._loop.time()
         self._director_seen_s = self._began_s
-        self._wanted_s = self._began_s
+        self._last_needed_s = self._began_s
         self._mirror = mirror
-        self._wanted = asyncio.Event()
+        self._needed = asyncio.Event()
         self.source: ReachableDirector | None = None
         self.is_ready = False
         self.safe: tuple[str, int] | None = None
@@ -127,13 +127,13 @@ class FeedFollower:
         self._task = start_task(self._run())
 
     def want(self) -> None:
-        """Start following a feed, because a client has connected."""
-        self._wanted.set()
+        """Start fetching the cluster's events and statuses, because a client has connected."""
+        self._needed.set()
 
     @property
     def is_following(self) -> bool:
-        """Whether a feed is followed or being chosen."""
-        return self._wanted.is_set()
+        """Whether this host is fetching the cluster's events, or is choosing their source."""
+        return self._needed.is_set()
 
     def director(self) -> ReachableDirector | None:
         """Return the director to send requests to, preferring the one that is followed.
@@ -181,25 +181,28 @@ class FeedFollower:
             self._request(source.name, as_json(ReplayPage(after, since_ms)), on_response)
 
     def _cursor_time_ms(self, source: ReachableDirector, journal: str, seq: int) -> int:
-        """Convert a cursor in another journal to a time on the clock of `source`; 0 if unknown."""
+        """Convert a position in another host's event journal to a time on the clock of `source`.
+
+        Return 0 if the time is unknown.
+        """
         now_ms = wall_clock_ms()
         age_ms = self._checkpoints.age_ms(journal, seq, now_ms)
         source_times_ms = (each.sent_ms for each in self._directors() if each.name == source.name)
         return 0 if age_ms is None else max(0, next(source_times_ms, now_ms) - age_ms)
 
     def close(self) -> None:
-        """Stop following."""
+        """Stop fetching events and statuses."""
         self._task.cancel()
 
     # --- choosing and following a feed -----------------------------------------------------
 
     async def _run(self) -> None:
         while True:
-            await self._wanted.wait()
-            self._wanted_s = self._loop.time()
-            self._director_seen_s = self._wanted_s
+            await self._needed.wait()
+            self._last_needed_s = self._loop.time()
+            self._director_seen_s = self._last_needed_s
             had_subscribers = False  # new clients replay earlier events themselves
-            while self._is_wanted():
+            while self._is_needed():
                 source = await self._choose()
                 self.source = source
                 try:
@@ -212,19 +215,19 @@ class FeedFollower:
                 self.is_ready = False
                 self._deprioritize(source)
                 await asyncio.sleep(0 if self._directors() or source is OWN else POLL_S)
-            self._wanted.clear()
+            self._needed.clear()
             self.summary = None
 
     def _deprioritize(self, source: ReachableDirector) -> None:
         """Make a director the last choice if it sends heartbeats but does not respond."""
         is_reachable = any(each.incarnation == source.incarnation for each in self._directors())
-        if is_reachable and self._is_wanted():
+        if is_reachable and self._is_needed():
             self._preference.sort(key=lambda name: name == source.name)
 
-    def _is_wanted(self) -> bool:
+    def _is_needed(self) -> bool:
         if self._has_clients():
-            self._wanted_s = self._loop.time()
-        return self._loop.time() < self._wanted_s + LINGER_S
+            self._last_needed_s = self._loop.time()
+        return self._loop.time() < self._last_needed_s + LINGER_S
 
     async def _choose(self) -> ReachableDirector:
         while True:
@@ -290,8 +293,8 @@ class FeedFollower:
         self, source: ReachableDirector, address: str, boot: str, after: int, last: int
     ) -> None:
         while after < last:
-            past = await self._call(source, RecallEvents(address, boot, after), EventHistory)
-            events = [event for event in past.events if after < event.number <= last]
+            history = await self._call(source, RecallEvents(address, boot, after), EventHistory)
+            events = [event for event in history.events if after < event.number <= last]
             for event in events:
                 origin = address, boot, event.number
                 self._publish_item(FeedItem(event=event.body, source=origin, facts=event.facts))
@@ -325,7 +328,7 @@ class FeedFollower:
         reachable = self._directors()
         if reachable:
             self._director_seen_s = self._loop.time()
-        if not self._is_wanted():
+        if not self._is_needed():
             raise _FeedLostError("no event clients are connected")
         if source is OWN and reachable:
             raise _FeedLostError("a director is reachable again")

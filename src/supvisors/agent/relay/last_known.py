@@ -50,7 +50,7 @@ def key_of(body: Body) -> StatusKey:
 
 
 class PartialView:
-    """Merges the statuses of a partial view with the last known ones.
+    """Fills the gaps in a cluster view that lacks some hosts, using their last known statuses.
 
     Args:
         known: the last known statuses.
@@ -81,7 +81,7 @@ class PartialView:
                     self._ran_on[host].append(key)
 
     def all_keys(self) -> list[StatusKey]:
-        """Return the keys of all statuses that may be shown, in the order of a snapshot."""
+        """Return the sorted keys of all current and last known statuses."""
         return sorted({*self._known, *self._current})
 
     def apply(self, body: Body, *, exists: bool = True) -> list[StatusKey]:
@@ -101,7 +101,7 @@ class PartialView:
         return [key]
 
     def shown(self, key: StatusKey) -> Body | None:
-        """Return the status to show, or None if there is none."""
+        """Return the current status for `key`, completed with the last known one, or None."""
         known = self._known.get(key)
         current = self._current.get(key)
         kind, name, _ = key

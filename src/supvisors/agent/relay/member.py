@@ -1,4 +1,4 @@
-"""Forwards the commands of a member to a director.
+"""Forwards the commands of a member host to a director, which has the state of the whole cluster.
 
 Every command gets exactly one reply. If no director is reachable, queries return the last known
 state with a warning, and commands that change other hosts are rejected.

@@ -30,7 +30,7 @@ Message = TypeVar("Message")
 
 
 class Follow(msgspec.Struct, frozen=True, tag="follow"):
-    """Requests the next `Batch`. The director responds when it has one, or after a second.
+    """A member's long-poll request for new events and statuses, which waits at most a second.
 
     Attributes:
         session: a random ID. A new session begins with a snapshot.
@@ -44,7 +44,7 @@ class Follow(msgspec.Struct, frozen=True, tag="follow"):
 
 
 class RecallEvents(msgspec.Struct, frozen=True, tag="recall"):
-    """Requests the events after number `after` in one run of a supervisord. See `EventHistory`."""
+    """Requests the events after number `after` in one lifetime (`boot`) of a supervisord."""
 
     address: Name
     boot: Name
@@ -63,7 +63,7 @@ class ReplayPage(msgspec.Struct, frozen=True, tag="replay"):
 
 
 class RunCommand(msgspec.Struct, frozen=True, tag="command"):
-    """Requests the execution of a command. Returns a `ControlResponse`.
+    """A member's request that a director run a command. The response is a `ControlResponse`.
 
     Attributes:
         heartbeat_ms: the timestamp of the director's last heartbeat, on its own clock. The director
@@ -156,7 +156,7 @@ _FIELDS: Final = {
 
 
 def encode_item(output: EventOutput) -> bytes:
-    """Encode an output as the JSON of a `FeedItem`."""
+    """Encode an event or status as JSON, in the form that a director sends to its members."""
     match output:
         case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
             return as_json(FeedItem(source=(address, boot, number)))

@@ -28,7 +28,7 @@ from supvisors.wire.sync.watermarks import HighWatermarks, Incarnations
 
 
 class PublishedState:
-    """Tracks the latest statuses and event positions in a sequence of published outputs.
+    """Tracks the latest published status of each object, and each host's last published event.
 
     Args:
         incarnations: the positions of the events that were published earlier.
@@ -43,7 +43,7 @@ class PublishedState:
         self.marks = HighWatermarks(incarnations)
 
     def apply(self, output: EventOutput) -> bool:
-        """Apply an output; return False if it is an event that was already applied."""
+        """Record a published status or event; return False if the event is a duplicate."""
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
                 return self.marks.advance((address, boot, number))
@@ -96,7 +96,7 @@ class ClusterMirror:
         return [published[key].body for key in self._known if key in published]
 
     def to_save(self) -> LastKnown | None:
-        """Return the last known state for the next agent, or None if there is none."""
+        """Return the last known cluster state, to be saved for an agent restart, or None."""
         known = self.last_known()
         if not known:
             return None
@@ -112,11 +112,11 @@ class ClusterMirror:
         )
 
     def forget_known(self) -> None:
-        """Discard the last known state, because no feed keeps it up to date."""
+        """Discard the last known cluster state, because updates are no longer being received."""
         self._known = {}
 
     def begin_snapshot(self, *, is_partial: bool, is_own: bool) -> None:
-        """Start a snapshot, whose statuses will replace those of the previous feed."""
+        """Begin to receive a full snapshot of the cluster, which replaces earlier statuses."""
         self._is_in_snapshot = True
         self._feed = PublishedState()
         self._partial = None
@@ -125,7 +125,7 @@ class ClusterMirror:
             self._partial = PartialView(self._known, self._local, self._rules, is_own=is_own)
 
     def apply(self, item: FeedItem) -> list[EventOutput]:
-        """Apply an item of the feed, and return the outputs to publish now."""
+        """Record an event or status from a director, and return what to publish to clients now."""
         body = item.body
         source = item.source
         if source is not None:
@@ -152,7 +152,7 @@ class ClusterMirror:
         return self._publish(key for key in keys if key[0] != APPLICATION)
 
     def end_batch(self, *, ends_snapshot: bool, is_partial: bool) -> list[EventOutput]:
-        """Return the statuses that were held back until the end of a batch."""
+        """Finish a batch of updates from a director, and return the statuses still to publish."""
         if self._is_in_snapshot and not ends_snapshot:
             return []
         keys = self._changed_applications

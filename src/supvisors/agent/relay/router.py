@@ -1,6 +1,7 @@
-"""Routes events, commands and the cluster summary on a director or a member.
+"""Connects a host's clients to the cluster's events and commands, in the star and NATS topologies.
 
-A member's journal stores only its own events, while its clients receive those of the followed feed.
+A director serves its clients itself. A member's journal stores only its own events, while its
+clients receive those that it fetches from a director.
 """
 
 from __future__ import annotations
@@ -42,7 +43,9 @@ STREAM_MARK: Final = "stream.mark"
 
 
 class RelayRouter(Router):
-    """The router for the star and NATS topologies. It requires a running event loop.
+    """Serves clients from this host or through a director, in the star and NATS topologies.
+
+    It requires a running event loop.
 
     Args:
         store: the NATS event stream, or None in a star.
@@ -154,7 +157,7 @@ class RelayRouter(Router):
         )
 
     def publish(self, output: EventOutput) -> None:
-        """Pass an output of the core to the event service, the relay and the NATS stream."""
+        """Publish an event or status to local clients, subscribed members and the NATS stream."""
         if self._member is None:
             self._events.publish(output)
         else:
@@ -174,17 +177,17 @@ class RelayRouter(Router):
             self._run_locally(call)
 
     def serve(self, peer: str, request: bytes, respond: ResponseCallback) -> None:
-        """Handle the request of a member, if this host is a director."""
+        """Handle a member host's request for events or a command, if this host is a director."""
         if self._member is None:
             self._relay.serve(peer, request, respond)
 
     def summary(self) -> ClusterSummary:
-        """Return the cluster summary for the HTTP server."""
+        """Return the master, ongoing work, conflicts and warnings, for the HTTP server."""
         relayed = self._member.summary() if self._member is not None else None
         return relayed or self._local_summary()
 
     def complete_view(self, view: ClusterView) -> ClusterView:
-        """Return the cluster view for commands, given the view of the local core.
+        """Return the cluster state that commands use, given this host's own view.
 
         On a member without a usable director, other hosts appear with their last known state.
         """
@@ -255,7 +258,7 @@ class RelayRouter(Router):
         )
 
     def poll(self) -> None:
-        """Do the periodic work. The agent calls this at every tick."""
+        """Periodically retry forwarded commands and NATS writes, and save the last known state."""
         if self._member is not None:
             self._member.poll()
             self._save_last_known()

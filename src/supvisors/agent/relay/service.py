@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection
 from functools import partial
 from typing import Final
@@ -19,7 +19,6 @@ import msgspec
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import SUMMARY_SHARE, command_log_fields
-from supvisors.agent.relay.command_cache import CommandCache
 from supvisors.agent.relay.feed import KEEP_ALIVE_S, ClusterFeed
 from supvisors.agent.relay.messages import (
     AwaitCommand,
@@ -36,7 +35,7 @@ from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlRes
 from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED
 from supvisors.bus import ResponseCallback
-from supvisors.bus.codec import ANSWER_BYTES_MAX
+from supvisors.bus.codec import RESPONSE_BYTES_MAX
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.messages import HistoryQuery
 from supvisors.core.outputs import EventOutput, LogEntry
@@ -71,11 +70,50 @@ CALLER_LENGTH_MAX: Final = 100
 UNKNOWN_OUTCOME: Final = (
     "the command may or may not have been executed. Hint: check 'supvisors status'"
 )
+#: The number of responses to completed commands that are kept for each member.
+CACHED_RESPONSES_MAX: Final = 64
 _ENVELOPE_BYTES: Final = 1024
 
 
+class CommandCache:
+    """Remembers the commands of member hosts, so that a lost response can be sent again.
+
+    A command is identified by the member's name and a key that the member chose. A command in
+    progress is never evicted.
+    """
+
+    def __init__(self) -> None:
+        self._waiting: dict[tuple[str, str], ResponseCallback] = {}
+        self._responses: defaultdict[str, dict[str, bytes]] = defaultdict(dict)
+
+    def begin(self, member: str, key: str, respond: ResponseCallback) -> ResponseCallback:
+        """Register a command, and return a callback that caches and sends its response."""
+        self._waiting[member, key] = respond
+
+        def complete(data: bytes) -> None:
+            responses = self._responses[member]
+            responses[key] = data
+            if len(responses) > CACHED_RESPONSES_MAX:
+                del responses[next(iter(responses))]
+            self._waiting.pop((member, key), respond)(data)
+
+        return complete
+
+    def await_response(self, member: str, key: str, respond: ResponseCallback) -> bool:
+        """Pass a command's response to `respond`, now or later; return False for an unknown key."""
+        if (member, key) in self._waiting:
+            self._waiting[member, key] = respond
+        elif key in self._responses.get(member, ()):
+            respond(self._responses[member][key])
+        else:
+            return False
+        return True
+
+
 class RelayService:
-    """The server side of the relay. It requires a running event loop.
+    """Serves the cluster's events, statuses and commands to member hosts.
+
+    It requires a running event loop.
 
     Args:
         address: the name of this host.
@@ -129,7 +167,7 @@ class RelayService:
         self._summary_due_s = 0.0
 
     def publish(self, output: EventOutput) -> None:
-        """Queue an output of the core for the members that follow this host."""
+        """Queue an event or status for the member hosts that subscribe to this host."""
         self._feed.publish(output)
 
     def serve(self, member: str, data: bytes, respond: ResponseCallback) -> None:
@@ -190,7 +228,7 @@ class RelayService:
             )
 
     def close(self) -> None:
-        """Discard the followers and the queued requests."""
+        """Drop the subscribed member hosts and their queued requests."""
         self._feed.close()
         for throttle in (self._feeds, self._queries, self._commands):
             throttle.clear()
@@ -281,7 +319,7 @@ def _reply(
     respond: ResponseCallback, *, result: object = None, fault: str = "", text: str = ""
 ) -> None:
     data = as_json(result)
-    if len(data) > ANSWER_BYTES_MAX - _ENVELOPE_BYTES:
+    if len(data) > RESPONSE_BYTES_MAX - _ENVELOPE_BYTES:
         data = b"null"
         fault = "FAILED"
         text = (

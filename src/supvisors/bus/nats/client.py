@@ -135,10 +135,10 @@ class NatsClient:
 
         The old ones are removed first, because the bus may lose a request but must not repeat one.
         """
-        wanted = dict.fromkeys(subjects)
-        for subject in [each for each in self._subscriptions if each not in wanted]:
+        subscribed = dict.fromkeys(subjects)
+        for subject in [each for each in self._subscriptions if each not in subscribed]:
             await self._subscriptions.pop(subject).unsubscribe()
-        for subject in wanted:
+        for subject in subscribed:
             if subject not in self._subscriptions:
                 self._subscriptions[subject] = await self.nats.subscribe(subject)
 

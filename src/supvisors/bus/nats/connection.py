@@ -219,14 +219,14 @@ class NatsConnection:
         return await self._client.request(subject, data, timeout_s, headers)
 
     def resubscribe(self) -> None:
-        """Apply a change of the subscribers' subjects soon."""
+        """Schedule an update of the NATS subscriptions, because the required subjects changed."""
         self._needs_subscriptions = True
         self._work.set()
         if self._members is not None:
             self._members.resubscribe()
 
     def discard_member_backlog(self) -> None:
-        """Discard the messages of members that the server has not delivered yet."""
+        """Drop the messages from member hosts that are still queued on the server after a flood."""
         if self._members is not None:
             self._members.discard_backlog()
 
@@ -337,7 +337,7 @@ class NatsConnection:
             self._report(NatsLink(True, self.server))
 
     def _report(self, link: NatsLink) -> None:
-        """Report a change of the connection state, unless it repeats a loss already reported."""
+        """Notify the agent that NATS is connected or lost; a repeated loss is reported once."""
         was_up = self._is_reported_up
         self._is_reported_up = link.is_up
         if link.is_up or was_up:

@@ -34,7 +34,9 @@ _UNENCRYPTED: Final = (
 
 
 class NatsEngine:
-    """Implements `Engine` on NATS. Requires a running event loop.
+    """Connects an agent to its peers through NATS, and stores the lease and events there.
+
+    Requires a running event loop.
 
     Args:
         address: this host's address.
@@ -96,12 +98,12 @@ class NatsEngine:
                 self.bus.add(entry.name)
 
     def lease(self, operation: LeaseOutput) -> None:
-        """Begin to read or write the lease."""
+        """Start a background read or write of the lease that determines which host is master."""
         assert self._store is not None, "a member has nothing to do with the lease"
         self._start(self._store.perform(operation))
 
     def table_stream(self, operation: TableStreamOutput) -> None:
-        """Begin to read or write the assignment table."""
+        """Start a background read or write of the process-to-host assignments in JetStream."""
         self._start(self._table.perform(operation))
 
     def _start(self, operation: Coroutine[Any, Any, NatsFact | None]) -> None:

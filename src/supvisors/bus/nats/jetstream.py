@@ -91,7 +91,7 @@ class _State(msgspec.Struct):
     first_seq: int = 0
 
 
-class Answer(msgspec.Struct):
+class ApiResponse(msgspec.Struct):
     """A response of the JetStream API, with the fields that any of the calls here need."""
 
     error: _Fault | None = None
@@ -117,18 +117,18 @@ class JetStreamError(StoreError):
         self.code = fault.err_code
 
 
-async def ask(
+async def api_request(
     connection: NatsConnection,
     subject: str,
     body: object,
     headers: dict[str, str] | None = None,
     timeout_s: float = TIMEOUT_S,
-) -> Answer:
+) -> ApiResponse:
     """Send a JetStream request, and return the response. Raise `StoreError` on any failure."""
     data = body if isinstance(body, bytes) else msgspec.json.encode(body)
     try:
         raw = await connection.request(subject, data, timeout_s, headers)
-        answer = msgspec.json.decode(raw, type=Answer)
+        response = msgspec.json.decode(raw, type=ApiResponse)
     except errors.NoRespondersError as error:
         raise StoreError(_NO_JETSTREAM) from error
     except errors.TimeoutError as error:
@@ -137,9 +137,9 @@ async def ask(
         ) from error
     except (errors.Error, OSError, msgspec.MsgspecError, UnicodeError, RecursionError) as error:
         raise StoreError(str(error).removeprefix("nats: ")) from error
-    if answer.error is not None:
-        raise JetStreamError(answer.error)
-    return answer
+    if response.error is not None:
+        raise JetStreamError(response.error)
+    return response
 
 
 async def get_message(
@@ -147,7 +147,7 @@ async def get_message(
 ) -> StoredMessage | None:
     """Read one message from the leader of a stream, or return None if none matches."""
     try:
-        found = (await ask(connection, api("MSG.GET", stream), which)).message
+        found = (await api_request(connection, api("MSG.GET", stream), which)).message
     except JetStreamError as refused:
         if refused.code == _NO_MESSAGE:
             return None
@@ -156,7 +156,10 @@ async def get_message(
 
 
 class DurableStream:
-    """The process events of all hosts; see `journal/outbox.py`. Its methods raise `StoreError`."""
+    """Stores and reads the process events of all hosts in a JetStream stream.
+
+    Its methods raise `StoreError` on failure. `journal/outbox.py` is the writer.
+    """
 
     def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:
         self._connection = connection
@@ -166,7 +169,7 @@ class DurableStream:
         """Store an event, and wait for the acknowledgement. Recent duplicates are ignored."""
         address, boot, number = source
         identity = {"Nats-Msg-Id": f"{token_of(address)}.{token_of(boot)}.{number}"}
-        await ask(self._connection, self._subject(address, boot), data, identity)
+        await api_request(self._connection, self._subject(address, boot), data, identity)
 
     async def last(self, address: str, boot: str) -> StoredMessage | None:
         """Return the last event of one run of a supervisord."""
@@ -212,7 +215,7 @@ class LeaseStore:
         try:
             if isinstance(operation, WriteLease):
                 expected = {"Nats-Expected-Last-Subject-Sequence": str(operation.revision)}
-                written = await ask(self._connection, self._key, operation.value, expected)
+                written = await api_request(self._connection, self._key, operation.value, expected)
                 return LeaseResult(number, "done", written.seq)
             found = await get_message(
                 self._connection, self._subjects.lease_stream, last_by_subj=self._key
@@ -280,13 +283,15 @@ class LeaseStore:
         self.replica_counts = {kind: _current_copies(info) for kind, info in streams.items()}
         return events is not None
 
-    async def _table_info(self) -> Answer | None:
+    async def _table_info(self) -> ApiResponse | None:
         try:
-            return await ask(self._connection, api("INFO", self._subjects.table_stream), b"")
+            return await api_request(
+                self._connection, api("INFO", self._subjects.table_stream), b""
+            )
         except StoreError:
             return None  # the master creates this stream, and reports its failures
 
-    def _check_for_removed_server(self, bucket: Answer) -> None:
+    def _check_for_removed_server(self, bucket: ApiResponse) -> None:
         """Warn if a server was removed and not replaced, which `num_replicas` does not show."""
         cluster = bucket.cluster or _Cluster()
         count = 1 + len(cluster.replicas)
@@ -384,7 +389,7 @@ class LeaseStore:
         else:
             warnings.clear("bucket")
 
-    async def _find_or_create(self, what: str, config: dict[str, Any]) -> Answer | None:
+    async def _find_or_create(self, what: str, config: dict[str, Any]) -> ApiResponse | None:
         """Return a stream's description, creating the stream if it is missing.
 
         On failure, return None, and warn once the failures have lasted for `PATIENCE_S`.
@@ -393,11 +398,13 @@ class LeaseStore:
         name = config["name"]
         try:
             try:
-                found = await ask(connection, api("INFO", name), b"")
+                found = await api_request(connection, api("INFO", name), b"")
             except JetStreamError as refused:
                 if refused.code != NO_STREAM:
                     raise
-                found = await ask(connection, api("CREATE", name), config, None, CREATE_TIMEOUT_S)
+                found = await api_request(
+                    connection, api("CREATE", name), config, None, CREATE_TIMEOUT_S
+                )
         except StoreError as error:
             since_s = self._failing_s.setdefault(what, time.monotonic())
             if time.monotonic() >= since_s + PATIENCE_S:
@@ -429,7 +436,7 @@ def _too_few_replicas(what: str, stream: str, config: _Config, consequence: str)
 
 
 def replicas_hint(stream: str) -> str:
-    """Return how to store a stream on three servers."""
+    """Return a hint with the command that makes NATS replicate a stream on three servers."""
     how = as_operator(f"stream edit {stream} --replicas {REPLICAS}")
     return f"run three NATS servers, then add replicas {how}"
 
@@ -439,7 +446,7 @@ def as_operator(arguments: str) -> str:
     return f"(run 'nats {arguments}' as the NATS operator user)"
 
 
-def _current_copies(info: Answer | None) -> int:
+def _current_copies(info: ApiResponse | None) -> int:
     """Return how many servers are known to have a current copy of a stream."""
     if info is None:
         return 0

@@ -78,7 +78,7 @@ class MemberConnection:
         self._task = start_task(self._run())
 
     def resubscribe(self) -> None:
-        """Apply a change of the subscriber's subjects soon."""
+        """Schedule an update of the NATS subscriptions, because the required subjects changed."""
         self._needs_subscriptions = True
         self._work.set()
 

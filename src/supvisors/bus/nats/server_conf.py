@@ -57,15 +57,15 @@ def permissions(cluster_name: str, name: str, directors: Sequence[str]) -> Permi
     publish = [
         subjects.broadcast(own, "*"),
         subjects.claim(own),
-        *(subjects.ask(peer, own) for peer in peers),
-        *(subjects.answer(peer, own) for peer in peers),
+        *(subjects.request(peer, own) for peer in peers),
+        *(subjects.response(peer, own) for peer in peers),
         subjects.event(own, "*"),
         api("MSG.GET", subjects.event_stream),
     ]
     subscribe = [
         subjects.claim(own),
-        subjects.ask(own, "*"),
-        subjects.answer(own, "*"),
+        subjects.request(own, "*"),
+        subjects.response(own, "*"),
         f"{subjects.inbox(own)}.>",
         subjects.lead("*"),  # a director's user also serves before a promotion and after a demotion
     ]
@@ -121,7 +121,7 @@ def account(
     directors: Sequence[str],
     role_users: Sequence[RoleUser] = (),
 ) -> str:
-    """Return the block `accounts` for every server.
+    """Return the `accounts` block of the NATS server configuration, with users and permissions.
 
     Args:
         users: by address, its public nkey, or the name in its certificate.

@@ -160,7 +160,7 @@ class NatsWarnings:
         return next((line for line in self.lines() if line.endswith(_USERS_HINT)), "")
 
     def handle_error(self, error: errors.Error) -> None:
-        """Add a warning if an asynchronous error from the library is a denied publication."""
+        """Add a warning if an error from nats-py means that this host may not publish a subject."""
         if line := _denial(error, "publish"):
             self.set(line, line)
 

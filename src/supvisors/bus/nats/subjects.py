@@ -45,11 +45,11 @@ class Subjects:
         """Return the subject for a director's short heartbeats to members."""
         return f"sv.{self.cluster_name}.lead.{director}"
 
-    def ask(self, receiver: str, sender: str) -> str:
+    def request(self, receiver: str, sender: str) -> str:
         """Return the subject for requests, calls and call results."""
         return f"sv.{self.cluster_name}.ask.{receiver}.{sender}"
 
-    def answer(self, receiver: str, sender: str) -> str:
+    def response(self, receiver: str, sender: str) -> str:
         """Return the subject for responses to requests."""
         return f"sv.{self.cluster_name}.ans.{receiver}.{sender}"
 
@@ -74,7 +74,7 @@ class Subjects:
         return f"sv_{self.cluster_name}_ev"
 
     def table(self, suffix: str) -> str:
-        """Return the subject for the batches of the assignment table."""
+        """Return the subject under which changes of the process-to-host assignments are stored."""
         return f"sv.{self.cluster_name}.table.{suffix}"
 
     @property
@@ -97,5 +97,5 @@ class Subjects:
 
 
 def api(action: str, stream: str) -> str:
-    """Return the subject of `INFO`, `CREATE`, `PURGE` or `MSG.GET` of a stream."""
+    """Return the JetStream API subject for an action on a stream, such as `INFO` or `CREATE`."""
     return f"$JS.API.STREAM.{action}.{stream}"

@@ -24,10 +24,10 @@ from supvisors.bus.nats.jetstream import (
     NO_STREAM,
     REPLICAS,
     REVISION_CONFLICT,
-    Answer,
+    ApiResponse,
     JetStreamError,
+    api_request,
     as_operator,
-    ask,
     get_message,
     replicas_hint,
 )
@@ -75,15 +75,15 @@ class TableStream:
     async def is_lost(self) -> bool:
         """Return whether the stream is known to have been deleted or purged since it was read."""
         try:
-            info = await ask(self._connection, api("INFO", self._name), b"")
+            info = await api_request(self._connection, api("INFO", self._name), b"")
         except StoreError as error:
             return isinstance(error, JetStreamError) and error.code == NO_STREAM
         self._check_config(info)
         return not info.state.messages or self._subject not in info.config.subjects
 
-    async def _find(self) -> Answer:
+    async def _find(self) -> ApiResponse:
         try:
-            return await ask(self._connection, api("INFO", self._name), b"")
+            return await api_request(self._connection, api("INFO", self._name), b"")
         except JetStreamError as error:
             if error.code != NO_STREAM:
                 raise
@@ -94,9 +94,9 @@ class TableStream:
             "num_replicas": min(REPLICAS, self._connection.server_count),
         }
         subject = api("CREATE", self._name)
-        return await ask(self._connection, subject, config, None, CREATE_TIMEOUT_S)
+        return await api_request(self._connection, subject, config, None, CREATE_TIMEOUT_S)
 
-    def _check_config(self, info: Answer) -> None:
+    def _check_config(self, info: ApiResponse) -> None:
         replica_count = min(REPLICAS, self._connection.server_count)
         if info.config.storage == "file" and info.config.num_replicas >= replica_count:
             self._connection.warnings.clear("table")
@@ -180,12 +180,12 @@ class TableStream:
         for index, start in enumerate(starts):
             part = _PART.pack(index, len(starts)) + data[start : start + size]
             expected = {"Nats-Expected-Last-Subject-Sequence": str(sequence)}
-            sequence = (await ask(self._connection, subject, part, expected)).seq
+            sequence = (await api_request(self._connection, subject, part, expected)).seq
         self.has_written = True
         first = sequence - len(starts) + 1
         if write.batch.base is None and first > self._first:
             self._first = first
             with contextlib.suppress(StoreError):  # the next snapshot removes these messages too
                 purge = {"seq": first, "filter": subject}
-                await ask(self._connection, api("PURGE", self._name), purge)
+                await api_request(self._connection, api("PURGE", self._name), purge)
         return TableStreamWritten(write.number, sequence, sequence - self._first + 1)

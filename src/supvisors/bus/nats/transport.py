@@ -17,7 +17,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.bus import Interest, LocalAgent
-from supvisors.bus.codec import ANSWER_BYTES_MAX, REQUEST_BYTES_MAX, STREAM_BYTES_MAX, Codec
+from supvisors.bus.codec import REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, STREAM_BYTES_MAX, Codec
 from supvisors.bus.nats.connection import NatsConnection, NatsIdentity, NatsOptions
 from supvisors.bus.nats.member_connection import Subscriber
 from supvisors.bus.nats.overrides import NatsMessage
@@ -58,7 +58,7 @@ _SERVER_RESPONSE_WEIGHT: Final = 0.02
 
 
 class NatsTransport(NetworkTransport):
-    """One agent's `Bus` in NATS mode.
+    """Sends and receives one agent's messages to and from its peers through NATS servers.
 
     Args:
         directors: the peers whose heartbeats every agent receives.
@@ -116,8 +116,8 @@ class NatsTransport(NetworkTransport):
         machine = self._agent.names.machine
         return f"{machine.ip} {machine.port} {machine.hardware}" if machine is not None else ""
 
-    def tick(self, heartbeat: Heartbeat) -> None:
-        super().tick(heartbeat)
+    def send_heartbeat(self, heartbeat: Heartbeat) -> None:
+        super().send_heartbeat(heartbeat)
         if self._agent.interest is Interest.MEMBER:
             if self._ticks_since_connected % HELLO_TICKS == 0:
                 self._publish(self._subjects.broadcast(self._own, HELLO), b"")
@@ -149,8 +149,8 @@ class NatsTransport(NetworkTransport):
             self._names[self._tokens[peer]] = peer
             self._resubscribe_members()
 
-    def cut(self, address: str) -> None:
-        super().cut(address)
+    def disconnect(self, address: str) -> None:
+        super().disconnect(address)
         self.connection.resubscribe()
 
     def join(self, address: str) -> None:
@@ -169,11 +169,11 @@ class NatsTransport(NetworkTransport):
     def _director_subjects(self) -> Iterator[str]:
         if self._agent.interest is Interest.MEMBER:
             yield self._subjects.lead("*")
-            yield self._subjects.ask(self._own, "*")
-            yield self._subjects.answer(self._own, "*")
+            yield self._subjects.request(self._own, "*")
+            yield self._subjects.response(self._own, "*")
             return
         for director in sorted(self._directors):
-            if not self._session.is_cut(director):
+            if not self._session.is_disconnected(director):
                 yield from self._subjects_of(token_of(director))
 
     def _member_subjects(self) -> Iterator[str]:
@@ -194,12 +194,12 @@ class NatsTransport(NetworkTransport):
         own = self._own
         return (
             subjects.broadcast(sender, "*"),
-            subjects.ask(own, sender),
-            subjects.answer(own, sender),
+            subjects.request(own, sender),
+            subjects.response(own, sender),
         )
 
     def _is_excluded(self, peer: str) -> bool:
-        return self._session.is_cut(peer) or peer in self._flood_limit.muted
+        return self._session.is_disconnected(peer) or peer in self._flood_limit.muted
 
     def _resubscribe_members(self) -> None:
         if not self._uses_wildcards:
@@ -221,11 +221,11 @@ class NatsTransport(NetworkTransport):
             self._publish(self._subjects.broadcast(self._own, kind.value), data)
 
     def _send(self, peer: str, data: bytes) -> None:
-        if not self._session.is_cut(peer):
-            self._publish(self._subjects.ask(self._tokens[peer], self._own), data)
+        if not self._session.is_disconnected(peer):
+            self._publish(self._subjects.request(self._tokens[peer], self._own), data)
 
     def _reply(self, peer: str, data: bytes) -> None:
-        subject = self._subjects.answer(self._tokens[peer], self._own)
+        subject = self._subjects.response(self._tokens[peer], self._own)
         if len(data) <= self.connection.bytes_max:
             self._publish(subject, data)
             return
@@ -266,7 +266,7 @@ class NatsTransport(NetworkTransport):
         )
         if not self._is_within_limit(peer, len(message.data) + len(message.headers), weight):
             return
-        if self._uses_wildcards and self._session.is_cut(peer):
+        if self._uses_wildcards and self._session.is_disconnected(peer):
             self._uses_wildcards = False
             self.connection.resubscribe()
         self._handle(message, kind, token)
@@ -305,7 +305,7 @@ class NatsTransport(NetworkTransport):
             self._on_request(peer, message.data, partial(self._reply, peer))
 
     def _handle_response(self, message: NatsMessage, token: str) -> None:
-        if not self._is_wanted(message, ANSWER_BYTES_MAX, token):
+        if not self._is_wanted(message, RESPONSE_BYTES_MAX, token):
             return
         peer = self._names.get(token, UNKNOWN)
         place = _PART_VALUE.search(message.headers) if peer else None
@@ -327,7 +327,7 @@ class NatsTransport(NetworkTransport):
         begin, _, length = place.partition(b" ")
         held = self._partial.pop(peer, None)
         whole = bytearray() if begin == b"0" or held is None else held
-        if begin != b"%d" % len(whole) or len(whole) + len(part) > ANSWER_BYTES_MAX:
+        if begin != b"%d" % len(whole) or len(whole) + len(part) > RESPONSE_BYTES_MAX:
             self._session.drop(peer, "late response")
             return None
         whole += part

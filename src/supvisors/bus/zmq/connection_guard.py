@@ -76,7 +76,7 @@ class ConnectionGuard:
         users: the user IDs that may connect, or None if peers are authenticated by keys.
 
     Attributes:
-        cut_counts: the number of connections that were closed, by owner.
+        disconnect_counts: the number of connections that were closed, by owner.
     """
 
     def __init__(
@@ -91,8 +91,8 @@ class ConnectionGuard:
         #: how many descriptors the last scan found, if it could classify all of them
         self._classified_count: int | None = None
         #: the inodes of unauthorised connections that were shut down but are still open
-        self._cut: set[int] = set()
-        self.cut_counts: Counter[str] = Counter()
+        self._disconnected: set[int] = set()
+        self.disconnect_counts: Counter[str] = Counter()
         self._is_closed = False
 
     def add(self, peer: Endpoint) -> None:
@@ -113,12 +113,12 @@ class ConnectionGuard:
             (file, seen) for file, seen in self._seen.items() if file in infos
         )  # oldest first
         self._seen = {file: seen for file, seen in open_ones if infos[file].st_ino == seen.inode}
-        self._cut &= {info.st_ino for info in infos.values()}
+        self._disconnected &= {info.st_ino for info in infos.values()}
         for file in infos.keys() - self._seen.keys():
             self._check(file, infos[file])
         self._evict_surplus()
         self._classified_count = count if len(self._seen) == len(infos) else None
-        return bool(self._cut)
+        return bool(self._disconnected)
 
     def close(self) -> None:
         """Release all resources."""
@@ -126,14 +126,14 @@ class ConnectionGuard:
         self._inspector.close()
 
     def _check(self, file: int, info: os.stat_result) -> None:
-        if info.st_ino in self._cut:  # ZeroMQ may still hold its messages
+        if info.st_ino in self._disconnected:  # ZeroMQ may still hold its messages
             return
         try:
             owner = self._owner_of(file) if stat.S_ISSOCK(info.st_mode) else ""
         except _ConnectionRejectedError as rejection:
-            self._cut.add(info.st_ino)
+            self._disconnected.add(info.st_ino)
             if rejection.user is not None:
-                self.cut_counts[f"uid {rejection.user}"] += 1
+                self.disconnect_counts[f"uid {rejection.user}"] += 1
         else:
             if owner is not None:
                 self._seen[file] = _Seen(info.st_ino, owner)
@@ -175,7 +175,7 @@ class ConnectionGuard:
             sorted(callers.items(), key=lambda caller: -self._inspector.received_bytes(caller[0]))
         )
         for file in surplus(callers, self._connections_max):
-            self.cut_counts[callers[file]] += 1
+            self.disconnect_counts[callers[file]] += 1
             self._inspector.disconnect(file, self._own)
             del self._seen[file]
 

@@ -107,7 +107,7 @@ class CurveSecurity:
         self._zap = context.socket(zmq.REP)
         self._zap.setsockopt(zmq.LINGER, 0)
         self._zap.bind(ZAP_ENDPOINT)
-        watch_socket(self._zap, self._answer)
+        watch_socket(self._zap, self._respond)
 
     @property
     def refused(self) -> int:
@@ -142,7 +142,7 @@ class CurveSecurity:
         self._watch(socket, peer, replace_socket, self._set_server_key(socket, peer))
 
     def revive(self, socket: Socket) -> None:
-        """Ask the owner to replace a client socket that was disconnected while not monitored.
+        """Have a socket recreated if its connection ended while its handshake monitor was paused.
 
         libzmq may have stopped reconnecting such a socket.
         """
@@ -202,7 +202,7 @@ class CurveSecurity:
         return found
 
     def pop_removal_reports(self) -> list[str]:
-        """Return and clear the peers that rejected this host because it was removed."""
+        """Return and clear the peers that rejected this host as no longer part of the cluster."""
         peers = sorted(self._removed_by)
         self._removed_by.clear()
         return peers
@@ -251,7 +251,7 @@ class CurveSecurity:
 
     # The ZAP handler
 
-    def _answer(self) -> None:
+    def _respond(self) -> None:
         frames = self._zap.recv_multipart(zmq.NOBLOCK)
         self._zap.send_multipart([ZAP_VERSION, frames[1], *self._authenticate(frames)])
 

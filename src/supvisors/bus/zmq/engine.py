@@ -30,7 +30,7 @@ from supvisors.system.connection_inspector import can_identify_peers
 from supvisors.system.log import Log
 
 _REFUSED: Final = "rejected because of their key"
-_CUT: Final = "connections cut"
+_DISCONNECTED: Final = "connections cut"
 _UNENCRYPTED: Final = (
     "agents communicate without encryption, and this operating system cannot identify the user of "
     "a connection, so any local user can send commands. Hint: run 'supvisors keys init' and "
@@ -51,7 +51,7 @@ CLOCK_SKEW_MAX_NS: Final = 600 * 1_000_000_000
 
 
 class ZmqEngine:
-    """Implements `Engine` on ZeroMQ.
+    """Connects an agent directly to its peers with ZeroMQ, and manages the encryption keys.
 
     Args:
         context: the ZeroMQ context, which the caller must terminate.
@@ -145,7 +145,10 @@ class ZmqEngine:
             self._loop.call_soon(self._handle, RemovalReported(name))
         if self._peers:
             self._connection_guard.scan()
-        cuts = {(owner, _CUT): count for owner, count in self._connection_guard.cut_counts.items()}
+        cuts = {
+            (owner, _DISCONNECTED): count
+            for owner, count in self._connection_guard.disconnect_counts.items()
+        }
         self._recent.update({("", _REFUSED): refused, **cuts})
         if self._key_timer is not None:
             self._key_timer.cancel()
@@ -283,7 +286,10 @@ class ZmqEngine:
         return (_WITHOUT_KEYS,) if self._authenticator is not None else ()
 
     def warnings(self) -> list[str]:
-        """Return warnings about unchecked users, and recently rejected or closed connections."""
+        """Return warnings if local users cannot be identified, or connections were rejected.
+
+        Connections that this agent has closed recently are reported too.
+        """
         is_open = self._peers and self._keys is None and self._authenticator is None
         warnings = [_UNENCRYPTED] if is_open else []
         return warnings + [

@@ -30,7 +30,7 @@ from supvisors.system.log import Log
 #: The queue length for one client, in each direction.
 QUEUE: Final = 2
 #: How long an invited host waits for the response, while the director consults the master.
-ANSWER_TIMEOUT_S: Final = 45
+RESPONSE_TIMEOUT_S: Final = 45
 
 
 class InvitationPort:
@@ -74,9 +74,9 @@ class InvitationPort:
 
     def _on_request(self, frames: list[zmq.Frame]) -> None:
         if len(frames) == 2:
-            self._handle(frames[1].bytes, partial(self._answer, frames[0].bytes))
+            self._handle(frames[1].bytes, partial(self._respond, frames[0].bytes))
 
-    def _answer(self, caller: bytes, data: bytes) -> None:
+    def _respond(self, caller: bytes, data: bytes) -> None:
         if not self._reader.socket.closed:
             self._reader.socket.send_multipart([caller, data], zmq.NOBLOCK)
             self._reader.wake()
@@ -133,9 +133,9 @@ def send_join_request(invitation: Invitation, ip: str, request: bytes) -> bytes:
                 f"cluster or was created before the agent on {invitation.director} restarted. "
                 "Hint: run 'supvisors cluster invite' again"
             )
-        if not socket.poll(ANSWER_TIMEOUT_S * 1000):
+        if not socket.poll(RESPONSE_TIMEOUT_S * 1000):
             raise DirectorUnreachableError(
-                f"{invitation.director} did not respond within {ANSWER_TIMEOUT_S} s. Hint: check "
+                f"{invitation.director} did not respond within {RESPONSE_TIMEOUT_S} s. Hint: check "
                 "'supvisors status' on that host, then run this command again"
             )
         return bytes(socket.recv())

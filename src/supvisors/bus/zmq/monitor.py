@@ -82,7 +82,7 @@ class HandshakeMonitor:
 
     @property
     def has_missed_disconnect(self) -> bool:
-        """Whether the connection ended while paused, so that a rejection may have been missed."""
+        """Whether the socket disconnected while monitoring was paused, so the cause is unknown."""
         file, inode = self._connection
         return self._pair is None and (inode is None or _inode(file) != inode)
 

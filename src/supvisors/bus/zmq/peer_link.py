@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import zmq
 
-from supvisors.bus.codec import ANSWER_BYTES_MAX, STREAM_BYTES_MAX
+from supvisors.bus.codec import RESPONSE_BYTES_MAX, STREAM_BYTES_MAX
 from supvisors.bus.endpoint import Endpoint, Resolver, literal, url
 from supvisors.bus.zmq.reconnect import Reconnector
 from supvisors.bus.zmq.sockets import SocketReader, SocketSecurity, create_socket
@@ -106,7 +106,7 @@ class PeerLink:
         if not self._is_closed:
             self._look_up()
 
-    def ask(self, data: bytes) -> None:
+    def send_request(self, data: bytes) -> None:
         """Send a request, or drop it if the peer is not connected."""
         if self._requests is None:
             return
@@ -218,7 +218,7 @@ class PeerLink:
         self._disconnect()
         stream = create_socket(self._context, zmq.SUB, STREAM_QUEUE, STREAM_BYTES_MAX)
         self._stream = SocketReader(stream, self._handle_stream)
-        requests = create_socket(self._context, zmq.DEALER, RESPONSE_QUEUE, ANSWER_BYTES_MAX)
+        requests = create_socket(self._context, zmq.DEALER, RESPONSE_QUEUE, RESPONSE_BYTES_MAX)
         self._requests = SocketReader(requests, self._handle_response)
         stream.subscribe(self._topic)
         requests.setsockopt(zmq.SNDHWM, REQUEST_QUEUE)

@@ -101,8 +101,8 @@ class BusPortInUseError(Exception):
 
 def allow_peers(context: zmq.Context[Any], peer_count: int) -> None:
     """Raise ZeroMQ's socket limit for this many peers. Call it before creating any socket."""
-    wanted = int(context.get(zmq.MAX_SOCKETS)) + SOCKETS_PER_PEER * peer_count
-    context.set(zmq.MAX_SOCKETS, min(wanted, int(context.get(zmq.SOCKET_LIMIT))))
+    needed = int(context.get(zmq.MAX_SOCKETS)) + SOCKETS_PER_PEER * peer_count
+    context.set(zmq.MAX_SOCKETS, min(needed, int(context.get(zmq.SOCKET_LIMIT))))
 
 
 def create_socket(context: zmq.Context[Any], kind: int, queue: int, bytes_max: int) -> Socket:

@@ -69,7 +69,7 @@ class NotLoopbackError(Exception):
 
 
 class ZmqTransport(NetworkTransport):
-    """One agent's `Bus` on ZeroMQ.
+    """Sends and receives one agent's messages over direct ZeroMQ connections to its peers.
 
     Args:
         peers: the endpoints of the other agents. If there are none, no socket is opened.
@@ -143,16 +143,16 @@ class ZmqTransport(NetworkTransport):
 
     # Bus operations
 
-    def tick(self, heartbeat: Heartbeat) -> None:
-        super().tick(heartbeat)
+    def send_heartbeat(self, heartbeat: Heartbeat) -> None:
+        super().send_heartbeat(heartbeat)
         self._wake()
 
     def set_directors(self, names: Sequence[str]) -> None:
         super().set_directors(names)
         self._directors = frozenset(names)
 
-    def cut(self, address: str) -> None:
-        super().cut(address)
+    def disconnect(self, address: str) -> None:
+        super().disconnect(address)
         self._unlink(address)
 
     def join(self, address: str) -> None:
@@ -180,7 +180,7 @@ class ZmqTransport(NetworkTransport):
     def remove(self, address: str) -> None:
         """Disconnect from a peer, and drop its further messages."""
         if self._peers.pop(address, None) is not None:
-            self._session.cut(address)
+            self._session.disconnect(address)
             self._unlink(address)
 
     def _unlink(self, address: str) -> None:
@@ -200,7 +200,7 @@ class ZmqTransport(NetworkTransport):
                 listener.close()
 
     async def closed(self) -> None:
-        """Return at once, because terminating the ZeroMQ context waits for the leave notice."""
+        """Return at once, because terminating the ZeroMQ context sends the remaining messages."""
 
     def rebind_publisher(self) -> None:
         """Disconnect all subscribers. Only those with a valid key can reconnect."""
@@ -236,7 +236,7 @@ class ZmqTransport(NetworkTransport):
 
     def _send(self, peer: str, data: bytes) -> None:
         if peer in self._links:
-            self._links[peer].ask(data)
+            self._links[peer].send_request(data)
 
     # Sockets
 
@@ -275,7 +275,11 @@ class ZmqTransport(NetworkTransport):
         self._unlink(peer)
 
     def _unmute(self, peer: str) -> None:
-        if peer in self._peers and peer not in self._links and not self._session.is_cut(peer):
+        if (
+            peer in self._peers
+            and peer not in self._links
+            and not self._session.is_disconnected(peer)
+        ):
             self._link(self._peers[peer])
 
     def _is_allowed(self, peer: str, size: int) -> bool:
@@ -297,9 +301,9 @@ class ZmqTransport(NetworkTransport):
         else:
             self._on_request(peer, data.bytes, partial(self._reply, routing_id.bytes))
 
-    def _reply(self, routing_id: bytes, answer: bytes) -> None:
+    def _reply(self, routing_id: bytes, response: bytes) -> None:
         if self._requests is not None and not self._is_closed:
-            self._requests.socket.send_multipart([routing_id, answer], zmq.NOBLOCK)
+            self._requests.socket.send_multipart([routing_id, response], zmq.NOBLOCK)
 
     def _sender(self, routing_id: zmq.Frame, data: zmq.Frame) -> str:
         if self._security is not None:

@@ -77,19 +77,19 @@ def restore(
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not yes:
-        preview = server.ask(supervisord, "restore_backup", text, True, force)
+        preview = server.call_rpc(supervisord, "restore_backup", text, True, force)
         print_result("restore_backup", preview, _describe(preview), as_json)
         if dry_run or not preview["changes"]:
             return
         ask_user("The cluster will be changed as shown.")
     deadline_s = time.monotonic() + timeout_s
-    result = server.ask(supervisord, "restore_backup", text, False, force)
+    result = server.call_rpc(supervisord, "restore_backup", text, False, force)
     if result["waiting_for"]:
         print_error(f"waiting for {all_hosts.names(result['waiting_for'])} to report")
     while result["waiting_for"] and time.monotonic() < deadline_s:
         time.sleep(POLL_S)
         earlier = result["changes"]
-        result = server.ask(supervisord, "restore_backup", text, False, force)
+        result = server.call_rpc(supervisord, "restore_backup", text, False, force)
         result["changes"] = list(dict.fromkeys([*earlier, *result["changes"]]))
     if result["waiting_for"]:
         raise CommandError(

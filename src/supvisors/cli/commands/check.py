@@ -62,7 +62,7 @@ def check(
 
 
 def _option_lines() -> str:
-    """Return the table of options as a paragraph that help does not wrap."""
+    """Return the help text that lists the `[supvisors]` options, marked to prevent rewrapping."""
     options = (*OPTIONS, *HTTP_OPTIONS)
     width = max(len(option.name) for option in options)
     lines = [f"  {option.name:{width}}  {option.help}" for option in options]
@@ -120,7 +120,7 @@ def _print_lines(reading: ParsedConf, examination: ConfFindings) -> None:
 
 
 def print_findings(findings: Sequence[Finding]) -> Console:
-    """Print one line for each finding, and return the console for further output."""
+    """Print each error, warning or note on a line, and return the console for further output."""
     console = EventConsole()
     for finding in findings:
         console.print(
@@ -132,7 +132,7 @@ def print_findings(findings: Sequence[Finding]) -> Console:
 
 
 def findings_as_json(findings: Sequence[Finding]) -> list[dict[str, object]]:
-    """Return the findings in the format of `--json`."""
+    """Return each error, warning or note as a dict with its severity, location, text and fix."""
     return [
         {
             "severity": str(finding.severity),

@@ -48,11 +48,12 @@ class KeyLine:
 
 @dataclass(frozen=True, slots=True)
 class KeyFile:
-    """The lines of a key file.
+    """The parsed lines of a file of public keys that were collected from many hosts.
 
     Attributes:
-        is_bound: every line was collected from the host that it names.
-        role_lines: the lines that begin with `ROLE_PREFIX`, whose `name` is the role.
+        is_bound: every line has a `from=HOST` prefix that matches the host that it names.
+        role_lines: the lines for NATS users that are not hosts, such as an operator. They begin
+            with `ROLE_PREFIX`, and their `name` is the user's role.
     """
 
     lines: list[KeyLine]

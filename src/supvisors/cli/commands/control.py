@@ -145,11 +145,11 @@ def _check_start(
 ) -> str:
     """Check that the processes are running after a start command; return the message to print."""
     namespec = as_namespec(target)
-    rules = server.ask(supervisord, _GET_RULES_METHOD, namespec)
+    rules = server.call_rpc(supervisord, _GET_RULES_METHOD, namespec)
     if not is_process(target):
         rules = [rule for rule in rules if rule["start_sequence"] > 0 and not rule["wait_exit"]]
     names = set(map(namespec_of, rules))
-    host = server.ask(supervisord, "get_board")["address"] if here else address or ""
+    host = server.call_rpc(supervisord, "get_board")["address"] if here else address or ""
     facts = await_running(supervisord, namespec, names, host=host, wait=wait, is_started=is_started)
     if not host and not any(rule["managed"] for rule in rules):
         _note_idle_hosts(name, facts)
@@ -239,12 +239,12 @@ def _unknown_copies(facts: Facts) -> str:
 
 
 def _other_copies(supervisord: Server, target: str) -> str:
-    others = _hosts_in_states(server.ask(supervisord, "get_process_facts", target), "RUNNING")
+    others = _hosts_in_states(server.call_rpc(supervisord, "get_process_facts", target), "RUNNING")
     return f"; it keeps running on {all_hosts.names(others)}" if others else ""
 
 
 def _host_state(supervisord: Server, address: str) -> str:
-    return str(server.ask(supervisord, "get_address_info", address)["statename"])
+    return str(server.call_rpc(supervisord, "get_address_info", address)["statename"])
 
 
 def restart(
@@ -291,9 +291,9 @@ def restart(
         _send(supervisord, name, method, params, wait=not no_wait, as_json=as_json)
         may_have_idle_hosts = not no_wait and address is None
         if may_have_idle_hosts and not any(
-            r["managed"] for r in server.ask(supervisord, _GET_RULES_METHOD, namespec)
+            r["managed"] for r in server.call_rpc(supervisord, _GET_RULES_METHOD, namespec)
         ):
-            _note_idle_hosts(name, server.ask(supervisord, "get_process_facts", namespec))
+            _note_idle_hosts(name, server.call_rpc(supervisord, "get_process_facts", namespec))
     on_host = _on_host_suffix(address)
     text = requested(f"restart of {name}{on_host}") if no_wait else f"{name} is restarted{on_host}"
     print_result(method, True, text, as_json)
@@ -335,7 +335,7 @@ def _send(
     wait: bool,
     as_json: bool,
 ) -> None:
-    """Call an RPC method, and show the progress of the plans that affect `name`."""
+    """Call an RPC method, and show the progress of the starts and stops that affect `name`."""
     send_command(
         supervisord,
         method,
@@ -351,18 +351,30 @@ def _on_host_suffix(address: str | None) -> str:
 
 
 def _process_option(address: str | None, extra_args: str) -> str:
-    """Return `--address` or `--args` if it was given, or ''. Both apply only to processes."""
+    """Return the name of a given option that is valid for processes but not for applications.
+
+    The result is `--address`, `--args`, or '' if neither option was given.
+    """
     if address is not None:
         return "--address"
     return "--args" if extra_args else ""
 
 
 def _check_stop_order(supervisord: Server, name: str, target: str) -> None:
-    """Reject the restart of an application if it would ignore the stop order of its rules."""
+    """Raise `CommandError` if restarting an application would ignore its stop order.
+
+    This happens if its rules have a stop order but no start order, so that `name` was resolved to
+    the `target` `name:*`, which stops all processes at once.
+    """
     if is_process(name) or not is_process(target):
         return
     if (
-        len({rule["stop_sequence"] for rule in server.ask(supervisord, _GET_RULES_METHOD, target)})
+        len(
+            {
+                rule["stop_sequence"]
+                for rule in server.call_rpc(supervisord, _GET_RULES_METHOD, target)
+            }
+        )
         > 1
     ):
         raise CommandError(
@@ -395,7 +407,7 @@ def _resolve_target(supervisord: Server, name: str, process_option: str) -> str:
 def _select_method(
     action: str, target: str, strategy: str, extra_args: str, address: str | None
 ) -> tuple[str, Sequence[object]]:
-    """Return the method and the parameters for a start or restart."""
+    """Return the agent's RPC method and its parameters for a start or restart of `target`."""
     on_host, of_process, of_application = _METHODS[action]
     if address is not None:
         return on_host, [target, address, extra_args]

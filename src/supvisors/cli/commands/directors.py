@@ -28,7 +28,7 @@ def promote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     'supvisors keys nats --director HOST', and reload the NATS servers.
     """
     supervisord = server.find_server(conf)
-    done = server.ask(supervisord, "promote", address, timeout_s=TIMEOUT_S)
+    done = server.call_rpc(supervisord, "promote", address, timeout_s=TIMEOUT_S)
     print_result("promote", done, f"{address} is now a director", as_json)
 
 
@@ -41,8 +41,8 @@ def demote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     In NATS mode, generate the users again afterwards, to revoke the permissions of a director.
     """
     supervisord = server.find_server(conf)
-    before = server.ask(supervisord, "get_status").get("cluster", {})
-    done = server.ask(supervisord, "demote", address, timeout_s=TIMEOUT_S)
+    before = server.call_rpc(supervisord, "get_status").get("cluster", {})
+    done = server.call_rpc(supervisord, "demote", address, timeout_s=TIMEOUT_S)
     if before["host"] == address:
         _wait_for_own_restart(supervisord, address)
     print_result("demote", done, f"{address} is now a member", as_json)
@@ -58,7 +58,7 @@ def _wait_for_own_restart(supervisord: Server, address: str) -> None:
     deadline_s = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline_s:
         try:
-            status = server.ask(supervisord, "get_status")
+            status = server.call_rpc(supervisord, "get_status")
         except CommandError:  # the agent is restarting
             pass
         else:

@@ -1,7 +1,8 @@
-"""`supvisors events`: prints the messages of the event port as they are published.
+"""`supvisors events`: prints the state changes that an agent publishes on its ZeroMQ port.
 
-ZeroMQ matches subscriptions by prefix, so the headers are compared again here, and only the
-requested kinds are shown. Each line is flushed before the next message is received.
+ZeroMQ matches subscriptions by prefix, so each message's type (its first frame) is compared again
+here, and only the requested types are shown. Each line is flushed before the next message is
+received.
 """
 
 from __future__ import annotations
@@ -31,9 +32,8 @@ from supvisors.cli.conf.event_port import (
     ServerKeyOption,
     configured_event_port,
     curve_keys_of,
-    print_notice,
 )
-from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.remote.names import as_namespec
 from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
 from supvisors.cli.show.console import EventConsole
@@ -342,7 +342,7 @@ def _past_line_printer() -> EmitPast:
 
 
 def _show_past_with_history(query: EventQuery, conf: str | None, about: Sequence[str]) -> int:
-    """Print past process events, interleaved with the entries of the cluster history."""
+    """Print stored process events, interleaved with host failures, elections and commands."""
     console = EventConsole()
     history_printer = InterleavedHistory(
         conf, query.since, lambda text: console.print(Text(text)), about

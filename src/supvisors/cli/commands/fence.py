@@ -19,7 +19,7 @@ def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOptio
     Run this command on any host except the one that you want to fence.
     """
     with connected(conf, hosts=[address]) as supervisord:
-        done = server.ask(supervisord, "fence", address)
+        done = server.call_rpc(supervisord, "fence", address)
     print_result(
         "fence", done, f"{address} is fenced, until 'supvisors unfence {address}'", as_json
     )
@@ -32,7 +32,7 @@ def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     fenced each other, run it once on each side.
     """
     with connected(conf, hosts=[address]) as supervisord:
-        done = server.ask(supervisord, "unfence", address)
+        done = server.call_rpc(supervisord, "unfence", address)
     text = f"{address} is no longer fenced, and will rejoin with its next heartbeat"
     print_result("unfence", done, text, as_json)
 
@@ -47,7 +47,7 @@ def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     host that went down without doing so, and is shown as SILENT.
     """
     with connected(conf, hosts=[address]) as supervisord:
-        done = server.ask(supervisord, "absent", address)
+        done = server.call_rpc(supervisord, "absent", address)
     text = (
         f"{address} is marked as absent, and does not count for the quorum (the hosts needed to "
         "elect a master) until it returns"

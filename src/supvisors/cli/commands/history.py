@@ -1,4 +1,4 @@
-"""`supvisors history`: prints the cluster history, one line for each entry."""
+"""`supvisors history`: prints past host failures, elections and commands, one per line."""
 
 from __future__ import annotations
 
@@ -12,8 +12,7 @@ from typing import Annotated, Any
 import typer
 
 from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.event_port import print_notice
-from supvisors.cli.errors import suppress_broken_pipe
+from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
     FilterArgument,
@@ -61,7 +60,7 @@ def history(
 
 
 def _mentioning(names: Collection[str], entries: list[Any]) -> list[Any]:
-    """Return the entries that mention one of the names, or all if there are no names."""
+    """Return the history entries whose text has one of `names`, or all if `names` is empty."""
     subjects = [as_namespec(name).removesuffix(":*") for name in names]
     return [
         entry
@@ -106,7 +105,7 @@ class InterleavedHistory:
             )
 
     def before(self, t_ms: float) -> None:
-        """Print the remaining entries up to and including `t_ms`, a POSIX time in milliseconds."""
+        """Print the history entries up to `t_ms` (POSIX ms, inclusive) not yet printed."""
         while self._entries and self._entries[0]["date_ms"] <= t_ms:
             self._write(line(self._entries.popleft()))
 

@@ -68,7 +68,7 @@ def drain(
 def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow programs to start on a drained host again."""
     with connected(conf, hosts=[address]) as supervisord:
-        done = server.ask(supervisord, "undrain", address)
+        done = server.call_rpc(supervisord, "undrain", address)
     print_result("undrain", done, f"{address} is no longer drained", as_json)
 
 
@@ -106,7 +106,7 @@ def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOptio
     """
     supervisord = server.find_server(conf)
     if not yes:
-        hosts = server.ask(supervisord, "get_all_addresses_info")
+        hosts = server.call_rpc(supervisord, "get_all_addresses_info")
         missing = [each["address_name"] for each in hosts if each["statename"] != "RUNNING"]
         ask_user(
             f"The cluster will continue without {', '.join(missing)}. Recent changes may be lost, "
@@ -115,7 +115,7 @@ def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOptio
             else "All hosts are running. If the cluster has no quorum, it will continue with the "
             "newest assignment table that it finds, and recent changes may be lost."
         )
-    result = server.ask(supervisord, "recover_quorum")
+    result = server.call_rpc(supervisord, "recover_quorum")
     text = "the reachable directors are taking over. Hint: see 'supvisors status'"
     print_result("recover_quorum", result, text, as_json)
 
@@ -125,10 +125,12 @@ def _restart_or_shut_down(
 ) -> None:
     supervisord = server.find_server(conf)
     if not yes:
-        names = [body["address_name"] for body in server.ask(supervisord, "get_all_addresses_info")]
+        names = [
+            body["address_name"] for body in server.call_rpc(supervisord, "get_all_addresses_info")
+        ]
         hosts = ", ".join(names)
         ask_user(f"All programs will be stopped, and supervisord will be {participle} on {hosts}.")
-    result = server.ask(supervisord, method)
+    result = server.call_rpc(supervisord, method)
     print_result(
         method, result, f"all hosts are being {participle}. Hint: see 'supvisors status'", as_json
     )

@@ -55,7 +55,7 @@ def page(
 
 
 def user_name() -> str:
-    """Return the name of the user who runs this command, as it is recorded in the history."""
+    """Return the name of the user who runs this command, for the log of operator actions."""
     try:
         name = os.environ.get("SUDO_USER") or pwd.getpwuid(os.getuid()).pw_name
     except KeyError:
@@ -112,5 +112,5 @@ def try_hook(
     conf: ConfOption = None,
 ) -> None:
     """Send a test message through a hook, and report whether it was delivered."""
-    done = server.ask(server.find_server(conf), "test_hook", name, timeout_s=WAIT_TIMEOUT_S)
+    done = server.call_rpc(server.find_server(conf), "test_hook", name, timeout_s=WAIT_TIMEOUT_S)
     print_result("test_hook", done, f"the hook {name} delivered a test message", as_json)

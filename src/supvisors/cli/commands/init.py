@@ -169,7 +169,10 @@ def _new_host(
 def _existing_host(
     setup: HostSetup, name: str | None, host_port: str | None
 ) -> tuple[dict[str, str], KeyTarget]:
-    """For a host that is already set up, return no options to add (`{}`) and its key store.
+    """Check the arguments against a host that is already set up.
+
+    Returns:
+        The options to add, which are always `{}`, and the host's settings and key store.
 
     Raises:
         CommandError: `name` or `host_port` differs from the existing configuration.
@@ -195,7 +198,7 @@ def _check_no_old_cluster(target: KeyTarget) -> None:
 
 
 def _rules_change(setup: HostSetup, settings: Settings, *, example: bool) -> FileChange | None:
-    """Return the change that creates the rules file or adds the example to it, if one is needed."""
+    """Return the edit that creates the rules file or adds the example application, or None."""
     file = settings.rules_file
     if file is None:
         return None
@@ -265,7 +268,7 @@ def _apply(changes: Sequence[FileChange], target: KeyTarget, *, needs_key: bool)
 
 @contextmanager
 def _interruptible() -> Iterator[None]:
-    """Turn SIGINT, SIGTERM and SIGHUP into a `CommandError`, after the body has cleaned up."""
+    """Interrupt the `with` block on SIGINT, SIGTERM or SIGHUP, and then raise `CommandError`."""
     numbers = (signal.SIGTERM, signal.SIGHUP)
     previous = {number: signal.signal(number, signal.default_int_handler) for number in numbers}
     try:

@@ -29,10 +29,11 @@ from supvisors.bus.zmq.invitation_port import (
 from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.host_setup import RULES_NAME, HostSetup, files_with, has_factory
-from supvisors.cli.conf.key_target import KeyTarget, key_target_of, print_notice
+from supvisors.cli.conf.key_target import KeyTarget, key_target_of
 from supvisors.cli.conf.marked_block import EXAMPLE, INIT, JOIN
 from supvisors.cli.conf.section import examine_rules
 from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.errors import print_notice
 from supvisors.cli.remote import activate, server
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
@@ -114,7 +115,7 @@ def _register(
 def _configure(
     setup: HostSetup, target: KeyTarget, options: dict[str, str], welcome: Welcome, example: bool
 ) -> None:
-    """Save the cluster's keys, roster and rules, and then the configuration."""
+    """Write the keys, host list and rules that the cluster sent, and then the configuration."""
     rules = _rules_change(setup, target, welcome.rules)
     if rules is not None:
         options = {**options, "rules_file": rules.file}
@@ -218,14 +219,14 @@ def _save_cluster_state(target: KeyTarget, welcome: Welcome) -> None:
 
 
 def _rules_change(setup: HostSetup, target: KeyTarget, rules: bytes | None) -> FileChange | None:
-    """Return the change that saves the cluster's rules, unless this host has a `rules_file`."""
+    """Return the file edit that saves the cluster's rules; None if `rules_file` is already set."""
     if rules is None or target.settings.rules_file is not None:
         return None
     return FileChange(setup.rules_file, content_of(setup.rules_file), rules)
 
 
 def _with_backup(changes: list[FileChange], rules: FileChange | None) -> list[FileChange]:
-    """Add a step that keeps a copy of an unused rules file before it is overwritten."""
+    """Return `changes`, preceded by a backup of the rules file if they would overwrite it."""
     if rules is None or rules.before in (None, rules.after):
         return changes
     names = (f"{rules.file}.old{number or ''}" for number in itertools.count())
@@ -356,12 +357,12 @@ def _request_removal(reading: ParsedConf, conf: str | None, name: str, *, force:
     """
     try:
         supervisord = server_of(reading.file, reading.parser)
-        if len(server.ask(supervisord, "get_all_addresses_info")) < 2:
+        if len(server.call_rpc(supervisord, "get_all_addresses_info")) < 2:
             return False
     except CommandError:
         return False
     try:
-        server.ask(supervisord, "remove_address", name)
+        server.call_rpc(supervisord, "remove_address", name)
     except CommandError as error:
         if force:
             return False

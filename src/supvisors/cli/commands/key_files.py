@@ -19,7 +19,8 @@ from supvisors.cli.commands.collected_keys import (
     read_key_file,
 )
 from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.key_target import KeyTarget, key_target_of, print_notice
+from supvisors.cli.conf.key_target import KeyTarget, key_target_of
+from supvisors.cli.errors import print_notice
 from supvisors.client.errors import CommandError
 from supvisors.keys import KeyStore, read_key
 from supvisors.keys.rotation import KeyRotation
@@ -113,7 +114,10 @@ def _stored_keys(store: KeyStore) -> dict[str, HostKeys]:
 
 
 def _is_outdated(line: HostKeys, stored: HostKeys) -> bool:
-    """Return whether the line was exported before a key rotation that has finished since."""
+    """Return whether an imported line lists as its new key the key that is already active.
+
+    Such a line was exported during a key rotation that has finished since.
+    """
     return line[1:] == stored[:1]
 
 

@@ -23,8 +23,9 @@ from supvisors.cli.commands.collected_keys import (
     read_key_file,
 )
 from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.key_target import load_settings, print_notice
+from supvisors.cli.conf.key_target import load_settings
 from supvisors.cli.conf.owner import Owner, acting_as, owner_of
+from supvisors.cli.errors import print_notice
 from supvisors.client.errors import CommandError
 from supvisors.config import Settings
 from supvisors.config.addresslist import is_name
@@ -168,7 +169,7 @@ def _warn_if_directors_unreadable(settings: Settings) -> None:
 
 
 def _own_key(conf: str, settings: Settings) -> str:
-    """Return the public key of this host, creating its seed if necessary."""
+    """Return this host's public NATS key, creating its secret (seed) file if it is missing."""
     path = settings.cluster_credentials
     if path is None:
         hint = "set it to a file path, for example: cluster_credentials = %(here)s/nats.nk"
@@ -181,7 +182,10 @@ def _own_key(conf: str, settings: Settings) -> str:
 
 
 def _role_line(role: Role, path: str) -> str:
-    """Return the key file's line for a user that is not a host, creating its seed if necessary."""
+    """Return the line with the role, name and public key of a NATS user such as an operator.
+
+    The user's secret (seed) file at `path` is created if it is missing.
+    """
     name = Path(path).stem
     if not is_name(name):
         raise CommandError(
@@ -193,7 +197,7 @@ def _role_line(role: Role, path: str) -> str:
 
 
 def _public_key(path: str, owner: Owner | None, option: str, next_step: str) -> str:
-    """Return the public key of a seed file, which is created if it does not exist."""
+    """Return the public key for a NATS secret (seed) file, creating the file if it is missing."""
     try:
         if not os.path.lexists(path):
             _write_seed(path, new_seed(), owner)
@@ -264,10 +268,10 @@ def _host_users(collected: KeyFile) -> dict[str, str]:
 
 
 def _role_users(collected: KeyFile, hosts: Mapping[str, str]) -> list[RoleUser]:
-    """Return the users that are not hosts.
+    """Return the operator, reader and system users of NATS that a key file lists.
 
     Raises:
-        CommandError: a line is invalid, or conflicts with another one.
+        CommandError: a line is invalid, or conflicts with another line.
     """
     users: dict[tuple[str, str], RoleUser] = {}
     owners = {key: name for name, key in hosts.items()}

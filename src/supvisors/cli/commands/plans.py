@@ -37,7 +37,7 @@ def plans(as_json: JsonOption = False, conf: ConfOption = None) -> None:
 
 
 def print_plans(console: Console, found: Sequence[Body], *, is_first: bool = False) -> None:
-    """Print the result of `supvisors.get_plans` as a table, or nothing if it is empty."""
+    """Print a table of the start and stop sequences in progress, or nothing if there are none."""
     print_table(
         console,
         ("PLAN", "APPLICATION", "IN PROGRESS", "WAITING", "WHY"),
@@ -68,7 +68,7 @@ def _wrap_names(names: Sequence[str]) -> Text:
 
 
 def plan_line(plan: Body) -> str:
-    """Summarize a plan in one line, such as `starting web, db (3 waiting)`."""
+    """Summarize a start or stop sequence in one line, such as `starting web, db (3 waiting)`."""
     doing = "starting" if plan["verb"] == "start" else "stopping"
     names = ", ".join(plan["active"]) or plan["application_name"] or "…"
     waiting = f" ({len(plan['waiting'])} waiting)" if plan["waiting"] else ""

@@ -16,7 +16,7 @@ def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = N
     starts again.
     """
     with connected(conf, programs=[name]) as supervisord:
-        done = server.ask(supervisord, "enable", as_namespec(name))
+        done = server.call_rpc(supervisord, "enable", as_namespec(name))
     print_result("enable", done, f"{name} is enabled and can be started again", as_json)
 
 
@@ -27,6 +27,6 @@ def disable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = 
     program that is running keeps running; use 'supvisors stop' to stop it.
     """
     with connected(conf, programs=[name]) as supervisord:
-        done = server.ask(supervisord, "disable", as_namespec(name))
+        done = server.call_rpc(supervisord, "disable", as_namespec(name))
     text = f"{name} is disabled and cannot be started until 'supvisors enable {name}'"
     print_result("disable", done, text, as_json)

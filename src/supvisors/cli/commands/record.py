@@ -25,8 +25,8 @@ from supvisors.cli.conf.event_port import (
     ServerKeyOption,
     configured_event_port,
     curve_keys_of,
-    print_notice,
 )
+from supvisors.cli.errors import print_notice
 from supvisors.cli.remote.reachability import EventPortProbe
 from supvisors.cli.show.streaming import open_stream, streaming
 from supvisors.client import Status, connect

@@ -29,7 +29,7 @@ def remove_hosts(
 ) -> None:
     """Remove the named hosts, or all dead hosts if none is named."""
     silent_s = _seconds(older_than)
-    hosts = server.ask(supervisord, "preview_removal", ",".join(names))
+    hosts = server.call_rpc(supervisord, "preview_removal", ",".join(names))
     if not names:
         hosts = [host for host in hosts if _is_selected(host, silent_s)]
     if problem := next((host["problem"] for host in hosts if host["problem"]), ""):
@@ -48,7 +48,7 @@ def remove_hosts(
         # A script that names its hosts has already confirmed them.
         if not yes and (not names or (at_risk and sys.stdin.isatty())):
             ask_user(f"{', '.join(chosen)} will be removed from the cluster.")
-        server.ask(supervisord, "remove_addresses", ",".join(chosen), not names)
+        server.call_rpc(supervisord, "remove_addresses", ",".join(chosen), not names)
     with suppress_broken_pipe():
         if as_json:
             is_done = bool(chosen) and not dry_run

@@ -92,21 +92,21 @@ def _fetch_rules(supervisord: Server, name: str) -> dict[str, Any]:
     applications: list[Any] = []
     processes: list[Any] = []
     if is_process(name):
-        processes = server.ask(supervisord, "get_process_rules", name)
+        processes = server.call_rpc(supervisord, "get_process_rules", name)
     elif name:
-        applications = [server.ask(supervisord, "get_application_rules", name)]
-        processes = server.ask(supervisord, "get_process_rules", f"{name}:*")
+        applications = [server.call_rpc(supervisord, "get_application_rules", name)]
+        processes = server.call_rpc(supervisord, "get_process_rules", f"{name}:*")
     else:
-        bodies = server.ask(supervisord, "get_all_applications_info")
+        bodies = server.call_rpc(supervisord, "get_all_applications_info")
         names = [body["application_name"] for body in bodies]
-        every = [server.ask(supervisord, "get_application_rules", each) for each in names]
+        every = [server.call_rpc(supervisord, "get_application_rules", each) for each in names]
         applications = [each for each in every if each["managed"]]
-    strategies = server.ask(supervisord, "get_strategies")
+    strategies = server.call_rpc(supervisord, "get_strategies")
     return {"strategies": strategies, "applications": applications, "processes": processes}
 
 
 def show_rules(console: Console, found: Body) -> None:
-    """Print the results of `supvisors.get_application_rules` and `get_process_rules`."""
+    """Print tables of the start order, stop order and strategies of applications and processes."""
     print_table(
         console,
         ("APPLICATION", "START", "STOP", "STRATEGY", "ON START FAILURE", "ON RUN FAILURE"),
@@ -139,7 +139,7 @@ def show_rules(console: Console, found: Body) -> None:
 
 
 def show_strategies(console: Console, found: Body) -> None:
-    """Print the result of `supvisors.get_strategies`."""
+    """Print the values of `starting_strategy`, `conciliation_strategy` and `auto_fence`."""
     print_table(
         console,
         ("OPTION", "VALUE"),

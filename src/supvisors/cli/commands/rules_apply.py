@@ -46,13 +46,13 @@ def apply_rules(
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not as_json:
-        preview = server.ask(supervisord, "apply_rules", text, name, True)
+        preview = server.call_rpc(supervisord, "apply_rules", text, name, True)
         print_result("apply_rules", preview, _preview(preview), as_json)
     if dry_run:
         return
     if not yes:
         ask_user("All hosts will use these rules.")
-    result = server.ask(supervisord, "apply_rules", text, name, False)
+    result = server.call_rpc(supervisord, "apply_rules", text, name, False)
     print_result("apply_rules", result, _outcome(result), as_json)
 
 

@@ -59,12 +59,14 @@ def stats(
     def measure(name: str) -> dict[str, Any]:
         try:
             if history:
-                return {"history": server.ask(supervisord, "get_statistics_history", name)["host"]}
+                return {
+                    "history": server.call_rpc(supervisord, "get_statistics_history", name)["host"]
+                }
             return {
-                "host": server.ask(supervisord, "get_host_statistics", name),
+                "host": server.call_rpc(supervisord, "get_host_statistics", name),
                 "processes": [
                     each
-                    for each in server.ask(supervisord, "get_process_statistics", name)
+                    for each in server.call_rpc(supervisord, "get_process_statistics", name)
                     if is_selected(name, each["namespec"])
                 ],
             }
@@ -88,13 +90,13 @@ def stats(
 
 def _hosts(supervisord: Server, names: list[str]) -> list[str]:
     """Return the named hosts and those that run the named programs; by default, all RUNNING."""
-    known = server.ask(supervisord, "get_all_addresses_info")
+    known = server.call_rpc(supervisord, "get_all_addresses_info")
     if not names:
         return [body["address_name"] for body in known if body["statename"] == "RUNNING"]
     all_hosts = {body["address_name"] for body in known}
     hosts = [name for name in names if name in all_hosts]
     if programs := [name for name in names if name not in all_hosts]:
-        status = server.ask(supervisord, "get_status")
+        status = server.call_rpc(supervisord, "get_status")
         check_names(status, either=programs)
         for body in status["processes"]:
             if any(matches_name(name, namespec_of(body)) for name in programs):

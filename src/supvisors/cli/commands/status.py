@@ -39,7 +39,7 @@ OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
 HOSTS_LISTED_MAX: Final = 5
 #: The units for showing an age: the minimum age in seconds, the seconds per unit, and the name.
 AGE_UNITS: Final = ((7200, 3600, "h"), (120, 60, "min"), (10, 1, "s"))
-#: The pause between two refreshes of `--_watch`.
+#: The pause between two refreshes of `--watch`.
 WATCH_PERIOD_S: Final = 1.0
 
 
@@ -95,7 +95,7 @@ def status(
     supervisord = server.find_server(conf)
 
     def fetch_status() -> Body:
-        found = server.ask(supervisord, "get_status")
+        found = server.call_rpc(supervisord, "get_status")
         return select(found, names or (), address or (), failed=failed)
 
     def draw(console: Console) -> None:
@@ -129,11 +129,13 @@ def show_status(
     show_all: bool = False,
     named: Collection[str] = (),
 ) -> None:
-    """Print the result of `supvisors.get_status`.
+    """Print the hosts, applications, processes, starts and stops in progress, and warnings.
 
     Args:
+        found: the result of `supvisors.get_status`.
         now_ms: the current POSIX time in milliseconds, by the clock of the responding agent.
-        show_all: include our own programs and the rules digest even if they are as expected.
+        show_all: include Supvisors' own programs and the rules checksum even if they are as
+            expected.
         named: the applications that the user asked for, which are never hidden.
     """
     master = found["master"]
@@ -198,7 +200,7 @@ def show_status(
 
 
 def _copies_of(found: Body, process: Body) -> Body:
-    """Return the status's details on the running and expected copies of a process, or `{}`."""
+    """Return how many copies of a process run and should run, from the status `found`, or `{}`."""
     copies: Body = found["copies"].get(namespec_of(process), {})
     return copies
 
@@ -235,7 +237,10 @@ def _uptime(duration_ms: int) -> str:
 
 
 def _describe_cluster(cluster: Body) -> str:
-    """Describe the responding agent's role, NATS server, lease and directors in one line."""
+    """Return a line with this host's role, its NATS server and the hosts that can be master.
+
+    In NATS mode, the line also names the holder of the master lease.
+    """
     uses_nats = cluster["topology"] == "hub"
     parts = [f"this host is a {cluster['role']} in {'NATS' if uses_nats else 'star'} mode"]
     parts += [f"status from {cluster['through']}"] if cluster["through"] else []
@@ -252,7 +257,7 @@ def _describe_cluster(cluster: Body) -> str:
 def _host_labels(
     address: str, master: str, intents: Mapping[tuple[str, str], str], absent: Collection[str]
 ) -> Text:
-    """Return the labels of a host: master, drained or absent."""
+    """Return a host's labels: master, drained (takes no programs) or absent (switched off)."""
     is_drained = intents.get(("address", address)) == "drained"
     marks = [("master", "bold")] if address == master else []
     marks += [("drained", BUSY)] if is_drained else []
@@ -263,23 +268,23 @@ def _host_labels(
 def _stopped_copies(intents: Mapping[tuple[str, str], str]) -> dict[str, list[str]]:
     """Return the hosts on which an operator has stopped or disabled a copy, by namespec."""
     copies: dict[str, list[str]] = {}
-    for (kind, name), wanted in intents.items():
+    for (kind, name), intent in intents.items():
         process, _, address = name.partition(" at ")
-        if kind == "process" and address and wanted in _INTENT_LABELS:
+        if kind == "process" and address and intent in _INTENT_LABELS:
             copies.setdefault(process, []).append(address)
     return copies
 
 
-def _remark(body: Body, wanted: str, copies: Collection[str]) -> Text:
+def _remark(body: Body, intent: str, copies: Collection[str]) -> Text:
     """Return the remark for a process: an unexpected exit, or an operator's stop or disable."""
     places = f"stopped by an operator on {printable(', '.join(copies))}" if copies else ""
     marks = [] if body["expected_exit"] else [Text("unexpected exit", BAD)]
-    marks += [Text(label, QUIET)] if (label := _INTENT_LABELS.get(wanted, places)) else []
+    marks += [Text(label, QUIET)] if (label := _INTENT_LABELS.get(intent, places)) else []
     return Text(", ").join(marks)
 
 
 def _digest(digest: str | None) -> Text:
-    """Format the digest of a host's rules. None means that the host has not reported one."""
+    """Format the checksum of a host's rules. None means that the host has not reported it."""
     return Text("") if digest is None else Text(printable(digest) or "none")
 
 

@@ -109,7 +109,9 @@ def tail(
 
     def show(namespec: str) -> None:
         with connected(conf, programs=[namespec], hosts=hosts) as supervisord:
-            text = str(server.ask(supervisord, "tail_process", namespec, address, channel, size))
+            text = str(
+                server.call_rpc(supervisord, "tail_process", namespec, address, channel, size)
+            )
         text = _last_lines(namespec, text, line_count)
         if as_json:
             print_result("tail_process", text, "", as_json)
@@ -129,9 +131,11 @@ def tail(
         return for_each(namespecs, show, print_headings=not as_json) or status
     with connected(conf, programs=names, hosts=hosts) as supervisord:
         if address:
-            server.ask(supervisord, "get_address_info", address)
-        bodies = [server.ask(supervisord, "get_process_info", as_namespec(name)) for name in names]
-    read = partial(server.ask, supervisord, "read_output")
+            server.call_rpc(supervisord, "get_address_info", address)
+        bodies = [
+            server.call_rpc(supervisord, "get_process_info", as_namespec(name)) for name in names
+        ]
+    read = partial(server.call_rpc, supervisord, "read_output")
     logs: dict[str, ReadChunk] = {
         name: partial(read, name, address, channel) for name in map(namespec_of, chain(*bodies))
     }

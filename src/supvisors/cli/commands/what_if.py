@@ -99,9 +99,11 @@ def restart(
         )
     with connected(conf, programs=[name]) as supervisord:
         if rolling is None:
-            found = server.ask(supervisord, "plan_restart", resolve(supervisord, name), strategy)
+            found = server.call_rpc(
+                supervisord, "plan_restart", resolve(supervisord, name), strategy
+            )
         else:
-            found = server.ask(supervisord, "plan_rolling_restart", as_namespec(name), rolling)
+            found = server.call_rpc(supervisord, "plan_rolling_restart", as_namespec(name), rolling)
     _show(found, as_json)
 
 
@@ -133,14 +135,14 @@ def conciliate(
 def drain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Show where the programs of a host would move."""
     with connected(conf, hosts=[address]) as supervisord:
-        _show(server.ask(supervisord, "plan_drain", address), as_json)
+        _show(server.call_rpc(supervisord, "plan_drain", address), as_json)
 
 
 @what_if.command()
 def loss(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Show which programs would fail over if a host lost power."""
     with connected(conf, hosts=[address]) as supervisord:
-        _show(server.ask(supervisord, "plan_loss", address), as_json)
+        _show(server.call_rpc(supervisord, "plan_loss", address), as_json)
 
 
 def _on_host(
@@ -153,12 +155,13 @@ def _on_host(
 def _dry_run(
     supervisord: Server, ignored_fault: str | None, method: str, *params: str
 ) -> DryRunBody:
-    """Call a preview method of the agent, and return the predicted starts and stops.
+    """Ask the agent which starts and stops a command would cause, and return them.
 
-    If the call fails with `ignored_fault`, return an empty preview with the error as a note.
+    If the call fails with the XML-RPC fault `ignored_fault`, return an empty preview with the error
+    as a note.
     """
     try:
-        found: DryRunBody = server.ask(supervisord, method, *params)
+        found: DryRunBody = server.call_rpc(supervisord, method, *params)
     except CommandError as error:
         if ignored_fault is None or error.fault != ignored_fault:
             raise

@@ -46,7 +46,7 @@ def why(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None
     with --json, as a separate object.
     """
     with connected(conf, programs=[name]) as supervisord:
-        reports = [server.ask(supervisord, "why", each) for each in expand(supervisord, name)]
+        reports = [server.call_rpc(supervisord, "why", each) for each in expand(supervisord, name)]
     with suppress_broken_pipe():
         for number, found in enumerate(reports):
             if as_json:
@@ -64,7 +64,7 @@ def facts(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = No
     describe the last run that ended on that host. RESTARTS counts Supervisor's automatic restarts.
     """
     with connected(conf, programs=[name]) as supervisord:
-        found = server.ask(supervisord, "get_process_facts", as_namespec(name))
+        found = server.call_rpc(supervisord, "get_process_facts", as_namespec(name))
     with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
@@ -75,7 +75,7 @@ def facts(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = No
 
 
 def show_why(console: Console, found: Body) -> None:
-    """Print the result of `supvisors.why`."""
+    """Print why a process is in its state, where it can start, and its recent state changes."""
     state = state_text(found, is_bad=not found["expected_exit"])
     places = ", ".join(found["addresses"])
     console.print(
@@ -119,7 +119,7 @@ def show_why(console: Console, found: Body) -> None:
 
 
 def why_lines(found: Body) -> Iterator[tuple[str, str]]:
-    """Yield `(label, text)` pairs for the intent, state, restart count and rule of a process."""
+    """Yield `(label, text)` pairs for a process's desired and actual state, restarts and rule."""
     by = f" (by {found['wanted_by']}: {found['wanted_why']})" if found["wanted_by"] else ""
     if found["managed"] or found["wanted"] != "auto":
         yield "wanted", f"{_INTENT_TEXTS.get(found['wanted'], found['wanted'])}{by}"
@@ -144,7 +144,7 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
 
 
 def show_facts(console: Console, found: Sequence[Body]) -> None:
-    """Print the result of `supvisors.get_process_facts`."""
+    """Print a table of each process's state, pid, last exit and restart count on each host."""
     titles = (
         "PROCESS",
         "HOST",

@@ -50,7 +50,7 @@ class Severity(StrEnum):
 
     @property
     def label(self) -> str:
-        """The word shown in text output. JSON output uses the value."""
+        """The severity as shown in text output: `error`, `warning` or `info`."""
         return "error" if self is Severity.ERROR else self.value
 
 

@@ -1,18 +1,17 @@
-"""The command-line options and helpers that select the event port to connect to."""
+"""Options and helpers for connecting to the ZeroMQ port on which an agent publishes events."""
 
 from __future__ import annotations
 
-import sys
 from typing import Annotated
 
 import typer
 
 from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.supervisor_errors import as_problems
+from supvisors.cli.errors import print_notice
 from supvisors.client import Curve, conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import OPTIONS, Option
-from supvisors.shared.plain_text import printable
 
 HostOption = Annotated[str, typer.Option(metavar="H", help="Host that publishes the events.")]
 PortOption = Annotated[
@@ -114,11 +113,6 @@ def default_port() -> int:
     """Return the default value of `event_port`."""
     port: int = _event_port_option().default
     return port
-
-
-def print_notice(text: str) -> None:
-    """Print a message on standard error, with non-printable characters made visible."""
-    print(printable(f"supvisors: {text}"), file=sys.stderr, flush=True)
 
 
 def _event_port_option() -> Option:

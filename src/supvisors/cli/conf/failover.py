@@ -200,7 +200,7 @@ class _Application:
         return [(rule, self._allowed_hosts(name)) for name, rule in self.services.items()]
 
     def gaps(self, file: str, capacity: _Capacity) -> Iterator[FailoverGap]:
-        """Yield one `FailoverGap` for each cause, located at the rule of its first program."""
+        """Yield the programs that would not fail over, grouped by reason."""
         by_cause: dict[_Cause, list[str]] = {}
         for name in self.services:
             for cause in self._causes(name, capacity):
@@ -295,7 +295,10 @@ class _Application:
         return is_by_index or (allowed is not None and len(allowed) < 2)
 
     def _lost_with(self, name: str, strategy: RunningFailureStrategy) -> str:
-        """Return a program with this failure strategy that can share a host with `name`, or ''."""
+        """Return a program that could be lost together with `name` when a host fails, or ''.
+
+        Only single-copy programs whose `running_failure_strategy` is `strategy` are considered.
+        """
         own = self._allowed_hosts(name)
         for other, rule in self.services.items():
             theirs = self._allowed_hosts(other)

@@ -29,7 +29,7 @@ from supvisors.cli.conf.interpreter_search import (
     find_interpreter,
     uses_file,
 )
-from supvisors.cli.conf.key_target import KeyTarget, print_notice
+from supvisors.cli.conf.key_target import KeyTarget
 from supvisors.cli.conf.marked_block import EXAMPLE, MarkedBlock
 from supvisors.cli.conf.places import value_of
 from supvisors.cli.conf.ports import examine_ports
@@ -38,6 +38,7 @@ from supvisors.cli.conf.start_faults import start_faults
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.cli.demo import example_app
+from supvisors.cli.errors import print_notice
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, ConfigProblem, locate_in_files
@@ -115,7 +116,9 @@ class HostSetup:
         return bool(self.reading.parser.has_section(SECTION))
 
     def check_interpreter(self, *, reload: bool) -> int:
-        """Verify that supervisord could start with the changes that `plan` last returned.
+        """Verify that supervisord's Python could load Supvisors with the planned configuration.
+
+        Call `plan` first.
 
         Args:
             reload: the user asked for a reload, so supervisord must be running.
@@ -174,7 +177,10 @@ class HostSetup:
 
     @property
     def block_file(self) -> str:
-        """The file to append the generated lines to, so that they follow any `[supvisors]`."""
+        """The configuration file to append to: the file that has `[supvisors]`, if there is one.
+
+        Later options override earlier ones, so the generated lines must follow that section.
+        """
         if self.has_section:
             return locate_in_files(*self.reading.files)("")[0]
         return self.file_for(SECTION)
@@ -397,7 +403,6 @@ def files_with(reading: ParsedConf, block: MarkedBlock) -> list[str]:
 
 
 def _reject(problems: Sequence[ConfigProblem], problem: str) -> None:
-    """Raise `CommandError` if there are any problems."""
     if problems:
         raise CommandError(f"{problem}, so no file was changed: {' '.join(map(str, problems))}")
 

@@ -84,7 +84,7 @@ print("\\n" + json.dumps(found))
 
 
 class Outcome(StrEnum):
-    """The result of `check_interpreter`."""
+    """Whether supervisord's Python can run Supvisors: yes, after a restart, no, or unknown."""
 
     SUITABLE = "suitable"
     #: Suitable after a restart of supervisord, but a reload would make supervisord exit.
@@ -109,13 +109,15 @@ class InterpreterCheck:
 
 @dataclass(frozen=True)
 class _Probe:
-    """The output of `_PROBE`. A field is '' if the imports failed before it was known.
+    """The versions and paths that a test script reports when run in supervisord's Python.
+
+    A field is '' if the imports failed before it was known.
 
     Attributes:
         python, supervisor, supvisors: versions.
         managed_by: the file that marks a Python as managed by the operating system.
-        classic: the directory in which classic Supvisors was found.
-        agent_python: the start of the agent's command line, with NUL between the words.
+        classic: the directory in which the original Supvisors package was found.
+        agent_python: the start of the agent's command line, with NUL between the arguments.
     """
 
     python: str = ""

@@ -120,7 +120,7 @@ def uses_file(pid: int, file: str) -> bool:
 
 
 def missing_conf_path(pid: int) -> str:
-    """Return the path after supervisord's `-c` if it is relative and missing, or else ''."""
+    """Return a running supervisord's `-c` path if it is relative and not found; otherwise ''."""
     given = _configuration_in(_supervisord_arguments(pid) or [])
     try:
         os.stat(f"/proc/{pid}/cwd/{given}")
@@ -193,7 +193,10 @@ def _supervisord_arguments(pid: int) -> list[str] | None:
 
 
 def _split_flags(words: Sequence[str]) -> tuple[str, list[str]]:
-    """Split Python's arguments into the import flags, and the script or module with the rest."""
+    """Split a Python command's arguments into import flags (such as `I`) and the program.
+
+    The program is the script or module, followed by its own arguments.
+    """
     flags = ""
     rest = list(words)
     while rest and rest[0].startswith("-"):
@@ -319,7 +322,10 @@ def _interpreter_of_systemd_unit(file: str) -> Interpreter | None:
 
 
 def _unit_settings(name: str) -> dict[str, list[str]]:
-    """Return the words of the settings that select the interpreter, with drop-ins applied."""
+    """Return a systemd unit's `ExecStart`, `Environment` and `User`, split as by a shell.
+
+    Drop-in files are applied.
+    """
     unit = next(path for top in UNIT_DIRECTORIES if os.path.lexists(path := Path(top, name)))
     drop_ins = {
         path.name: path

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -91,8 +90,3 @@ def as_command_error() -> Iterator[None]:
         yield
     except KeysError as error:
         raise CommandError(str(error)) from error
-
-
-def print_notice(text: str) -> None:
-    """Print a message on standard error, so that it does not mix with the command's output."""
-    print(f"supvisors: {text}", file=sys.stderr)

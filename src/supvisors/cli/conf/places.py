@@ -9,7 +9,7 @@ from supvisors.config import ConfigProblem, locate_in_files
 def problem_at(
     reading: ParsedConf, section: str, option: str, problem: str, hint: str, value: str = ""
 ) -> ConfigProblem:
-    """Return a problem located at the line of `option`, or of the section if `option` is ''."""
+    """Return a `ConfigProblem` with the file and line of `option`, or of `section` if it is ''."""
     file, line = locate_in_files(*reading.files, section=section)(option)
     return ConfigProblem(file, line, option, value, problem, hint, section)
 

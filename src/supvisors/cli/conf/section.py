@@ -14,11 +14,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.cli.conf.places import problem_at, value_of
-from supvisors.cli.conf.self_fence import self_fence_errors
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
+from supvisors.model import Topology
 from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import ClusterRules, lint_rules, load_rules
+from supvisors.rules.diagnostics import Diagnostics, join
 from supvisors.shared.releases import stable_path
 from supvisors.shared.state_dir import other_owner
 from supvisors.storage import directory_check
@@ -36,6 +37,10 @@ from supvisors.system.host_facts import host_facts
 
 #: Extracts the host names from an `address_list`, even if it is invalid.
 _HOST_NAMES: Final = re.compile(r"(?:^|,)\s*<?([\w.-]+)")
+#: From the detection of a master's failure to the first renewal by its successor.
+ELECTION_TICKS: Final = 3
+#: How long the lease of a failed master blocks its successor in NATS mode.
+MASTER_LEASE_S: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,7 +212,7 @@ def _other_owner(reading: ParsedConf, settings: Settings) -> Iterator[ConfigProb
 
 
 def _moving_state_dir(reading: ParsedConf, settings: Settings) -> Iterator[ConfigProblem]:
-    """Yield a warning if moving a symbolic link would give the agent an empty `state_dir`."""
+    """Yield a warning if `state_dir` depends on a symbolic link that a deployment may change."""
     if settings.state_dir is None:
         return
     if "state_dir" in reading.collected.options:
@@ -285,3 +290,55 @@ def _autostarted(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigPro
             )
             option = "autostart" if value else ""
             yield problem_at(reading, section, option, problem, "Set autostart = false", value)
+
+
+def self_fence_min_s(settings: Settings) -> int:
+    """Return the fewest seconds that a disconnected host may wait before it stops a program.
+
+    This is the time that two master failovers take, so that an election stops nothing.
+    """
+    detection_s = settings.tick_period_s * settings.inactivity_ticks
+    if settings.topology is Topology.NATS:
+        detection_s = max(detection_s, MASTER_LEASE_S)
+    return 2 * (detection_s + ELECTION_TICKS * settings.tick_period_s)
+
+
+def self_fence_errors(rules: ClusterRules, settings: Settings) -> tuple[ConfigProblem, ...]:
+    """Return errors if a `<self_fence>` timeout is too short or the quorum allows two masters.
+
+    With `<self_fence>`, a host that is disconnected from the cluster stops the program after a
+    timeout, so that the program never runs twice.
+    """
+    found = Diagnostics(rules.file)
+    elements = list(_self_fence_elements(rules))
+    min_s = self_fence_min_s(settings)
+    for line, path, seconds in elements:
+        if seconds < min_s:
+            problem = (
+                f"the time is shorter than two changes of master, which take {min_s} s with these "
+                "options, so an election could stop the program"
+            )
+            fix = f"Use at least {min_s}, or lower tick_period or inactivity_ticks"
+            found.add_error(line, path, problem, fix, str(seconds))
+    count = len(settings.directors or settings.addresses)
+    # A star always needs a majority, and in NATS mode the servers provide it.
+    if elements and settings.topology is Topology.MESH and 2 * settings.quorum <= count:
+        line, path, seconds = elements[0]
+        problem = (
+            f"the quorum is {settings.quorum} of {count} directors, so both sides of a network "
+            "partition can have a master"
+        )
+        fix = f"Set quorum = {count // 2 + 1} in [supvisors], preferably with 3 or more directors"
+        found.add_error(line, path, problem, fix, str(seconds))
+    return tuple(found.problems)
+
+
+def _self_fence_elements(rules: ClusterRules) -> Iterator[tuple[int, str, int]]:
+    """Yield the line number, XML path and timeout of each `self_fence` that is not inherited."""
+    for application in rules.applications.values():
+        inherited = application.rule.self_fence
+        if inherited:
+            yield application.line, join(application.path, "self_fence"), inherited
+        for program in application.programs:
+            if program.rule.self_fence not in (0, inherited):
+                yield program.line, join(program.path, "self_fence"), program.rule.self_fence

@@ -79,5 +79,5 @@ def _disabled_rule(group: str, processes: Sequence[str]) -> str:
 
 
 def _quoted(name: str) -> str:
-    """Return an attribute value that is also valid in a comment, which cannot contain `--`."""
+    """Quote a name as an XML attribute value, avoiding `--`, which XML comments cannot contain."""
     return quoteattr(name).replace("--", "-&#45;")

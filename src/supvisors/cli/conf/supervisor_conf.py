@@ -96,7 +96,7 @@ class ParsedConf:
 
     @property
     def instance(self) -> Instance:
-        """The identity of a supervisord that has this configuration."""
+        """The values that distinguish this supervisord from others on the same machine."""
         is_fixed = self.collected.has_fixed_addresses
         return configured(self.file, self.pidfile, self.servers, has_fixed_addresses=is_fixed)
 

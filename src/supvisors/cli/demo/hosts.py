@@ -199,12 +199,12 @@ def _parent_directory() -> str:
 
 
 def directors_of(names: Sequence[str]) -> Sequence[str]:
-    """Return the hosts that are directors in NATS mode."""
+    """Return the demo hosts that can become master (the directors) in NATS mode."""
     return names[: TRIO if len(names) >= TRIO else 1]
 
 
 def _create_nats_servers(directory: Path, server: str) -> NatsServers:
-    """Create NATS servers with the reaper's environment variable, so that it stops them too."""
+    """Create the demo's NATS servers, marked so that the demo's clean-up process stops them."""
     (first,) = _free_ports(1)
     marked = ("env", f"{reaper.MARK}={directory}")
     endpoints = [ServerEndpoint(first + n, first + TRIO + n, prefix=marked) for n in range(TRIO)]

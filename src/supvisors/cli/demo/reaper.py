@@ -23,7 +23,7 @@ POLL_S: Final = 0.03
 
 
 def marked(directory: Path) -> list[int]:
-    """Return the PIDs of the processes whose host directory is `directory` or lies below it."""
+    """Return the PIDs of demo processes whose `MARK` variable names a path within `directory`."""
     name = f"{MARK}=".encode()
     found = []
     for environ in Path("/proc").glob("[0-9]*/environ"):

@@ -95,7 +95,7 @@ class NatsServers:
             (self.directory / f"{name}.conf").write_text("\n".join([*lines, self._extra_lines]))
 
     def seed_of(self, name: str) -> Path:
-        """Return the seed file for a host's `cluster_credentials`, creating it on first use."""
+        """Return the file with a host's secret NATS key (seed), creating it on first use."""
         path = self.directory / f"{name}.nk"
         if not path.exists():
             path.touch(0o600)
@@ -103,9 +103,9 @@ class NatsServers:
         return path
 
     def users(self, cluster_name: str, names: Sequence[str], directors: Sequence[str]) -> str:
-        """Return the lines for `configure` that authorize these hosts and one user per role.
+        """Return NATS configuration text that authorizes these hosts and one user for each `Role`.
 
-        The seed file of such a user is `seed_of(role)`.
+        Pass the text to `configure`. The secret of a role's user is in the file `seed_of(role)`.
         """
         keys = {name: public_nkey(self.seed_of(name).read_bytes()) for name in names}
         role_users = [

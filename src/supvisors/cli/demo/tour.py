@@ -39,7 +39,7 @@ def _has_browser(host: SupervisordHost) -> bool:
 
 
 def _is_stable(status: StatusBody) -> bool:
-    """Return whether the cluster is in OPERATION, all hosts run, and no plan is in progress."""
+    """Return whether the cluster is in OPERATION, all hosts run, and nothing starts or stops."""
     states = {each["statename"] for each in (status["supvisors"], *status["addresses"])}
     return states == {"OPERATION", "RUNNING"} and not status["plans"]
 

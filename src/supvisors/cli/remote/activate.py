@@ -33,7 +33,7 @@ def is_agent_running(file: str) -> bool:
 
 
 def activation_step(file: str, pid: int) -> str:
-    """Return the instruction that makes supervisord load a changed configuration.
+    """Return text that tells the user how to make supervisord load a changed configuration.
 
     Args:
         pid: the PID of the running supervisord, or 0 if it is not running.
@@ -60,8 +60,8 @@ def reload_and_wait(file: str, pid: int, is_ready: Callable[[Any], bool]) -> Any
         agent_state = None
         try:
             # This fails until the reload is complete, so the previous agent is never asked.
-            agent_state = server.ask(supervisord, "supervisor.getProcessInfo", AGENT)["state"]
-            status = server.ask(supervisord, "get_status")
+            agent_state = server.call_rpc(supervisord, "supervisor.getProcessInfo", AGENT)["state"]
+            status = server.call_rpc(supervisord, "get_status")
         except CommandError as error:
             if agent_state == ProcessStates.FATAL:
                 problem = "supervisord was reloaded, but the agent cannot start"
@@ -82,7 +82,7 @@ def reload_and_wait(file: str, pid: int, is_ready: Callable[[Any], bool]) -> Any
 
 def _reload(supervisord: Server, pid: int) -> None:
     if _is_reachable(supervisord, pid):
-        server.ask(supervisord, "supervisor.restart")
+        server.call_rpc(supervisord, "supervisor.restart")
         return
     try:
         os.kill(pid, signal.SIGHUP)
@@ -94,6 +94,6 @@ def _reload(supervisord: Server, pid: int) -> None:
 def _is_reachable(supervisord: Server, pid: int) -> bool:
     """Return False if supervisord has no HTTP server yet, or `serverurl` leads to another one."""
     try:
-        return bool(server.ask(supervisord, "supervisor.getPID") == pid)
+        return bool(server.call_rpc(supervisord, "supervisor.getPID") == pid)
     except CommandError:
         return False

@@ -58,18 +58,19 @@ def call_all_hosts(
         CommandError: the hosts cannot be listed, or a host name is unknown.
     """
     states = {
-        a["address_name"]: a["statename"] for a in server.ask(supervisord, "get_all_addresses_info")
+        a["address_name"]: a["statename"]
+        for a in server.call_rpc(supervisord, "get_all_addresses_info")
     }
     if unknown := [name for name in (*only, *without) if name not in states]:
         raise unknown_name("host", unknown[0], list(states))
     chosen = [name for name in states if name in (only or states) and name not in without]
     responses = HostResponses()
     if not only and any(states[name] != "RUNNING" for name in chosen):
-        absent = server.ask(supervisord, "get_status")["absent"]
+        absent = server.call_rpc(supervisord, "get_status")["absent"]
         responses.absent = [name for name in chosen if name in absent]
         chosen = [name for name in chosen if name not in absent]
     outcomes = for_each(
-        chosen, lambda name: server.ask(supervisord, method, name, timeout_s=TIMEOUT_S)
+        chosen, lambda name: server.call_rpc(supervisord, method, name, timeout_s=TIMEOUT_S)
     )
     for name, outcome in outcomes.items():
         if isinstance(outcome, CommandError):
@@ -79,12 +80,12 @@ def call_all_hosts(
     return responses
 
 
-def for_each(hosts: Sequence[str], ask: Callable[[str], Any]) -> dict[str, Any]:
+def for_each(hosts: Sequence[str], call_for_host: Callable[[str], Any]) -> dict[str, Any]:
     """Call a function for each host concurrently; return its result or `CommandError` by host."""
 
     def outcome(name: str) -> Any:
         try:
-            return ask(name)
+            return call_for_host(name)
         except CommandError as error:
             return error
 
@@ -96,7 +97,7 @@ def for_each(hosts: Sequence[str], ask: Callable[[str], Any]) -> dict[str, Any]:
 
 
 def grouped(keys: Mapping[str, _Key]) -> dict[_Key, list[str]]:
-    """Group the hosts by their value in `keys`, with the largest group first."""
+    """Given a value for each host name, group the hosts with equal values, largest group first."""
     groups: dict[_Key, list[str]] = {}
     for name, key in keys.items():
         groups.setdefault(key, []).append(name)

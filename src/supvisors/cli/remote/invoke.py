@@ -58,13 +58,18 @@ def send_command(
         CommandError: the call failed, or the user pressed Ctrl-C.
     """
     if not wait:
-        return server.ask(supervisord, method, *params, False)
+        return server.call_rpc(supervisord, method, *params, False)
     console = None if as_json else open_console()
     return call_with_progress(supervisord, method, [*params, True], console, plan_filter)
 
 
 def requested(what: str, shown_by: str = PLANS) -> str:
-    """Return the message for `--no-wait`, where `what` is a phrase such as `start of web`."""
+    """Return the message that an operation was requested but not awaited (`--no-wait`).
+
+    Args:
+        what: the operation, such as `start of web`.
+        shown_by: the subcommand with which the user can follow its progress.
+    """
     return f"the {what} was requested; 'supvisors {shown_by}' shows the progress"
 
 
@@ -110,14 +115,14 @@ def _call_into(
     response: futures.Future[Any], supervisord: Server, method: str, params: Sequence[object]
 ) -> None:
     try:
-        response.set_result(server.ask(supervisord, method, *params, timeout_s=WAIT_TIMEOUT_S))
+        response.set_result(server.call_rpc(supervisord, method, *params, timeout_s=WAIT_TIMEOUT_S))
     except Exception as error:  # noqa: BLE001 - raised again by `Future.result`
         response.set_exception(error)
 
 
 def _poll_progress(supervisord: Server, plan_filter: PlanFilter) -> list[str]:
     try:
-        plans = server.ask(supervisord, "get_plans", timeout_s=POLL_TIMEOUT_S)
+        plans = server.call_rpc(supervisord, "get_plans", timeout_s=POLL_TIMEOUT_S)
     except CommandError:
         return []  # a lasting problem also fails the main call
     return [plan_line(plan) for plan in plans if plan_filter(plan)]

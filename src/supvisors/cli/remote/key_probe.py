@@ -28,7 +28,7 @@ _EVENTS: Final = zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_HANDSHAKE_FAILED_AUTH
 
 
 class KeyProbeResult(Enum):
-    """The result of checking one agent."""
+    """Whether another host's agent accepted a key in a test handshake, or why it is unknown."""
 
     ACCEPTED = auto()
     REJECTED = auto()
@@ -39,10 +39,10 @@ class KeyProbeResult(Enum):
 
 @dataclass(frozen=True, slots=True)
 class KeyProbeTarget:
-    """An agent to check.
+    """Another host's agent, on which a key is to be tested with a CURVE handshake.
 
     Attributes:
-        port: its `internal_port`.
+        port: the agent's `internal_port`.
         keys: its known public keys. Any one of them may be the active key.
     """
 

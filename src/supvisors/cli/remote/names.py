@@ -52,7 +52,7 @@ def is_mentioned(name: str, texts: Iterable[str]) -> bool:
 
 
 def plan_involves(name: str, plan: Mapping[str, Any]) -> bool:
-    """Return whether a plan involves the named application, group or process."""
+    """Return whether a start or stop sequence includes the named application, group or process."""
     names = [*plan["active"], *plan["waiting"]]
     return plan["application_name"] == name or any(matches_name(name, each) for each in names)
 
@@ -64,14 +64,15 @@ def check_names(
     hosts: Iterable[str] = (),
     either: Iterable[str] = (),
 ) -> None:
-    """Check names against a result of `get_status`.
+    """Verify that names typed by the user exist in the cluster that `status` describes.
 
     Args:
+        status: a result of `get_status`.
         programs: names of applications or processes.
         either: names of applications, processes or hosts.
 
     Raises:
-        CommandError: a name is unknown. The message suggests the closest one.
+        CommandError: a name is unknown. The message suggests the closest known name.
     """
     known_hosts = [body["address_name"] for body in status["addresses"]]
     for name in hosts:
@@ -176,7 +177,7 @@ def _status(ctx: typer.Context) -> Mapping[str, Any]:
     from supvisors.cli.remote import server
 
     try:
-        status: Mapping[str, Any] = server.ask(
+        status: Mapping[str, Any] = server.call_rpc(
             server.find_server(ctx.params.get("conf")),
             "get_status",
             timeout_s=COMPLETION_TIMEOUT_S,

@@ -90,12 +90,15 @@ def await_stopped(supervisord: Server, namespec: str, *, wait: bool, host: str =
 
 
 def _polls(supervisord: Server, namespec: str) -> Iterator[tuple[Facts, bool]]:
-    """Poll `get_process_facts`; yield each result, and whether no state changed for `LAG_S`."""
+    """Poll the process states on all hosts; yield them, and whether they have settled.
+
+    The states have settled when none has changed for `LAG_S` seconds.
+    """
     deadline_s = time.monotonic() + WAIT_TIMEOUT_S
     changed_s = 0.0
     previous = None
     while (now_s := time.monotonic()) < deadline_s:
-        facts = server.ask(supervisord, "get_process_facts", namespec)
+        facts = server.call_rpc(supervisord, "get_process_facts", namespec)
         states = list(map(_state, facts))
         if states != previous:
             previous = states

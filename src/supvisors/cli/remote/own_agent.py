@@ -41,18 +41,20 @@ def control_agent(action: RpcAction, conf: str | None, *, wait: bool, as_json: b
     Raises:
         CommandError: supervisord rejected the request, or the agent failed to start.
     """
-    ask = partial(server.ask, server.find_server(conf), timeout_s=WAIT_TIMEOUT_S)
-    while (state := ask("supervisor.getProcessInfo", AGENT)["state"]) == ProcessStates.STOPPING:
+    call_rpc = partial(server.call_rpc, server.find_server(conf), timeout_s=WAIT_TIMEOUT_S)
+    while (
+        state := call_rpc("supervisor.getProcessInfo", AGENT)["state"]
+    ) == ProcessStates.STOPPING:
         time.sleep(POLL_PERIOD_S)  # supervisord kills it after stopwaitsecs
     was_running = state in RUNNING_STATES
     # A start during BACKOFF retries at once.
     is_already_started = action == "start" and was_running and state != ProcessStates.BACKOFF
     if was_running and not is_already_started:
-        ask("supervisor.stopProcess", AGENT, wait or action == "restart")
+        call_rpc("supervisor.stopProcess", AGENT, wait or action == "restart")
     if action != "stop" and not is_already_started:
-        ask("supervisor.startProcess", AGENT, False)
+        call_rpc("supervisor.startProcess", AGENT, False)
     if action != "stop" and wait:
-        _wait_until_ready(ask)
+        _wait_until_ready(call_rpc)
     text = f"the agent of this host is {_PARTICIPLES[action]}"
     if is_already_started or (action == "stop" and not was_running):
         text = f"the agent of this host is already {'running' if was_running else 'stopped'}"
@@ -63,7 +65,7 @@ def control_agent(action: RpcAction, conf: str | None, *, wait: bool, as_json: b
     print_result(f"{action}_process", True, text, as_json)
 
 
-def _wait_until_ready(ask: RpcCall) -> None:
+def _wait_until_ready(call_rpc: RpcCall) -> None:
     """Wait until the agent responds.
 
     Raises:
@@ -73,9 +75,9 @@ def _wait_until_ready(ask: RpcCall) -> None:
     deadline_s = time.monotonic() + START_TIMEOUT_S
     while True:
         try:
-            ask("get_api_version")
+            call_rpc("get_api_version")
         except CommandError as error:
-            state = ask("supervisor.getProcessInfo", AGENT)["state"]
+            state = call_rpc("supervisor.getProcessInfo", AGENT)["state"]
             if (
                 state in (ProcessStates.FATAL, ProcessStates.STOPPED)
                 or time.monotonic() > deadline_s

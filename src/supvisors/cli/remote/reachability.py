@@ -16,8 +16,7 @@ from typing import Final
 
 import zmq
 
-from supvisors.cli.conf.event_port import print_notice
-from supvisors.cli.errors import FAILURE, SUCCESS
+from supvisors.cli.errors import FAILURE, SUCCESS, print_notice
 from supvisors.client import Curve
 from supvisors.config import EVENT_HOST
 

@@ -49,11 +49,11 @@ class _Host:
     received_s: float = field(default_factory=time.monotonic)
 
     def outcome(self, report: Any, busy: set[str] | None, healthy_time_s: float) -> str | None:
-        """Return the failure of the update, '' if it is complete, or None to poll again.
+        """Return why this host's update failed, '' if it is complete, or None to poll again.
 
         Args:
             report: the response to `get_update`, or its `CommandError`.
-            busy: the applications that have a plan, or None if that is unknown.
+            busy: the applications that are being started or stopped, or None if that is unknown.
         """
         if isinstance(report, CommandError):
             return self._unreachable(report)
@@ -80,7 +80,7 @@ class _Host:
         return "" if time.monotonic() >= self.quiet_since_s + QUIET_S else None
 
     def health(self, report: Any, busy: set[str] | None, healthy_time_s: float) -> str | None:
-        """Return the failure of a watched group, '' if all are healthy, or None to poll again."""
+        """Return why an updated group is failing, '' if all are healthy, or None to poll again."""
         if isinstance(report, CommandError):
             return self._unreachable(report)
         self.received_s = time.monotonic()
@@ -96,7 +96,7 @@ class _Host:
         return f"{error}; the result on this host is unknown. {_REREAD_HINT}" if is_lost else None
 
     def _group_health(self, report: Any, healthy_time_s: float) -> tuple[str, str]:
-        """Return the failures of the watched groups, and the reasons to keep waiting for them."""
+        """Return the failures of this host's updated groups, and the reasons to keep waiting."""
         failures = []
         unproven = []
         for group in report["groups"]:
@@ -117,7 +117,7 @@ class _Host:
 
 
 def has_changes(reading: Mapping[str, Any]) -> bool:
-    """Return whether a response to `reread_configuration` leaves anything to update."""
+    """Return whether a host's reread configuration has groups to add, change or remove."""
     return bool(reading["removed"] or _new_groups(reading))
 
 
@@ -191,7 +191,7 @@ def _is_broken(report: Any, reading: Mapping[str, Any]) -> bool:
 def _check_health(
     supervisord: Server, hosts: Mapping[str, _Host], timeout_s: float, healthy_time_s: float
 ) -> dict[str, str]:
-    """Wait until all watched groups are healthy in the same poll; return the failures by host."""
+    """Wait until the updated groups of all hosts are healthy at once; return failures by host."""
     deadline_s = time.monotonic() + timeout_s + healthy_time_s
     names = [name for name, host in hosts.items() if host.watched]
     for name in names:
@@ -217,7 +217,7 @@ def _update(
     deadline_s = time.monotonic() + timeout_s + healthy_time_s
     responses = for_each(
         list(hosts),
-        lambda n: server.ask(supervisord, "update_groups", n, hosts[n].reading["digest"]),
+        lambda n: server.call_rpc(supervisord, "update_groups", n, hosts[n].reading["digest"]),
     )
     for name, report in responses.items():
         host = hosts[name]
@@ -249,11 +249,11 @@ def _apply_deadline(host: _Host, outcome: str | None, deadline_s: float) -> str 
 
 
 def _poll(supervisord: Server, names: list[str]) -> dict[str, Any]:
-    return for_each(names, lambda name: server.ask(supervisord, "get_update", name))
+    return for_each(names, lambda name: server.call_rpc(supervisord, "get_update", name))
 
 
 def _applications_with_plans(supervisord: Server) -> set[str] | None:
     try:
-        return {plan["application_name"] for plan in server.ask(supervisord, "get_plans")}
+        return {plan["application_name"] for plan in server.call_rpc(supervisord, "get_plans")}
     except CommandError:
         return None

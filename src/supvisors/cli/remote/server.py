@@ -21,17 +21,23 @@ def call(conf: str | None, method: str, *params: object) -> Any:
     Raises:
         CommandError: the server cannot be found, does not respond, or returns a fault.
     """
-    return ask(find_server(conf), method, *params)
+    return call_rpc(find_server(conf), method, *params)
 
 
-def ask(
+def call_rpc(
     server: Server,
     method: str,
     *params: object,
     timeout_s: float = ANSWER_TIMEOUT_S,
     warn: Callable[[str], None] = print_error,
 ) -> Any:
-    """Call a method as `supervisord.call` does, printing any warning by default."""
+    """Call an XML-RPC method of a supervisord or its agent, and return the result.
+
+    Warnings are printed on standard error, unless `warn` is given.
+
+    Raises:
+        CommandError: the call failed or timed out.
+    """
     return supervisord.call(server, method, *params, timeout_s=timeout_s, warn=warn)
 
 

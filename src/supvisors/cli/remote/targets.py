@@ -27,7 +27,7 @@ def resolve(supervisord: Server, name: str, *, to_stop: bool = False) -> str:
     """
     if is_process(name):
         return name
-    rules = server.ask(supervisord, "get_process_rules", as_namespec(name))
+    rules = server.call_rpc(supervisord, "get_process_rules", as_namespec(name))
     is_ordered = any(rule["managed"] and (to_stop or rule["start_sequence"] > 0) for rule in rules)
     return name if is_ordered else as_namespec(name)
 
@@ -41,7 +41,9 @@ def expand(supervisord: Server, name: str) -> list[str]:
     namespec = as_namespec(name)
     if not namespec.endswith(":*"):
         return [namespec]
-    return [namespec_of(body) for body in server.ask(supervisord, "get_process_info", namespec)]
+    return [
+        namespec_of(body) for body in server.call_rpc(supervisord, "get_process_info", namespec)
+    ]
 
 
 @contextmanager
@@ -58,5 +60,5 @@ def connected(
         yield supervisord
     except CommandError as error:
         if error.fault == "BAD_NAME":
-            check_names(server.ask(supervisord, "get_status"), programs=programs, hosts=hosts)
+            check_names(server.call_rpc(supervisord, "get_status"), programs=programs, hosts=hosts)
         raise

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from supvisors.cli.conf.event_port import print_notice
+from supvisors.cli.errors import print_notice
 from supvisors.cli.remote.reachability import EventPortProbe
 from supvisors.cli.show.missed import report_missed
 from supvisors.cli.show.streaming import open_stream, streaming

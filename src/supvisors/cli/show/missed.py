@@ -1,7 +1,8 @@
 """Detects and reports the process events that `supvisors events` has lost.
 
 Plain event messages have no sequence numbers. The command therefore also subscribes to the same
-events in dialect 2, which numbers them. Those copies are used only to find gaps and are not shown.
+events in the numbered message format (dialect 2). Those copies are used only to find gaps and are
+not shown.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from supvisors.cli.conf.event_port import print_notice
+from supvisors.cli.errors import print_notice
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import WireError
 from supvisors.wire.dialect2 import HeartbeatMessage, Live
@@ -37,21 +38,22 @@ class MissedEvents:
 
     Args:
         subscribe: subscribes the socket to a topic.
-        is_wanted: returns whether a gap passes the user's filter and should be reported.
+        passes_filter: returns whether a gap passes the user's filter and should be reported.
     """
 
     def __init__(
-        self, subscribe: Callable[[bytes], object], is_wanted: Callable[[Missed], bool]
+        self, subscribe: Callable[[bytes], object], passes_filter: Callable[[Missed], bool]
     ) -> None:
         self._subscribe = subscribe
-        self._is_wanted = is_wanted
+        self._passes_filter = passes_filter
         self._is_subscribed = False
         self._watermarks = HighWatermarks()
 
     def consume(self, frames: Sequence[bytes]) -> bool:
-        """Check a message for gaps; return True if it is a dialect 2 message, to be hidden.
+        """Check a message for lost events; return True if it must be hidden from the user.
 
-        The dialect 2 topics are subscribed to when the first plain process event arrives.
+        Messages with sequence numbers (dialect 2) are hidden, because they repeat the plain ones.
+        Their topics are subscribed to when the first plain process event arrives.
         """
         if frames[0] not in _TOPICS:
             if frames[0] == _PLAIN and not self._is_subscribed:
@@ -77,5 +79,5 @@ class MissedEvents:
         self._watermarks.advance((address, boot, number))
         if numbers is not None:
             missed = Missed(address, boot, *numbers)
-            if self._is_wanted(missed):
+            if self._passes_filter(missed):
                 report_missed(missed)

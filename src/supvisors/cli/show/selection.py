@@ -72,7 +72,10 @@ def _filter(
 
 
 def _filter_failed(part: dict[str, Any]) -> None:
-    """Remove the entries that have neither failed nor a warning, and all plans."""
+    """Reduce a status to the hosts and programs that have failed or have a warning.
+
+    The starts and stops in progress (`plans`) are removed too.
+    """
     # A warning about a process starts with its namespec. A host that it mentions is only the
     # location of the problem, so the warning does not apply to that host.
     warned = {warning.partition(" ")[0] for warning in part["warnings"]}

@@ -43,7 +43,7 @@ def show(console: Console, frames: Sequence[bytes]) -> None:
 
 
 def line(body: Body, clock: str) -> Text:
-    """Format an event in columns: the time `clock`, header, subject, state and details."""
+    """Format an event in columns: the time `clock`, message type, subject, state and details."""
     subject = _subject(body)
     details = _details(body)
     style = BAD if _is_failure(body) else STYLES.get(body.state.name, BUSY)

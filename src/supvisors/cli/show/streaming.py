@@ -1,4 +1,4 @@
-"""Options and the main loop for commands that follow a synchronised event stream.
+"""Options and the main loop for commands that follow the event stream of `supvisors.client`.
 
 Ctrl-C, SIGTERM, the `--seconds` limit and a closed output pipe are normal ways to exit.
 """
@@ -92,7 +92,7 @@ def streaming(
 
 @contextlib.asynccontextmanager
 async def open_stream(stream: EventStream, probe: EventPortProbe) -> AsyncIterator[EventStream]:
-    """Enter a stream. If connecting takes longer than `HINT_DELAY_S`, print the reason."""
+    """Connect an event stream. If that takes longer than `HINT_DELAY_S`, print the reason."""
     hint = asyncio.get_running_loop().call_later(HINT_DELAY_S, probe.diagnose)
     try:
         async with stream:

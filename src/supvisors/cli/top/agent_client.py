@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from supvisors.api.results import HistoryEntryBody, SummaryBody
 from supvisors.cli.remote.names import is_process
-from supvisors.cli.remote.server import ask
+from supvisors.cli.remote.server import call_rpc
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import STALE_S, PortReader, now_s
 from supvisors.client.errors import CommandError
@@ -75,7 +75,7 @@ class AgentClient:
 
     @property
     def problem(self) -> str:
-        """The reason why the summary is out of date, or '' if it is current."""
+        """Why the polled cluster summary is out of date, or '' if it is current."""
         is_current = self.summary["stream"] and self.summary["stream"] == self._reader.stream
         return self._problem or (
             "" if is_current and now_s() < self._stale_at_s else _NO_RESPONSE_YET
@@ -88,9 +88,9 @@ class AgentClient:
             return "--watch is read-only"
         if isinstance(self._server, str):
             return self._server
-        return "disconnected from the agent" if self._reader.is_cut else ""
+        return "disconnected from the agent" if self._reader.is_disconnected else ""
 
-    def ask(self, method: str, *params: object) -> Any:
+    def call_rpc(self, method: str, *params: object) -> Any:
         """Call a method of the displayed agent and return the result. This call blocks.
 
         Raises:
@@ -98,7 +98,7 @@ class AgentClient:
         """
         if isinstance(self._server, str) or self.summary["stream"] != self._reader.stream:
             raise CommandError(self.problem or _NO_RESPONSE_YET)
-        return ask(self._server, method, *params)
+        return call_rpc(self._server, method, *params)
 
     def send_command(self, action: str, name: str, host: str = "") -> Future[str]:
         """Send a command in a thread, restricted to `host` if one is given.
@@ -137,7 +137,9 @@ class AgentClient:
             params = [name] if action == "stop" else ["", name]
         warnings: list[str] = []
         try:
-            ask(self._server, method, *params, True, timeout_s=WAIT_TIMEOUT_S, warn=warnings.append)
+            call_rpc(
+                self._server, method, *params, True, timeout_s=WAIT_TIMEOUT_S, warn=warnings.append
+            )
         except CommandError as error:
             return str(error)
         return " ".join(warnings)
@@ -150,7 +152,7 @@ class AgentClient:
         try:
             self.summary = _fetch_summary(self._server, stream)
             seconds = math.ceil(began_s - self._history_polled_s) + OVERLAP_S
-            self.history.put(ask(self._server, "get_history", seconds))
+            self.history.put(call_rpc(self._server, "get_history", seconds))
         except CommandError as error:
             self._problem = str(error)
             return PAUSE_MIN_S
@@ -162,7 +164,7 @@ class AgentClient:
 
 
 def _fetch_summary(server: Server, stream: str) -> SummaryBody:
-    summary: SummaryBody = ask(server, "get_board")
+    summary: SummaryBody = call_rpc(server, "get_board")
     if summary["stream"] != stream:
         raise CommandError(_WRONG_AGENT)
     return summary

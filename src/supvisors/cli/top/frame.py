@@ -74,7 +74,7 @@ def _header(model: ClusterModel, width: int) -> Line:
         (f"{hosts - len(model.down_hosts)}/{hosts} hosts", BAD if model.down_hosts else ""),
     ]
     left = tuple((f"{text}  ", style if model.is_live else QUIET) for text, style in parts)
-    alarm = f"{BAD if model.reader.is_cut else BUSY} {SELECTED}"
+    alarm = f"{BAD if model.reader.is_disconnected else BUSY} {SELECTED}"
     source = plain(f"  data from {summary['address'] or model.reader.host}", QUIET)
     source = fit(source, min(width_of(source), width // 3))
     right = ((model.freshness, GOOD if model.is_live else alarm), *source)

@@ -6,6 +6,7 @@ A panel keeps the subject for which it was opened. It polls the agent only while
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections import deque
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any, Final
@@ -18,7 +19,6 @@ from supvisors.cli.remote.names import is_mentioned, plan_involves
 from supvisors.cli.show.console import BUSY, QUIET
 from supvisors.cli.top.agent_client import PAUSE_MIN_S, AgentClient, pause_after
 from supvisors.cli.top.cluster_model import ClusterModel
-from supvisors.cli.top.log_buffer import LogBuffer, note_span
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import STALE_S, now_s
 from supvisors.cli.top.tables import TABLE_OF, ProcessRows, Subject
@@ -63,6 +63,8 @@ TAIL_BYTES: Final = 16_384
 TAIL_PAUSE_S: Final = 0.25
 #: A tail that is still behind after this many consecutive reads jumps to the end of the log.
 BEHIND_READS_MAX: Final = 32
+LINES_MAX: Final = 1_000
+LINE_LENGTH_MAX: Final = 1_000
 
 
 class Panel(ABC):
@@ -218,8 +220,10 @@ class WhyPanel(_PollingPanel):
         lines += [(), plain("Can it start on these hosts?", BOLD)]
         yes = "yes, once it is enabled" if explanation["wanted"] == "disabled" else "yes"
         for place in explanation["places"]:
-            answer = f"no, it {place['refused']}" if place["refused"] else yes
-            lines += wrap(f"{place['address']}: {answer}", width, BUSY if place["refused"] else "")
+            eligibility = f"no, it {place['refused']}" if place["refused"] else yes
+            lines += wrap(
+                f"{place['address']}: {eligibility}", width, BUSY if place["refused"] else ""
+            )
         lines += [(), plain("Recent state changes", BOLD)]
         for change in reversed(explanation["transitions"]):
             text = f"{change['to']} on {change['address']} · {change['why']}"
@@ -228,8 +232,53 @@ class WhyPanel(_PollingPanel):
 
     def _fetch(self) -> float:
         began_s = now_s()
-        self._explanation = self._agent.ask("why", self._name)
+        self._explanation = self._agent.call_rpc("why", self._name)
         return pause_after(began_s)
+
+
+class LogBuffer:
+    """Holds the latest output lines of a process, with notes about gaps and log rotation.
+
+    Text may arrive in chunks of any size. The number and the length of the lines are limited, so
+    memory use is bounded. A truncated line is followed by a note.
+    """
+
+    def __init__(self) -> None:
+        self._lines: deque[Span] = deque(maxlen=LINES_MAX)
+        self._partial = ""
+        self._length = 0
+
+    def lines(self) -> list[Span]:
+        """Return all lines, including an unfinished last line."""
+        return [*self._lines, *(self._partial_lines() if self._partial else ())]
+
+    def write(self, text: str) -> None:
+        for number, part in enumerate(text.split("\n")):
+            if number:
+                self._end_line()
+            self._partial = (self._partial + part)[:LINE_LENGTH_MAX]
+            self._length += len(part)
+
+    def note(self, text: str) -> None:
+        if self._partial:
+            self._end_line()
+        self._lines.append(note_span(text))
+
+    def _partial_lines(self) -> list[Span]:
+        lines = [(self._partial.removesuffix("\r").expandtabs(), "")]
+        if dropped_count := self._length - len(self._partial):
+            lines.append(note_span(f"line truncated, {dropped_count:,} more characters"))
+        return lines
+
+    def _end_line(self) -> None:
+        self._lines += self._partial_lines()
+        self._partial = ""
+        self._length = 0
+
+
+def note_span(text: str) -> Span:
+    """Format a note so that it stands out from the program's own output."""
+    return f"— {text} —", BUSY
 
 
 class TailPanel(_PollingPanel):
@@ -268,7 +317,9 @@ class TailPanel(_PollingPanel):
 
     def _fetch(self) -> float:
         place = (str(self._offset), OUTPUT_BYTES_MAX, self._file)
-        chunk: OutputBody = self._agent.ask("read_output", self._name, "", self._channel, *place)
+        chunk: OutputBody = self._agent.call_rpc(
+            "read_output", self._name, "", self._channel, *place
+        )
         if chunk["gap"]:
             self._buffer.note(
                 f"switched to another log file on {chunk['address']}; output may be missing"

@@ -25,11 +25,11 @@ from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import Cursor
 
 LIVE: Final = "live"
-#: A publisher beats once a second.
+#: After this long without a message, the state is stale. A publisher sends a heartbeat each second.
 STALE_S: Final = 3.0
-#: How long messages are read before keys have their turn.
+#: How long messages are read before key presses are handled again.
 BATCH_S: Final = 0.1
-#: The events that are fetched from the journal at the start.
+#: The number of stored events to fetch from the agent's journal at the start.
 PAST_EVENTS: Final = 500
 
 
@@ -57,24 +57,24 @@ class PortReader:
         self._port = port
         self._curve = curve
         self.is_behind = False
-        self.is_cut = False
+        self.is_disconnected = False
         self._knows_journal = False
         self.hint = ""
         self.malformed_count = 0
-        self._heard_s = self._empty_s = now_s()
+        self._received_s = self._empty_s = now_s()
         self._context = zmq.Context()
         self._open(Synchroniser(secrets.token_hex(8), [PROCESS_EVENT_HEADER]))
         self._prober = Poller(self._probe, HINT_DELAY_S)
 
     @property
     def stream(self) -> str:
-        """The ID of the publisher that sent the state in `cluster`, or '' until it has arrived."""
+        """The ID of the event publisher whose state is displayed, or '' until the state arrives."""
         return self._machine.stream if self._knows_journal and self._machine.is_current else ""
 
     def freshness(self) -> str:
         """Return `LIVE` if the state is up to date, or else a text such as `behind by 5 s`."""
-        age_s = now_s() - self._heard_s
-        if self.is_cut:
+        age_s = now_s() - self._received_s
+        if self.is_disconnected:
             return f"disconnected for {age_text(age_s)}"
         if not self.stream:
             return "connecting"
@@ -85,10 +85,12 @@ class PortReader:
     def read(self) -> list[Notification]:
         """Read the waiting messages for at most `BATCH_S`, and return their notifications."""
         while self._monitor.poll(0):
-            self.is_cut = recv_monitor_message(self._monitor)["event"] == zmq.EVENT_DISCONNECTED
-        news = self._read_batch()
+            self.is_disconnected = (
+                recv_monitor_message(self._monitor)["event"] == zmq.EVENT_DISCONNECTED
+            )
+        notifications = self._read_batch()
         if self._knows_journal:
-            return news
+            return notifications
         if self._machine.is_current:
             end = self._machine.position
             cursor = None if end is None else Cursor(end[0], max(0, end[1] - PAST_EVENTS), {})
@@ -103,14 +105,14 @@ class PortReader:
         self._context.term()
 
     def _read_batch(self) -> list[Notification]:
-        news = []
+        notifications = []
         ends_s = now_s() + BATCH_S
         self.is_behind = True
         while (read_s := now_s()) < ends_s:
             try:
                 frames = self._socket.recv_multipart(zmq.NOBLOCK)
-                news += self._sync_socket.handle(read_s, frames)
-                self._heard_s = self._empty_s
+                notifications += self._sync_socket.handle(read_s, frames)
+                self._received_s = self._empty_s
             except WireError:
                 self.malformed_count += 1
             except zmq.Again:
@@ -118,12 +120,12 @@ class PortReader:
                 self._empty_s = read_s
                 self._sync_socket.wake(read_s)
                 break
-        return news
+        return notifications
 
     def _open(self, machine: Synchroniser) -> None:
         self._machine = machine
         self.cluster = machine.cluster
-        self.is_cut = False
+        self.is_disconnected = False
         endpoint = endpoint_of(self.host, self._port)
         self._sync_socket = SyncSocket(machine)
         self._socket = self._sync_socket.connect(self._context, endpoint, self._curve)
@@ -139,6 +141,6 @@ class PortReader:
         self._sync_socket.close()
 
     def _probe(self) -> float:
-        is_heard = self.stream and not self.is_cut
-        self.hint = "" if is_heard else why_unreachable(self.host, self._port, self._curve)
+        is_connected = self.stream and not self.is_disconnected
+        self.hint = "" if is_connected else why_unreachable(self.host, self._port, self._curve)
         return HINT_DELAY_S

@@ -91,7 +91,7 @@ class ViewTable(ABC, Generic[Row]):
 
 
 class HostRows(ViewTable[str]):
-    """One row for each host."""
+    """The table of hosts in `supvisors top`."""
 
     title = "Hosts"
     columns = (NAME, STATE, ("Loading", 18, 20), ("Processes", 10, 12), ("Notes", 0, 0))
@@ -127,7 +127,7 @@ class HostRows(ViewTable[str]):
 
 
 class ApplicationRows(ViewTable[str]):
-    """One row for each application."""
+    """The table of applications in `supvisors top`."""
 
     title = "Applications"
     columns = (NAME, STATE, ("Running", 18, 20), ("Failure", 0, 0))
@@ -157,7 +157,7 @@ class ApplicationRows(ViewTable[str]):
 
 
 class ProcessRows(ViewTable[str]):
-    """One row for each process."""
+    """The table of processes in `supvisors top`."""
 
     title = "Processes"
     columns: ClassVar[tuple[Column, ...]] = (
@@ -225,7 +225,7 @@ class ConflictRows(ProcessRows):
 
 
 class PlanRows(ViewTable[str]):
-    """The plans in progress. Each row is identified by its plan ID."""
+    """A table with one row for each start or stop sequence (plan) in progress, keyed by its ID."""
 
     title = "Plans"
     columns = (("Plan", 20, 40), ("In progress", 22, 50), ("Waiting", 9, 10), ("Reason", 0, 0))
@@ -259,7 +259,7 @@ class PlanRows(ViewTable[str]):
 
 
 class TimelineRows(ViewTable[TimelineEntry]):
-    """The timeline entries, newest first."""
+    """The table of recent events in `supvisors top`, newest first."""
 
     title = "Timeline"
     columns = (("Time", 10, 10), NAME, ("Event", 0, 0))
@@ -292,7 +292,7 @@ TABLE_OF: Final[dict[str, type[ViewTable[str]]]] = {
 
 
 class ProblemRows(ViewTable[Subject]):
-    """All problems, in this order: hosts, warnings without another row, processes, applications."""
+    """The table of current problems: hosts, then other warnings, processes and applications."""
 
     title = "Problems"
     columns = (NAME, STATE, ("Reason", 0, 0))

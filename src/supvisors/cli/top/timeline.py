@@ -1,7 +1,7 @@
-"""The recent process events, history entries and gaps, ordered by time.
+"""The timeline of `top`: recent process events, cluster events and lost-event markers.
 
-Memory use is bounded. Process events have a separate limit, so a flood of them cannot evict a
-history entry or a gap.
+Memory use is bounded. Process events have a separate limit, so a flood of them cannot evict the
+other entries.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Timeline:
         )
 
     def add_history(self, batch: Sequence[HistoryEntryBody]) -> None:
-        """Add the entries of a batch, except those that were also in the previous batch."""
+        """Add polled cluster events, such as elections, except repeats of the previous poll."""
         for entry in batch:
             if tuple(entry.values()) not in self._last_batch:
                 is_problem = entry.get("failure", False)  # older agents do not send this key
@@ -78,7 +78,7 @@ class Timeline:
 
 
 def has_failed(state: ProcessState, is_expected: bool) -> bool:
-    """Return whether a process in this state counts as failed."""
+    """Return whether a process is FATAL, in BACKOFF or UNKNOWN, or has exited unexpectedly."""
     failed = (ProcessState.FATAL, ProcessState.BACKOFF, ProcessState.UNKNOWN)
     return state in failed or not is_expected
 

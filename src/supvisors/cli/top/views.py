@@ -196,7 +196,7 @@ class Overview(ScreenView):
 
 
 def views_of(model: ClusterModel) -> dict[str, ScreenView]:
-    """Return the views in tab order, indexed by the key that selects them after `g`."""
+    """Return the screens of `top` in tab order, by shortcut letter (the user types `g` first)."""
     return {
         "o": Overview(model),
         "h": TableView(tables.HostRows(model)),
@@ -209,7 +209,7 @@ def views_of(model: ClusterModel) -> dict[str, ScreenView]:
 
 
 def _allocate_lines(row_counts: Sequence[int], available_lines: int) -> list[int]:
-    """Distribute the lines among the tables round-robin, with a double share for the first."""
+    """Return how many screen lines each table gets; the first table gets a double share."""
     shares = [1] * len(row_counts)
     for number in [0, *range(len(row_counts))] * available_lines:
         if shares[number] < row_counts[number] and sum(shares) < available_lines:

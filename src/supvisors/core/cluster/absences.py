@@ -48,7 +48,7 @@ class Absences:
         self._left_with_us = NO_ADDRESSES
 
     def load(self, saved: Iterable[Absence]) -> None:
-        """Load the records that the previous agent saved."""
+        """Load the saved records that mark hosts as absent (switched off on purpose)."""
         self._store(saved)
         ours = self._records.get(self._local.name)
         if ours is not None and ours.absent:
@@ -59,7 +59,10 @@ class Absences:
             )
 
     def recount(self) -> None:
-        """Recompute the checksum and the absent hosts after addresses were added or removed."""
+        """Recompute the set of hosts marked as switched off, after the host list has changed.
+
+        This also updates the checksum with which peers compare their absence records.
+        """
         self._store(())
 
     def expect(self, peers: AddressSet, wall_ns: int) -> None:
@@ -71,7 +74,7 @@ class Absences:
             self.write(peer.name, False, wall_ns)
 
     def all(self) -> tuple[Absence, ...]:
-        """Return all records, sorted by address."""
+        """Return every record that marks a host as switched off or as expected, sorted by host."""
         return self._all
 
     def for_heartbeat(self, leads: bool) -> tuple[Absence, ...]:
@@ -83,7 +86,7 @@ class Absences:
 
     @property
     def absent(self) -> AddressSet:
-        """The hosts that are marked as absent and have not returned."""
+        """The hosts that are marked as absent (switched off on purpose) and have not returned."""
         if not self._registered:
             return NO_ADDRESSES
         return self._registered - self._addresses.in_state(*_PRESENT) - self._local.as_set
@@ -107,7 +110,7 @@ class Absences:
         return self.is_absent(name) and record is not None and record.by == name
 
     def write(self, name: str, absent: bool, wall_ns: int) -> None:
-        """Mark a host as absent or as expected.
+        """Mark a host as absent (switched off on purpose) or as expected, and save the mark.
 
         Args:
             wall_ns: the current time in POSIX ns.
@@ -120,18 +123,21 @@ class Absences:
         self._outbox.emit(PersistAbsences(self.all()))
 
     def mark_self_present(self, wall_ns: int) -> None:
-        """Mark this host as expected if its record marks it as absent."""
+        """Remove this host's absent mark (switched off on purpose), because it is running again."""
         record = self._records.get(self._local.name)
         if record is not None and record.absent:
             self.write(self._local.name, False, wall_ns)
 
     @property
     def agreeing(self) -> AddressSet:
-        """The peers whose absence records are the same as this agent's, judging by checksum."""
+        """The peers whose checksum shows that they mark the same hosts as absent as this agent."""
         return self._peers_by_checksum.get(self.checksum, NO_ADDRESSES)
 
     def compare(self, peer: Address, checksum: int) -> None:
-        """Record the checksum of a peer's new heartbeat. Call before updating `peer.heartbeat`."""
+        """Store the checksum of a peer's list of absent hosts, to detect when the lists differ.
+
+        Call this for each new heartbeat, before updating `peer.heartbeat`.
+        """
         groups = self._peers_by_checksum
         if peer.heartbeat is not None and (
             others := groups.pop(peer.heartbeat.absences_sum) - peer.as_set
@@ -140,7 +146,7 @@ class Absences:
         groups[checksum] = groups.get(checksum, NO_ADDRESSES) | peer.as_set
 
     def merge(self, records: Iterable[Absence]) -> None:
-        """Adopt and save the records that are newer than the local ones."""
+        """Adopt and save those of a peer's absence records that are newer than the local ones."""
         higher = [record for record in records if self._is_higher(record)]
         if higher:
             self._store(higher)

@@ -14,7 +14,7 @@ from supvisors.core.shared import Shared
 
 
 class ActiveRules:
-    """Keeps the rules of the process table up to date.
+    """Selects the placement rules to use: those stored for the cluster, or the local file's.
 
     Args:
         file_digest: the digest of the local rules file, whose rules are active at first.
@@ -37,14 +37,16 @@ class ActiveRules:
         self.digest = file_digest
 
     def load(self, saved: RulesRecord) -> None:
-        """Activate the stored rules that the previous agent has saved, if there are any."""
+        """Activate the cluster's placement rules that were saved before this agent's restart."""
         if saved.timestamp:
             self._activate(saved)
 
     def follow_table(self) -> None:
-        """Activate the rules that are stored in the assignment table, unless they may be outdated.
+        """Activate the placement rules that the master has stored for the whole cluster.
 
-        If the table has lost its rules, the master writes its own saved rules back instead.
+        They are read from the assignment table (the master's replicated records), unless the local
+        copy may be outdated. If the table has lost its rules, the master writes its own saved rules
+        back instead.
         """
         table = self._table
         record = table.stored.get(NO_STORED_RULES.key, NO_STORED_RULES)
@@ -56,7 +58,10 @@ class ActiveRules:
             self.replace(record)
 
     def replace(self, record: RulesRecord) -> None:
-        """Activate and save the master's stored rules; `NO_STORED_RULES` selects the local file."""
+        """Activate and save the placement rules that the master has stored for the cluster.
+
+        `NO_STORED_RULES` switches back to the local rules file.
+        """
         if record.timestamp == self.stored.timestamp:
             return
         self._outbox.emit(PersistRules(record))
@@ -72,7 +77,10 @@ class ActiveRules:
         return is_changed
 
     def rules_of(self, record: RulesRecord) -> RuleBook | None:
-        """Return the rules of a record, or None if this version of Supvisors cannot read them."""
+        """Parse and return stored placement rules, or None if this version cannot read them.
+
+        For `NO_STORED_RULES`, return the rules of the local file.
+        """
         return self._parse(record) if record.timestamp else self._file_rules
 
     def _activate(self, record: RulesRecord) -> bool:

@@ -40,7 +40,7 @@ from supvisors.model import AddressState, Topology
 
 @dataclass(frozen=True, slots=True)
 class Mastership:
-    """The options that determine which hosts can become master; see `CoreOptions`."""
+    """The options that determine which hosts can become master, and how many must agree."""
 
     quorum: int | None = 1
     directors: Sequence[str] = ()
@@ -49,7 +49,7 @@ class Mastership:
 
 
 class Coordinator:
-    """The components with which this agent agrees with its peers on the state of the cluster.
+    """Creates and runs the components for membership, master election and failure detection.
 
     Args:
         incarnation: the ID of this run of the agent.
@@ -149,13 +149,13 @@ class Coordinator:
         return latest or self.holders.holder(peer)
 
     def load_table(self, saved: SavedTable | None) -> None:
-        """Load the assignment table and the highest accepted master epoch from the local disk."""
+        """Load the master's replicated records and the highest accepted master epoch from disk."""
         self.store.load(saved, self._incarnation)
         if saved is not None and saved.promise is not None:
             self.leadership.restore(saved.promise.epoch)
 
     def flush_table(self) -> None:
-        """Start to commit the pending writes to the table."""
+        """Start to commit the master's queued writes to the replicated assignment table."""
         self.store.flush(may_change_voters=self.system_state.state not in ENDING)
 
     def advance(self, *, is_tick: bool, is_shutting_down: bool) -> None:
@@ -220,7 +220,10 @@ class Coordinator:
 
     @property
     def _is_accepted(self) -> bool:
-        """Whether this host is in contact with a director and, unless a member, has a quorum.
+        """Whether the cluster still treats this host as one of its hosts.
+
+        That requires contact with a director (a host that can become master). A director also needs
+        a quorum.
 
         The quorum is required because a few directors may have been removed together with this
         host.
@@ -231,7 +234,9 @@ class Coordinator:
     def standing(self, name: str) -> Standing:
         """Return a host's status in the cluster: admitted, unconfirmed, fenced or removed.
 
-        The status determines whether this director serves the host's requests.
+        The status determines whether this agent serves the host's requests. Fenced means that the
+        host was excluded. Unconfirmed means that the host is unknown here, or that this agent's
+        host list may be outdated.
         """
         entry = self.roster.get(name)
         host = self._addresses.get(name)
@@ -252,7 +257,7 @@ class Coordinator:
 
     @property
     def lacks_quorum(self) -> bool:
-        """Whether this host is a director and too few hosts are reachable to form a quorum.
+        """Whether this host is eligible to be master, but reaches too few hosts for an election.
 
         Unlike `has_quorum`, this also counts hosts that are still connecting.
         """
@@ -261,11 +266,12 @@ class Coordinator:
 
     @property
     def needs_recovery(self) -> bool:
-        """Whether this director is stuck in a way that `supvisors cluster recover` can fix.
+        """Whether the cluster is stuck until an operator forces this host to become master.
 
-        That is the case if there is no master for lack of a quorum, or if this host is the master
-        but cannot commit the assignment table. In NATS mode, it is the case if there is no master
-        and the master lease does not list this host as a director.
+        The command for that is `supvisors cluster recover`. It is needed if there is no master for
+        lack of a quorum, or if this host is the master but cannot commit its decisions. In NATS
+        mode, it is needed if there is no master and the master lease does not list this host as
+        eligible.
         """
         if self.own_name.is_suspended:
             return False

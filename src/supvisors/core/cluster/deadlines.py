@@ -9,7 +9,7 @@ from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 
 
 class Deadlines:
-    """The time at which each address must be checked again, in seconds."""
+    """A priority queue that holds, for each host, the time in seconds of its next check."""
 
     def __init__(self) -> None:
         self._due_s: dict[int, float] = {}

@@ -23,7 +23,9 @@ from supvisors.model import ExtraArgs
 
 
 class DesiredStates:
-    """All known records of desired state, and the clock that timestamps new commands.
+    """Stores the operators' commands that keep applying, such as "keep this program stopped".
+
+    It also issues the timestamps that order new commands.
 
     Args:
         extra_args: the `extra_args` option, which applies to programs whose rules do not set it.
@@ -62,7 +64,7 @@ class DesiredStates:
     # --- reading ---------------------------------------------------------------------------
 
     def __iter__(self) -> Iterator[DesiredState]:
-        """Yield every record, by name and host."""
+        """Yield every stored operator command as a `DesiredState`, sorted by name and host."""
         return (self._records[key] for key in sorted(self._records))
 
     def get(self, name: str, address: str = "") -> DesiredState:
@@ -73,14 +75,16 @@ class DesiredStates:
         return self._records.get(("desired", name, address)) or DesiredState(name, address)
 
     def drain(self, host: str) -> Cause | None:
-        """Return the command that has drained a host, or None if it is not drained."""
+        """Return the operator command that moved all programs off a host (a drain), or None."""
         record = self._records.get(("desired", "", host))
         return record.stop if record is not None and record.is_stopped else None
 
     def of_slot(
         self, namespec: str, replica: str = "", extra: Sequence[DesiredState] = ()
     ) -> DesiredState:
-        """Return the effective desired state of a program, or of its replica on one host.
+        """Return the operator commands that apply to a program, merged into one record.
+
+        `replica` is a host name if the program runs one copy per host, otherwise ''.
 
         It merges the records of the application, the program and the replica.
 
@@ -109,20 +113,20 @@ class DesiredStates:
         return found
 
     def replicas(self, namespec: str) -> Iterable[str]:
-        """Return the hosts for which a program has a host-specific desired state."""
+        """Return the hosts on which an operator command applies to just that copy of a program."""
         return self._replicas.get(namespec, ())
 
     def new_timestamp(self) -> int:
-        """Return the timestamp for a command that is written now."""
+        """Return a timestamp in POSIX ns for a new operator command, later than all known ones."""
         return max(self.timestamp + 1, self._clock.wall_ns)
 
     @property
     def has_changes(self) -> bool:
-        """Whether any record has changed since the last call of `take_changes`."""
+        """Whether any stored operator command has changed since the last `take_changes`."""
         return bool(self._changed)
 
     def take_changes(self) -> list[DesiredState]:
-        """Return the records that have changed since the last call."""
+        """Return the records of operator commands that have changed since the last call."""
         changed = [self._records[key] for key in self._changed]
         self._changed.clear()
         return changed
@@ -130,14 +134,17 @@ class DesiredStates:
     # --- extra arguments -------------------------------------------------------------------
 
     def limit_arguments(self, extra_args: ExtraArgs) -> None:
-        """Update the `extra_args` option, whose default changes with the size of the cluster."""
+        """Set which hosts may add command line arguments to programs (option `extra_args`).
+
+        The option's default changes with the size of the cluster.
+        """
         self._extra_args = extra_args
         for record in self._records.values():
             if record.arguments.arguments:
                 self.affected.add(record.name)
 
     def allowed(self, namespec: str) -> ExtraArgs:
-        """Return which hosts may add arguments to a program."""
+        """Return from which hosts a program accepts extra arguments: all, only its own, or none."""
         return self._processes.program_rule(namespec).extra_args or self._extra_args
 
     def arguments(self, namespec: str, host: str) -> str:
@@ -150,7 +157,7 @@ class DesiredStates:
         return desired.arguments.arguments if is_valid else ""
 
     def _shareable(self, record: DesiredState) -> DesiredState:
-        """Return a record to exchange with peers, without extra arguments that must stay local."""
+        """Return a record to send to peers, without command line arguments that must stay local."""
         if record.arguments.arguments and self.allowed(record.name) is not ExtraArgs.ALL:
             return _without_text(record)
         return record
@@ -158,7 +165,7 @@ class DesiredStates:
     # --- changing --------------------------------------------------------------------------
 
     def load(self, saved: Iterable[DesiredState]) -> None:
-        """Merge the records from this agent's own file."""
+        """Restore the operator commands that were saved to a local file before a restart."""
         for record in saved:
             self._merge(record)
         self._is_file_outdated = False
@@ -179,7 +186,7 @@ class DesiredStates:
             self._outbox.emit(AppendRecord(record))
 
     def merge(self, records: Iterable[DesiredState]) -> None:
-        """Merge records from a director or from the table."""
+        """Merge operator commands received from another host or from the replicated table."""
         for record in records:
             self._merge(self._shareable(record))
 
@@ -188,7 +195,7 @@ class DesiredStates:
         self.timestamp = max(self.timestamp, timestamp)
 
     def set_location(self, namespec: str, location: Location | None) -> None:
-        """Replace the location of a program; None if it has no assignment."""
+        """Record the host to which the master has assigned a program; None if there is none."""
         if location == self.locations.get(namespec):
             return
         self.affected.add(namespec)
@@ -217,10 +224,10 @@ class DesiredStates:
             self._news.append((before, after))
 
     def take_news(self) -> list[tuple[DesiredState, DesiredState]]:
-        """Return and clear the changes to show in the history, as (old, new) pairs of records.
+        """Return and clear the changes of desired state that operators see in the history.
 
-        These are changes of the stopped or disabled flag, and commands that a later command had
-        already overridden when they arrived.
+        Each is an (old, new) pair of records. Either a program's stopped or disabled flag has
+        changed, or a command arrived after a later command had already overridden it.
         """
         news = self._news
         self._news = []
@@ -229,9 +236,9 @@ class DesiredStates:
     # --- storing and sharing ---------------------------------------------------------------
 
     def compare_with_table(self, key: Key) -> None:
-        """Update whether the record with this key still has to be saved to the assignment table.
+        """Note whether an operator command still has to be written to the replicated table.
 
-        Call this after the record or the table has changed.
+        `key` identifies the command's record. Call this after the record or the table has changed.
         """
         record = self._records.get(key)
         if record is None:
@@ -249,12 +256,12 @@ class DesiredStates:
             self._is_file_outdated = True
 
     def is_stored(self, record: DesiredState) -> bool:
-        """Return whether the assignment table already has this record's commands, or newer ones."""
+        """Return whether the master has already stored this record's commands, or newer ones."""
         # The master may drop a text that this agent allows; sending it again would not help.
         return _includes(self._table.stored.get(record.key), _without_text(record))
 
     def copy_to_table(self) -> None:
-        """As the master, write the records that the table lacks."""
+        """As the master, write the operator commands that are not yet in the replicated table."""
         for key in self._uncopied:
             record = self._shareable(self._records[key])
             latest = self._table.get(key)
@@ -264,15 +271,18 @@ class DesiredStates:
         self._uncopied.clear()
 
     def save(self) -> None:
-        """Save the records that the assignment table lacks to a local file, if they changed."""
+        """Save the operator commands that are not yet in the replicated table to a local file.
+
+        The file is written only if its content has changed.
+        """
         if self._is_file_outdated:
             self._is_file_outdated = False
             self._outbox.emit(PersistDesiredState(tuple(self._in_file.values())))
 
     def unstored(self) -> Iterator[DesiredState]:
-        """Yield the records that are not in the assignment table yet, for sending to peers.
+        """Yield the operator commands that the master has not stored yet, for sending to peers.
 
-        Extra arguments that must stay on this host are removed.
+        Command line arguments that must stay on this host are removed.
         """
         return (self._shareable(self._records[key]) for key in self._unstored)
 

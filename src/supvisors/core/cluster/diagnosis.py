@@ -38,7 +38,7 @@ def format_duration(seconds: float) -> str:
 def diagnose(
     coordinator: Coordinator, local: Address, *, digests: Digests, now: float
 ) -> Iterator[str]:
-    """Yield the current warnings, the most serious first.
+    """Yield the operator warnings about the master and other hosts, the most serious first.
 
     Args:
         digests: this agent's digests.
@@ -210,7 +210,7 @@ def _about_running(
 def _about_missing(
     peer: Address, membership: Membership, absences: Absences, now: float
 ) -> Iterator[str]:
-    """Yield why a host is not RUNNING, unless an operator has marked it as absent."""
+    """Yield a warning on why a host is not RUNNING, unless it is marked as switched off."""
     name = peer.name
     silence = f"no heartbeat for {format_duration(now - peer.liveness.received_s)}"
     if peer.liveness.received_s == NEVER:
@@ -306,7 +306,10 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
 
 
 def _differing_options(name: str, theirs: Digests, ours: Digests) -> str:
-    """Return the options that differ, or '' unless both agents have sent their options."""
+    """Return a text that lists the options that differ between a peer and this host.
+
+    The text is '' unless both agents have sent their options.
+    """
     if not (theirs.options and ours.options):
         return ""
     there = [option for option in theirs.options if option not in ours.options]

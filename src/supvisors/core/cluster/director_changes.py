@@ -34,7 +34,7 @@ NAMES_MAX: Final = 10
 
 
 class DirectorChanges:
-    """Promotes and demotes directors, and distributes the new list of directors to all hosts."""
+    """Changes which hosts can become master (the directors), and distributes the new list."""
 
     def __init__(
         self,
@@ -66,21 +66,26 @@ class DirectorChanges:
         self._is_forced = False
 
     def load(self, saved: DirectorRecord | None) -> None:
-        """Load the record that a previous agent of this host has saved."""
+        """Load the saved list of directors (hosts that can become master), if there is one."""
         if saved is not None:
             self._directors.adopt(saved)
             self._roster.stop_comparing_directors()
 
     @property
     def announced(self) -> DirectorRecord | None:
-        """The list of directors to send in heartbeats, or None if no reachable peer is behind."""
+        """The list of directors (hosts that can become master) to include in heartbeats.
+
+        It is None unless a reachable peer has an older list.
+        """
         is_needed = self._behind.intersects(self._membership.presumed_alive)
         return self._directors.record if is_needed else None
 
     # --- learning of a change --------------------------------------------------------------
 
     def advance(self, changed: AddressSet, *, is_tick: bool) -> None:
-        """Adopt a newer list of directors from the table or a peer. Call before the election.
+        """Adopt a newer list of directors (hosts that can become master), if there is one.
+
+        The list comes from the replicated table or from a peer. Call this before the election.
 
         Args:
             changed: the peers that may have changed since the last call.
@@ -99,19 +104,19 @@ class DirectorChanges:
         self._quorum.set_directors(directors.names)
 
     def adopt_from_unknown_host(self, record: DirectorRecord | None) -> None:
-        """As a member, adopt the list of directors from a sender that is not a known director.
+        """Adopt a list of directors (hosts that can become master) from an unknown sender.
 
-        The NATS servers deliver only the heartbeats of directors to a member. A member that has
-        missed the replacement of all directors has no other source.
+        A host that is not a director has no other source if it has missed the replacement of all
+        directors. This is safe because the NATS servers deliver only the heartbeats of directors to
+        such a host.
         """
         if record is not None and self._local.name not in record.names:
             self._adopt(record)
 
     def handle_roster(self, response: SnapshotReceived) -> None:
-        """Complete this host's promotion to director, using a director's response.
+        """Complete this host's promotion to director (a host that can become master).
 
-        Save the roster (the list of all hosts) from the response, then adopt the new list of
-        directors.
+        Save the list of all hosts from a director's response, then adopt the new list of directors.
         """
         roster = response.peer_list.roster
         heartbeat = self._addresses[response.address].heartbeat
@@ -151,11 +156,14 @@ class DirectorChanges:
         if not self._directors.is_member or self._local.name not in record.names:
             self._adopt(record)
         elif self._membership.is_usable(peer):
-            wanted = HostSets(roster=True, member=self._local.name)
-            self._outbox.emit(FetchStream(peer.name, peer.incarnation, True, None, wanted))
+            query = HostSets(roster=True, member=self._local.name)
+            self._outbox.emit(FetchStream(peer.name, peer.incarnation, True, None, query))
 
     def _is_trusted(self, peer: Address) -> bool:
-        """Return whether a peer is a director, according to this agent or to the lease."""
+        """Return whether a peer may announce changes to the hosts that can become master.
+
+        The peer must be such a host itself, according to this agent or to the master lease.
+        """
         lease = self._lease.seen if self._lease is not None else None
         return self._directors.includes(peer.name) or (
             lease is not None and peer.name in lease.directors
@@ -178,11 +186,14 @@ class DirectorChanges:
     # --- operator requests on the master ---------------------------------------------------
 
     def force(self) -> None:
-        """Overwrite the stored list of directors with the local list once this agent is master."""
+        """Schedule the local list of eligible masters to overwrite the cluster's stored list.
+
+        The write happens once this agent is the master. It is part of a forced recovery.
+        """
         self._is_forced = True
 
     def why_unfinished(self, ignored: str = "") -> str:
-        """Return why the last promotion or demotion is not complete yet, or '' if it is.
+        """Return why the last change to the hosts that can become master is incomplete, or ''.
 
         Args:
             ignored: a host not to wait for, so that a stuck host can still be demoted or removed.
@@ -202,7 +213,10 @@ class DirectorChanges:
         return ""
 
     def why_busy(self, name: str) -> str:
-        """Return why the membership of a host cannot be changed yet, or ''."""
+        """Return why a host cannot be promoted, demoted or removed yet, or '' if it can.
+
+        Only one membership change can run at a time.
+        """
         why = self.why_unfinished(name)
         return why and (
             f"another membership change is in progress, and only one can run at a time ({why}). "
@@ -210,7 +224,7 @@ class DirectorChanges:
         )
 
     def why_not(self, request: Request) -> str:
-        """Return why a host cannot be promoted or demoted now, or '' if it can."""
+        """Return why a host cannot gain or lose the right to become master now, or '' if it can."""
         (name,) = request.names
         address = self._addresses.get(name)
         if not self._directors.has_members:
@@ -224,7 +238,7 @@ class DirectorChanges:
         return self.why_busy(name) or check(address)
 
     def handle_request(self, request: Request) -> str:
-        """Write the record that promotes or demotes a host; return why not, or ''."""
+        """Grant or revoke a host's right to become master. Return an error text, or '' if done."""
         if why_not := self.why_not(request):
             return why_not
         (name,) = request.names
@@ -271,7 +285,7 @@ class DirectorChanges:
         )
 
     def _describe(self, name: str) -> Director:
-        """Return the `Director` entry for a host: its name, current endpoint and key, if any."""
+        """Return a host's name, endpoint and public key, for the list of eligible masters."""
         record = self._directors.record
         known = (each for each in (record.directors if record else ()) if each.name == name)
         director = next(known, Director(name))

@@ -36,7 +36,7 @@ from supvisors.model import Topology
 
 
 class Standing(Enum):
-    """Whether a director serves the requests of a member."""
+    """A host's status in the cluster, which decides whether its requests are served."""
 
     ADMITTED = "admitted"
     #: It has not joined yet, or the director may have missed its removal or its fence.
@@ -78,28 +78,29 @@ class Directors:
         self.record: DirectorRecord | None = None
 
     def adopt(self, record: DirectorRecord) -> None:
-        """Use the directors of a record from now on."""
+        """Replace the list of directors (hosts that can become master) with that of `record`."""
         self.record = record
         self.names = record.names
 
     @property
     def stamp(self) -> int:
-        """The timestamp of the latest promotion or demotion, or 0 if there has been none."""
+        """When the list of hosts that can become master last changed, in POSIX ns; 0 if never."""
         return self.record.stamp if self.record is not None else 0
 
     @property
     def names_text(self) -> str:
-        """The names separated by commas, or '' if every host is a director."""
+        """The hosts that can become master, separated by commas, or '' if every host can."""
         return ", ".join(self.names)
 
     def includes(self, address: str) -> bool:
-        """Return whether a host is a director."""
+        """Return whether a host is a director, which means that it can become master."""
         return not self.names or address in self.names
 
     def is_trusted(self, address: str) -> bool:
-        """Return whether operators may command the cluster from a host (a director or console).
+        """Return whether operators may send commands to the whole cluster from this host.
 
-        A manual start on such a host changes the desired state.
+        That is true of hosts that can become master and of those in the option `consoles`. A manual
+        start on such a host changes the desired state.
         """
         return self.includes(address) or address in self.consoles
 
@@ -113,9 +114,9 @@ class Directors:
         return not self.is_member and (is_fetch or self.includes(received.address))
 
     def filter(self, input_: Input) -> Input:
-        """Return an input without the parts that its sender is not allowed to send.
+        """Return an input message without the parts that its sender is not authorized to send.
 
-        If nothing remains, the result is `Wake`. A request that is not allowed gets an error
+        If nothing remains, return the empty input `Wake`. An unauthorized request gets an error
         response.
         """
         if not self.names:
@@ -162,7 +163,7 @@ class Directors:
 
 
 def _reports_on_others(address: str, heartbeat: Heartbeat) -> bool:
-    """Return whether a heartbeat has fields that only a director may send.
+    """Return whether a heartbeat has fields reserved for hosts that can become master.
 
     This check avoids the cost of copying every heartbeat in `_without_other_hosts`.
     """
@@ -180,7 +181,7 @@ def _reports_on_others(address: str, heartbeat: Heartbeat) -> bool:
 
 
 def _without_other_hosts(address: str, heartbeat: Heartbeat) -> Heartbeat:
-    """Return a heartbeat without the fields that only a director may send."""
+    """Return a heartbeat without the fields reserved for hosts that can become master."""
     absences = tuple(each for each in heartbeat.absences if each.address == address)
     peers = replace(heartbeat.peers, silent="", unknown="") if heartbeat.peers is not None else None
     filtered = replace(heartbeat, leads=False, fences=(), away=(), unknown=(), ending=None)

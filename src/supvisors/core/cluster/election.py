@@ -141,7 +141,7 @@ def outnumbers(one: Vote, other: Vote, voters: Sequence[Voter], rank: Rank) -> b
 
 
 def _is_followed(claim: Vote, voters: Iterable[Voter]) -> bool:
-    """Return whether any other agent votes for a master, in any epoch."""
+    """Return whether any other agent votes for the master named in `claim`, in any epoch."""
     votes = [voter.vote for voter in voters if voter.address != claim.address]
     master = (claim.address, claim.boot)
     return any(vote is not None and (vote.address, vote.boot) == master for vote in votes)

@@ -12,7 +12,7 @@ from typing import Final
 from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.host_loss import HostLosses
-from supvisors.core.cluster.host_names import skeleton, why_invalid
+from supvisors.core.cluster.host_names import normalize_name, why_invalid
 from supvisors.core.cluster.liveness_probes import LivenessProbes
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import ENTRIES_MAX, Roster
@@ -42,7 +42,7 @@ def _why_not_name(name: str, taken: Mapping[str, str]) -> str:
     Args:
         taken: the names in use, keyed by their normalized form, so that lookalikes are found.
     """
-    similar = taken.get(skeleton(name), name)
+    similar = taken.get(normalize_name(name), name)
     if similar == name:
         return why_invalid(name)
     return (
@@ -89,7 +89,7 @@ class Enrolment:
         self.notified: tuple[str, ...] = ()
 
     def load(self, entries: Iterable[RosterEntry]) -> None:
-        """Load the initial roster. Call this before anything is published."""
+        """Load the cluster's initial host list. Call this before anything is published."""
         for entry in self._roster.merge(entries):
             if entry.removed and (peer := self._addresses.peer(entry.name)) is not None:
                 self._addresses.remove(peer)
@@ -98,7 +98,7 @@ class Enrolment:
         self._roster.seal([address.name for address in self._addresses.slots])
 
     def merge(self, entries: Sequence[RosterEntry]) -> None:
-        """Merge the roster of a director."""
+        """Merge newer entries into the cluster's host list, and add or remove those hosts."""
         changed = self._roster.merge(entry for entry in entries if entry.stamp)
         if not changed:
             return
@@ -113,7 +113,7 @@ class Enrolment:
         self._membership.apply_fences({entry.name for entry in changed})
 
     def notify_if_removed(self, name: str) -> None:
-        """If this host was removed, list it in the master's heartbeats so that it finds out."""
+        """List a removed host in the master's heartbeats, so that it learns of its removal."""
         entry = self._roster.get(name)
         if entry is not None and name not in self.notified:
             self._update_notice(entry)
@@ -136,7 +136,7 @@ class Enrolment:
         return True
 
     def note_endpoints(self, hosts: AddressSet) -> None:
-        """As the master, remember those of these hosts whose heartbeats report a new endpoint.
+        """As the master, note which of these hosts report a new IP address or port.
 
         An endpoint that an operator has written, in `address_list` or with a key, is kept.
         """
@@ -149,7 +149,7 @@ class Enrolment:
                 self._moved[peer.name] = endpoint
 
     def update_endpoints(self, leads: bool) -> None:
-        """As the master, write the endpoints that have changed since the last tick."""
+        """As the master, write the hosts' changed IP addresses and ports to the host list."""
         moved = self._moved
         self._moved = {}
         entries = [
@@ -161,17 +161,17 @@ class Enrolment:
             self._write(entries)
 
     def admit(self, leads: bool) -> None:
-        """As the master, add all hosts that asked to join since the last tick to the roster."""
+        """As the master, add the hosts that asked to join since the last call to the cluster."""
         applicants = self._applicants
         self._applicants = {}
         new = [name for name in sorted(applicants) if self._roster.get(name) is None]
-        taken = self._names_by_skeleton() if new else {}
+        taken = self._names_by_normalized() if new else {}
         self.rejected = {}
         for name in new:
             if why_not := _why_not_name(name, taken):
                 self.rejected[name] = why_not
             else:
-                taken[skeleton(name)] = name
+                taken[normalize_name(name)] = name
         new = [name for name in new if name not in self.rejected]
         if leads and new:
             self._write(RosterEntry(name, 0, *applicants[name]) for name in new)
@@ -179,9 +179,10 @@ class Enrolment:
     # --- changes of directors --------------------------------------------------------------
 
     def follow_directors(self, added: Sequence[RosterEntry]) -> None:
-        """Start tracking newly promoted directors that this agent did not know before.
+        """Start tracking unknown hosts that were just made directors (eligible to be master).
 
-        A member tracks only directors, so it also stops tracking the demoted hosts.
+        An agent that is not a director tracks only directors, so it also stops tracking the hosts
+        that were demoted.
         """
         for entry in added:
             self._membership.add(entry.name)
@@ -195,9 +196,9 @@ class Enrolment:
             self._roster.seal([address.name for address in self._addresses.slots])
 
     def publish(self) -> None:
-        """As the master, store the hosts of `address_list` as the roster, if not done yet.
+        """As the master, turn the option `address_list` into the replicated host list, once.
 
-        A member that is promoted to director needs to fetch the roster.
+        A host that is later made eligible to be master needs to fetch that list.
         """
         if not self._roster.has_changed:
             self._write(())
@@ -205,7 +206,7 @@ class Enrolment:
     # --- operator requests on the master ---------------------------------------------------
 
     def handle_request(self, request: Request) -> str:
-        """Add a host. Return why that is not possible, or '' on success."""
+        """Add a host to the cluster. Return why that is not possible, or '' on success."""
         (name,) = request.names
         entry = request.entry
         peer = self._addresses.get(name)
@@ -220,18 +221,21 @@ class Enrolment:
         return ""
 
     def remove(self, names: Iterable[str]) -> None:
-        """Remove hosts of the roster in one change."""
+        """Remove the named hosts from the cluster's host list, in one change."""
         entries = filter(None, map(self._roster.get, names))
         self._write([replace(entry, removed=True) for entry in entries])
 
     def restore(self, entries: Iterable[RosterEntry]) -> None:
-        """Write roster entries from a backup, with new timestamps. Unknown hosts are appended."""
+        """Restore the cluster's host list from a backup's entries, giving them new timestamps.
+
+        Hosts that are unknown here are appended.
+        """
         self._write(entries)
 
     def _why_not_add(self, peer: Address | None, entry: RosterEntry) -> str:
         if peer is None and len(self._roster) >= ENTRIES_MAX:
             return f"a cluster can have at most {ENTRIES_MAX} hosts, including removed ones"
-        if peer is None and (why_not := _why_not_name(entry.name, self._names_by_skeleton())):
+        if peer is None and (why_not := _why_not_name(entry.name, self._names_by_normalized())):
             return why_not
         before = self._roster.get(entry.name)
         if peer is not None and before is not None:
@@ -251,7 +255,10 @@ class Enrolment:
         return ""
 
     def why_not_remove(self, name: str) -> str:
-        """Return why a host cannot be removed (it is a director or the last host), or ''."""
+        """Return why a host cannot be removed from the cluster, or '' if it can.
+
+        The last host and the hosts listed as directors (eligible to be master) cannot be removed.
+        """
         if name in self._directors.names:
             fix = "first delete it from the 'directors' option on all hosts"
             if self._directors.has_members:
@@ -263,9 +270,9 @@ class Enrolment:
 
     # --- helpers ---------------------------------------------------------------------------
 
-    def _names_by_skeleton(self) -> dict[str, str]:
+    def _names_by_normalized(self) -> dict[str, str]:
         names = (*self._addresses.names, *self._directors.names, *sorted(self._directors.consoles))
-        return {skeleton(name): name for name in names}
+        return {normalize_name(name): name for name in names}
 
     def _write(self, entries: Iterable[RosterEntry]) -> None:
         self.merge(self._roster.stamp(entries, self._clock.wall_ns))

@@ -30,7 +30,10 @@ from supvisors.model import AddressState
 
 
 class FailureDetector:
-    """Declares hosts lost on the master, and applies the master's decisions on a follower."""
+    """Decides when an unreachable host counts as dead (lost), so that failover can begin.
+
+    Only the master decides. The other agents apply its decisions.
+    """
 
     def __init__(
         self,
@@ -93,7 +96,7 @@ class FailureDetector:
             self._losses.follow_master(master, wall_ns)
 
     def _confirm(self, peer: Address) -> bool:
-        """Return whether a loss may be declared now. Request a lease renewal if one is needed.
+        """Return whether a host may be declared dead now. In NATS mode, renew the lease first.
 
         A master that is partitioned with a single NATS server receives no heartbeats, although its
         lease has not expired yet. The renewal rules out that case.
@@ -159,14 +162,16 @@ class FailureDetector:
 
     @property
     def silent(self) -> AddressSet:
-        """The peers that are SILENT or isolated."""
+        """The peers that send no heartbeats (SILENT) or are excluded (ISOLATED)."""
         return (
             self._addresses.in_state(AddressState.SILENT, AddressState.ISOLATED)
             - self._local.as_set
         )
 
     def away(self, *, names_all: bool) -> Iterator[AbsentPeer]:
-        """Yield the silent hosts whose supervisord is alive, with the state of their agents.
+        """Yield the hosts that send no heartbeats although their supervisord responds to probes.
+
+        Each result includes the state of the host's agent.
 
         Args:
             names_all: also yield all other silent hosts.
@@ -197,12 +202,18 @@ class FailureDetector:
     def _follower_probe_result(
         self, peer: Address, reported: Mapping[str, AbsentPeer]
     ) -> AbsentPeer | None:
-        """Return a follower's probe result for a host. It is trusted only for a limited time."""
+        """Return another agent's recent report that a host's supervisord is alive, or None.
+
+        Such a report is trusted only for a limited time.
+        """
         is_over = self._clock.now >= self._probes.last_sign_s(peer) + ONE_AGAINST_TWO_S
         return None if is_over or self._probes.is_dead(peer) else reported.get(peer.name)
 
     def _follower_probe_results(self) -> dict[str, AbsentPeer]:
-        """Return the probe results of usable followers by host, preferring the first follower."""
+        """Return, by host name, other agents' reports that a host's supervisord is alive.
+
+        If several agents report on one host, the first in the address list is used.
+        """
         followers = self._addresses.of(self._membership.usable & self._membership.reporting_probes)
         heartbeats = [
             follower.heartbeat for follower in reversed(followers) if follower.heartbeat is not None
@@ -210,10 +221,10 @@ class FailureDetector:
         return {away.address: away for heartbeat in heartbeats for away in heartbeat.away}
 
     def known_away(self) -> tuple[AbsentPeer, ...]:
-        """Return the silent hosts that the master reports, with the state of their agents.
+        """Return the hosts that send no heartbeats, each with the known state of its agent.
 
-        If this agent is the master or has none, return the silent hosts whose supervisord is known
-        here to be alive.
+        The list comes from the master. If this agent is the master or has none, it has only the
+        hosts whose supervisord is known here to be alive.
         """
         master = self._leadership.master
         if master is None or master is self._local:
@@ -221,7 +232,10 @@ class FailureDetector:
         return master.heartbeat.away if master.heartbeat is not None else ()
 
     def _should_probe(self) -> bool:
-        """Return whether this agent probes: it is the master, is next in line, or has no master."""
+        """Return whether this agent must send liveness probes to the other hosts' supervisords.
+
+        It must if it is the master, is next in line, or has no master.
+        """
         master = self._leadership.master
         if master is None or master is self._local:
             return True

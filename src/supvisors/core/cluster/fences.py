@@ -23,19 +23,19 @@ class Fences:
         self._all = self._sorted()
 
     def all(self) -> tuple[Fence, ...]:
-        """Return all records, sorted by address."""
+        """Return every record that excludes (fences) or readmits a host, sorted by host name."""
         return self._all
 
     def _sorted(self) -> tuple[Fence, ...]:
         return tuple(fence for _, fence in sorted(self._records.items()))
 
     def is_fenced(self, address: str) -> bool:
-        """Return whether an address is fenced."""
+        """Return whether a host is fenced, which means excluded from the cluster."""
         fence = self._records.get(address)
         return fence is not None and fence.fenced
 
     def set_fenced(self, address: str, fenced: bool, by: str, auto: bool = False) -> bool:
-        """Fence or unfence an address, and return whether a record was written.
+        """Exclude (fence) a host from the cluster or readmit it. Return whether that was recorded.
 
         Unfencing writes a record even if no fence is known, because a peer may have one that was
         ignored here.
@@ -53,7 +53,7 @@ class Fences:
         return True
 
     def merge(self, fences: Iterable[Fence]) -> list[Fence]:
-        """Adopt the records that take precedence over the local ones, and return them."""
+        """Adopt and return the host exclusions (fences) that supersede the local ones."""
         higher = []
         for fence in fences:
             ours = self._records.get(fence.address)

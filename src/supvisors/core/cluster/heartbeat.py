@@ -40,7 +40,10 @@ class HeartbeatSender:
 
     @property
     def _is_alone(self) -> bool:
-        """Whether there never was a peer. A removed peer still needs heartbeats to learn of it."""
+        """Whether this agent has never had a peer, and so need not send heartbeats.
+
+        A removed peer still needs heartbeats to learn of its removal.
+        """
         return len(self._addresses) == 1 and self._last is None
 
     @property
@@ -49,7 +52,7 @@ class HeartbeatSender:
         return min(1.0, count / SMALL_CLUSTER_SIZE) * SPACING_S + SPACING_PER_ADDRESS_S * count
 
     def tick(self, now: float, heartbeat: Heartbeat) -> bool:
-        """Send the heartbeat of a local tick, and return whether it was sent."""
+        """Send the periodic heartbeat unless there never was a peer. Return whether it was sent."""
         if not self._is_alone:
             self._send(now, heartbeat)
         return not self._is_alone
@@ -91,7 +94,7 @@ class HeartbeatSender:
 
     @property
     def sent_directors_stamp(self) -> int:
-        """The timestamp of the list of directors that the last heartbeat reported, or 0."""
+        """The version of the list of eligible masters in the last heartbeat sent, or 0."""
         return self._last.directors_stamp if self._last is not None else 0
 
     @property

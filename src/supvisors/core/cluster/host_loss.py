@@ -78,7 +78,10 @@ class HostLosses:
 
     @property
     def unknown(self) -> AddressSet:
-        """The silent or isolated hosts for which this agent has no snapshot and no loss record."""
+        """The unreachable or excluded hosts whose processes this agent has never received.
+
+        Hosts that were already declared lost are left out.
+        """
         return self._gone - self._loaded - self._lost
 
     @property
@@ -93,7 +96,7 @@ class HostLosses:
 
     @property
     def reported_to_master(self) -> AddressSet:
-        """The lost hosts that this agent has reported but the latest master has no data about."""
+        """The dead hosts whose last process states this agent has sent to a master lacking them."""
         return (
             self._lost & self._missed_by_master & reduce(or_, self._reported.values(), NO_ADDRESSES)
         )
@@ -117,7 +120,9 @@ class HostLosses:
     def handle_snapshot(
         self, peer: Address, lost: Iterable[HostLost], kept: AddressSet, leads: bool
     ) -> None:
-        """Mark a peer whose snapshot has arrived as not lost, and store the losses that it lists.
+        """Mark a peer as alive because its process snapshot arrived, and store its lost hosts.
+
+        `lost` holds the hosts that the peer has declared dead.
 
         Args:
             kept: the hosts from earlier pages of the snapshot that are still lost.
@@ -150,7 +155,7 @@ class HostLosses:
     def declare(
         self, wall_ns: int, is_new_master: bool, is_certain: Callable[[Address], bool]
     ) -> list[Address]:
-        """As the master, declare the silent and isolated hosts lost.
+        """As the master, declare unreachable or excluded hosts dead, and update their processes.
 
         Args:
             wall_ns: the current time in POSIX ns.
@@ -173,12 +178,11 @@ class HostLosses:
                 declared.append(peer)
         return declared
 
-    def assume(self, peer: Address, wall_ns: int) -> None:
-        """Treat a host as lost at this time, in POSIX ns, for a dry run."""
-        self._apply(peer, self._loss_of(peer, wall_ns))
-
     def follow_master(self, master: Address, wall_ns: int) -> None:
-        """Apply the host losses that the master has declared, and report any that it missed."""
+        """Mark the processes of the hosts that the master has declared dead as ended.
+
+        Also send the master the last known process states of unreachable hosts that it lacks.
+        """
         self._report_to_master(master, wall_ns)
         if master is not self._followed_master:
             self._followed_master = master
@@ -240,7 +244,7 @@ class HostLosses:
         return tuple(self._loss_of(peer, 0) for peer in self._addresses.of(hosts))
 
     def adopt(self, silent: tuple[HostLost, ...]) -> None:
-        """Show the process states that a peer reports for hosts whose snapshots never arrived."""
+        """Use a peer's copy of the process states of hosts that never sent theirs to this agent."""
         reported = {last.address: last for last in silent}
         for peer in self._addresses.of(self._addresses.set_of(reported) & self.unlisted):
             last = reported[peer.name]
@@ -282,14 +286,17 @@ class HostLosses:
 
 
 def _present_names(lost: HostLost) -> str:
-    """Return the names of the processes that were present on a host, for the log."""
+    """Return the names of the processes that were active on a lost host, for the log."""
     names = [info.namespec for info in lost.processes if info.state in PRESENT_STATES]
     more = [f"{len(names) - NAMES_MAX} more"] if len(names) > NAMES_MAX else []
     return ", ".join([*names[:NAMES_MAX], *more]) or "nothing"
 
 
 def _has_newer_heartbeat(peer: Address, lost: HostLost) -> bool:
-    """Return whether this agent has a later heartbeat from the host than the master had."""
+    """Return whether this agent has a heartbeat that contradicts the master's loss record.
+
+    That is a heartbeat from the host that is later than the last one that the master had.
+    """
     if peer.state in _GONE or peer.state is AddressState.UNKNOWN or peer.heartbeat is None:
         return False
     return peer.incarnation != lost.boot or peer.heartbeat.number > lost.beat

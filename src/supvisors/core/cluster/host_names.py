@@ -23,6 +23,6 @@ def why_invalid(name: str) -> str:
     )
 
 
-def skeleton(name: str) -> str:
+def normalize_name(name: str) -> str:
     """Normalize a host name so that lookalikes, such as `node-1` and `N0de_l`, are equal."""
     return name.casefold().translate(_LOOKALIKES).rstrip("-")

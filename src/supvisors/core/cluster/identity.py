@@ -107,7 +107,7 @@ class NameHolders:
         return None if is_open and not self._membership.is_reachable(address) else latest
 
     def admits(self, address: Address, machine: Machine) -> bool:
-        """Return whether a machine may use a name."""
+        """Return whether a machine may use a host name: it owns the name, or the name is free."""
         return self._decide(address, self.holder(address), machine) == "granted"
 
     def is_in_doubt(self, peer: Address) -> bool:
@@ -157,7 +157,7 @@ class NameHolders:
             self._outbox.emit(ProbeHolders(self._probed))
 
     def warnings(self) -> Iterator[str]:
-        """Yield a warning for each other machine that is denied the name that it uses."""
+        """Yield a warning for each machine that uses a host name that another machine owns."""
         for name, claims in sorted(self._claims.items()):
             peer = self._addresses.peer(name)
             holder = self.holder(peer) if peer is not None else None
@@ -168,7 +168,9 @@ class NameHolders:
                         yield explain(name, NameResponse(decision, claim.machine, holder))
 
     def replace(self, name: str, *, is_lost: bool) -> str:
-        """As the master, release the name of a dead machine. Return why not, or '' if it is done.
+        """As the master, free a dead machine's host name so that a new machine can use it.
+
+        Return why that is not possible, or '' on success.
 
         Args:
             is_lost: the failure detector has no sign that the host is alive.
@@ -213,7 +215,7 @@ class NameHolders:
         return self._clock.now < claim.received_s + 2 * self._limits.inactivity_s
 
     def _update_claims(self, address: Address, holder: Machine) -> bool:
-        """Update the other machines' requests for a host name by one tick.
+        """Recheck the machines that want a host name owned by another, once per heartbeat period.
 
         Return whether any of these machines is still asking for the name.
         """
@@ -340,7 +342,7 @@ class OwnName:
         return peer is None or self._holders.admits(peer, machine)
 
     def receive(self, peer: Address, message: NameClaim | NameResponse) -> None:
-        """Handle a peer's request to use its host name, or a director's response to ours."""
+        """Handle a peer's request to use its host name, or the response to this agent's request."""
         if isinstance(message, NameResponse):
             if self._directors.includes(peer.name):
                 self._handle_response(peer.name, message)
@@ -350,7 +352,7 @@ class OwnName:
                 self._outbox.emit(SendNameMessage(peer.name, response))
 
     def tick(self, machine: Machine | None) -> None:
-        """Store the local machine's description, and ask directors to confirm its name if due."""
+        """Store this machine's identity, and periodically ask peers to confirm its host name."""
         self.machine = machine
         self.review()
         self._holders.tick()
@@ -378,7 +380,7 @@ class OwnName:
             self._outbox.note("this machine cannot use its host name", ("why", why), level="warn")
 
     def warnings(self) -> Iterator[str]:
-        """Yield why this machine is suspended, or else which other machines are."""
+        """Yield warnings about machines, including this one, that use another's host name."""
         name = self._local.name
         if self.objection is not None:
             yield f"this machine is excluded from the cluster: {explain(name, self.objection)}"

@@ -32,13 +32,16 @@ class LastReports:
         self._saved_hosts = NO_ADDRESSES
 
     def load(self, saved: Iterable[HostLost]) -> None:
-        """Load the snapshots that the previous agent saved."""
+        """Load the other hosts' process states that were saved before this agent's restart."""
         self._inherited = {report.address: report for report in saved}
         self._inherited_hosts = self._addresses.set_of(self._inherited)
         self._saved_hosts = self._inherited_hosts
 
     def processes(self, name: str, probe_secret: str) -> tuple[ProcessInfo, ...]:
-        """Return the saved snapshot of a host, or () if it is from another run of supervisord."""
+        """Return a host's saved process states, or () if its supervisord has restarted since.
+
+        `probe_secret` identifies the current run of that supervisord.
+        """
         report = self._inherited.get(name)
         return report.processes if report is not None and report.witness == probe_secret else ()
 

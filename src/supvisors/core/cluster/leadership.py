@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from supvisors.core.cluster.ballots import Ballots
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.election import Rank, Voter, choose, outnumbers, wins
 from supvisors.core.cluster.roster import Roster
@@ -18,6 +17,7 @@ from supvisors.core.messages import Vote
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SETTLED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
+from supvisors.core.state.address_table import AddressTable
 from supvisors.model import AddressState
 
 #: When two masters meet: the ticks for counting their followers, and for deciding which one stays.
@@ -26,9 +26,62 @@ MEETING_TICKS: Final = 3.0
 #: The maximum number of hosts that one message names.
 NAMES_MAX: Final = 20
 
+#: The fields of a `Voter` that the election uses, apart from its identity.
+_Ballot = tuple[Vote | None, Vote | None, int, bool, bool]
+
+
+class Ballots:
+    """Groups the peers by their last vote, so that an election need not examine every peer.
+
+    `choose` and `wins` give the same result for `sample` as for all voters.
+    """
+
+    def __init__(self, addresses: AddressTable) -> None:
+        self._addresses = addresses
+        self._voters: dict[Address, Voter] = {}
+        self._groups: dict[_Ballot, AddressSet] = {}
+
+    def cast(self, peer: Address, voter: Voter) -> None:
+        """Store a peer's latest vote in the master election, replacing its previous vote."""
+        before = self._voters.get(peer)
+        if before is not None:
+            ballot = self._ballot(before)
+            if others := self._groups.pop(ballot) - peer.as_set:
+                self._groups[ballot] = others
+        self._voters[peer] = voter
+        self._join(peer, voter)
+
+    def all(self, peers: AddressSet) -> list[Voter]:
+        """Return the latest vote of each of these peers as a `Voter`, in address list order."""
+        return [self._voters[peer] for peer in self._addresses.of(peers)]
+
+    def sample(self, peers: AddressSet, own: Vote | None) -> list[Voter]:
+        """Return a subset of these peers' votes that gives the same election result as all votes.
+
+        The subset has one peer from each group of peers that voted alike, plus every peer that has
+        received a vote.
+
+        Args:
+            own: this agent's last vote.
+        """
+        firsts = NO_ADDRESSES
+        named = [own.address] if own is not None else []
+        for (vote, *_), group in self._groups.items():
+            if voting := group & peers:
+                firsts |= voting.first()
+                named += [vote.address] if vote is not None else []
+        return self.all(firsts | (self._addresses.set_of(named) & peers))
+
+    def _join(self, peer: Address, voter: Voter) -> None:
+        ballot = self._ballot(voter)
+        self._groups[ballot] = self._groups.get(ballot, NO_ADDRESSES) | peer.as_set
+
+    def _ballot(self, voter: Voter) -> _Ballot:
+        return voter.vote, voter.claim, voter.followed_epoch, voter.follows, voter.has_quorum
+
 
 class Leadership:
-    """This agent's vote, and the master that results from it.
+    """Runs this agent's part of the master election, and tracks the resulting master.
 
     Args:
         tick_s: the time between two heartbeats.
@@ -79,7 +132,7 @@ class Leadership:
         self.has_rival = False
 
     def update_votes(self, peers: AddressSet) -> None:
-        """Read the votes of these directors from their last heartbeats."""
+        """Read the master election votes of these peers from their last heartbeats."""
         for peer in self._addresses.of(peers):
             if peer.heartbeat is None:
                 continue
@@ -93,13 +146,14 @@ class Leadership:
     def update_followed_epochs(
         self, changed: AddressSet, directors: AddressSet, usable: AddressSet
     ) -> None:
-        """Raise the minimum election epoch to the highest that any non-director has followed.
+        """Make future elections use an epoch above any that a non-voting host has followed.
 
-        Those hosts reject a master with a lower epoch.
+        Those hosts reject a master with a lower epoch, and they may have outlived all directors
+        (hosts that can become master).
 
-        These hosts may have outlived all directors. Each host's epoch is accepted only once, or it
-        could force a new epoch with every heartbeat. It is accepted again after the usable
-        directors change, because only then can this agent have missed an epoch.
+        Each host's epoch is accepted only once, or the host could force a new epoch with every
+        heartbeat. It is accepted again after the usable directors change, because only then can
+        this agent have missed an epoch.
 
         Args:
             changed: the peers that may have changed since the last call.
@@ -116,7 +170,7 @@ class Leadership:
 
     @property
     def highest_epoch(self) -> int:
-        """The highest epoch that this agent knows of."""
+        """The highest epoch (the number of a master's term) that this agent knows of."""
         return max(self._epoch, self._floor, self._directors_epoch, self.highest_epoch_followed)
 
     def exceed(self, epoch: int) -> None:
@@ -155,7 +209,7 @@ class Leadership:
         may_split: bool,
         reachable_count: int,
     ) -> bool:
-        """Vote again, and return whether the master changed.
+        """Recompute this agent's vote in the master election. Return whether the master changed.
 
         Args:
             usable: the usable directors.
@@ -206,10 +260,11 @@ class Leadership:
         return self.master is not before
 
     def _delay_if_challenged(self, voters: Sequence[Voter], chosen: Vote | None) -> Vote | None:
-        """Return the vote, keeping the old one briefly if this master has seen a higher epoch.
+        """Return the vote to cast, delaying a change if this master has seen a higher epoch.
 
-        It may have missed the election of another master, whose followers' heartbeats are about to
-        arrive. Until then it neither acts nor starts a new epoch.
+        This master may have missed the election of another master, whose followers' heartbeats are
+        about to arrive. For about one heartbeat period it keeps its old vote, and neither acts nor
+        starts a new epoch.
         """
         own = self.vote
         now = self._clock.now
@@ -235,7 +290,7 @@ class Leadership:
         rank: Rank,
         usable: AddressSet,
     ) -> Vote | None:
-        """Return the vote for the case that two masters, each with followers, have met.
+        """Return the vote to cast when two masters with followers meet after a network partition.
 
         Followers stay with their master until the one with more followers starts an epoch above
         both.
@@ -262,7 +317,7 @@ class Leadership:
 
     @property
     def followed_vote(self) -> Vote | None:
-        """The vote for the current master, or None if there is no master."""
+        """The current master's name, run ID and epoch, or None if there is no master."""
         return self.vote if self.master is not None else None
 
     def why_no_master(self, count: int, voter_count: int, quorum: int) -> str:

@@ -38,7 +38,7 @@ RESPONSE_TIMEOUT_S: Final = 3.0
 
 @dataclass(frozen=True, slots=True)
 class _Operation:
-    """A read or write that is in flight.
+    """A request to read or write the master lease in NATS that has no response yet.
 
     Attributes:
         value: the value being written, or None for a read.
@@ -50,7 +50,7 @@ class _Operation:
 
 
 class Lease:
-    """Observes, acquires and renews the lease on one director.
+    """Acquires and renews the master lease, a key in NATS whose holder is the cluster's master.
 
     Args:
         incarnation: the ID of this run of the agent.
@@ -94,15 +94,16 @@ class Lease:
 
     @property
     def has_expired(self) -> bool:
-        """Whether the held lease has expired, although `advance` has not released it yet."""
+        """Whether this agent's master lease has expired but has not been released yet."""
         return self.held is not None and self._clock.now >= self.renewed_s + HOLD_S
 
     @property
     def excludes_us(self) -> bool:
-        """Whether this host may not take the lease, because the lease omits it as a director.
+        """Whether the master lease has a list of eligible hosts that omits this host.
 
-        The lease's list of directors is ignored if the directors have changed since it was written,
-        or if the cluster has had later masters in another topology.
+        This host may then not take the lease. The list is ignored if the eligible hosts (directors)
+        have changed since it was written, or if the cluster has had later masters in another
+        topology.
         """
         seen = self.seen
         if seen is None or self._directors is None or self._is_forced or not seen.directors:
@@ -111,7 +112,7 @@ class Lease:
         return self._own[0] not in seen.directors and not is_outdated
 
     def force(self) -> None:
-        """Allow this host to take the free lease even if the lease omits it as a director."""
+        """Allow this host to take the free master lease even if it is not listed as eligible."""
         self._is_forced = True
 
     def is_over(self, mastership: Vote) -> bool:
@@ -156,20 +157,20 @@ class Lease:
             self._is_unsure = True
             self._next_s = now + (POLL_S / 2 if result.outcome == "failed" else 0.0)
         elif operation.value is None:
-            self._see(result.revision, result.value, operation.sent_s)
+            self._record_value(result.revision, result.value, operation.sent_s)
             self._next_s = now if self._is_ours else now + POLL_S
         else:
             self._written(operation, operation.value, result.revision)
 
     def renew_soon(self) -> None:
-        """Send a new renewal as soon as possible."""
+        """Renew the master lease as soon as possible instead of at the next regular time."""
         self._is_renewal_urgent = True
         if self._in_flight is None and not self._is_unsure:
             self._next_s = self._clock.now
             self.due_s = self._clock.now
 
     def resign(self) -> None:
-        """Release the key when the agent exits, so that others need not wait for it to expire."""
+        """Release the master lease at exit, so that other hosts need not wait for it to expire."""
         if self._token is not None:
             self._step_down("the agent is exiting")
         if self._is_ours:
@@ -191,7 +192,7 @@ class Lease:
         return self.seen_s + self._rank_s + (0.0 if is_free else TTL_S)
 
     def _next_operation_s(self, may_hold: bool) -> float:
-        """Return when the next operation is due."""
+        """Return the monotonic time at which the master lease must next be read or written."""
         if self._is_unsure:
             return self._next_s
         if self._is_ours:
@@ -235,7 +236,7 @@ class Lease:
 
     def _written(self, operation: _Operation, value: LeaseValue, revision: int) -> None:
         is_second = value == self.seen
-        self._see(revision, value, operation.sent_s)
+        self._record_value(revision, value, operation.sent_s)
         if value.token != self._token or not value.holder:
             self._next_s = self._clock.now + POLL_S
         elif not is_second:
@@ -248,7 +249,7 @@ class Lease:
             self.renewed_s = operation.sent_s
             self._next_s = operation.sent_s + (0.0 if self._is_renewal_urgent else RENEW_S)
 
-    def _see(self, revision: int, value: LeaseValue | None, sent_s: float) -> None:
+    def _record_value(self, revision: int, value: LeaseValue | None, sent_s: float) -> None:
         # A key that is still missing may have been taken and deleted since the previous read.
         is_in_doubt = value is None and sent_s >= self._known_s + HOLD_S
         if (revision, value) != (self._revision, self.seen) or is_in_doubt:

@@ -49,7 +49,7 @@ class _ProbeState:
 
 
 class LivenessProbes:
-    """The probe targets and results of this agent.
+    """Tracks direct checks (probes) of whether a host's supervisord is alive without its agent.
 
     Args:
         tick_s: the time between two heartbeats.
@@ -79,7 +79,7 @@ class LivenessProbes:
         self.responding = NO_ADDRESSES
 
     def outdated_targets(self, changed: AddressSet) -> AddressSet:
-        """Return those of these peers whose probe targets need updating.
+        """Return those of these peers whose liveness probe must be started, changed or stopped.
 
         A peer that becomes late afterwards is reported as changed again at that time.
         """
@@ -117,7 +117,7 @@ class LivenessProbes:
         return None
 
     def _update_target(self, peer: Address) -> bool:
-        """Update the probe target of a peer, and return whether it changed."""
+        """Start, change or stop the liveness probe of a peer. Return whether anything changed."""
         target = self._target_for(peer)
         if target == self._targets.get(peer.index):
             return False
@@ -161,7 +161,10 @@ class LivenessProbes:
             )
 
     def latest_response(self, peer: Address) -> ProbeReport | None:
-        """Return a supervisord's response if it is recent and newer than the last heartbeat."""
+        """Return a supervisord's reply to a liveness probe, or None if there is no recent one.
+
+        A reply from before the host's last heartbeat is ignored.
+        """
         probe = self._known.get(peer.name)
         if probe is None or peer.has_left or probe.gone_s > NEVER:
             return None
@@ -177,7 +180,10 @@ class LivenessProbes:
         return max(probe.alive_s, peer.liveness.received_s, peer.liveness.unknown_s)
 
     def is_dead(self, peer: Address) -> bool:
-        """Return whether a host's probe port has refused a connection since its last heartbeat."""
+        """Return whether a host's supervisord has refused a probe since the last heartbeat.
+
+        A refused connection shows that the machine is up but supervisord is not.
+        """
         probe = self._known.get(peer.name)
         return probe is not None and probe.gone_s > peer.liveness.received_s
 

@@ -64,7 +64,7 @@ class PeerLimits:
 
 
 class Membership(Reachability):
-    """The states of this agent's peers.
+    """Updates each peer's state (RUNNING, SILENT, ...) from its heartbeats and from timeouts.
 
     Attributes:
         needs_long_form: the peers that need heartbeats with names instead of index sets.
@@ -120,7 +120,7 @@ class Membership(Reachability):
         self.due_s: float | None = None
 
     def start(self, fences: tuple[Fence, ...]) -> None:
-        """Start waiting for the peers, and apply the saved fences."""
+        """Start waiting for the peers' heartbeats, and isolate the hosts saved as excluded."""
         self._start_s = self._clock.now
         self.fences = Fences(fences)
         for peer in self.peers:
@@ -152,7 +152,7 @@ class Membership(Reachability):
 
     @property
     def is_fenced_out(self) -> bool:
-        """Whether a director that is still sending heartbeats has fenced this host."""
+        """Whether a live host that can become master has excluded this host from the cluster."""
         oldest_s = self._clock.now - self._limits.inactivity_s
         isolated = self._addresses.in_state(AddressState.ISOLATED) & self.directors
         return any(
@@ -192,7 +192,7 @@ class Membership(Reachability):
         self.needs_long_form -= peer.as_set
 
     def set_directors(self, directors: AddressSet) -> None:
-        """Set the hosts that currently run as directors, in a star or in NATS mode."""
+        """Set which hosts can currently become master, in the star topology or in NATS mode."""
         changed = (directors ^ self.directors) & self._addresses.others
         self.directors = directors
         self.observers = directors
@@ -205,11 +205,14 @@ class Membership(Reachability):
                 self._review(peer)
 
     def restore_fences(self, fences: tuple[Fence, ...]) -> None:
-        """Merge the fences of a backup, including those of removed hosts."""
+        """Merge a backup's records of excluded (fenced) hosts, including those of removed hosts."""
         self._merge(self._local, fences)
 
     def apply_fences(self, names: Collection[str]) -> None:
-        """Isolate each of the named hosts that is fenced, even if it was removed and re-added."""
+        """Disconnect those of the named hosts that are recorded as excluded from the cluster.
+
+        This also covers a host that was removed and added again.
+        """
         for fence in self.fences.all():
             if fence.fenced and fence.address in names:
                 self._apply_fence(fence)
@@ -309,7 +312,10 @@ class Membership(Reachability):
         self._review(peer)
 
     def introduce(self, peer: Address, incarnation: str, secret: str) -> None:
-        """Set the identity of a peer's agent from another peer's report instead of a heartbeat."""
+        """Record the run ID and liveness probe secret of a peer, as reported by another host.
+
+        They normally come from the peer's own heartbeats.
+        """
         peer.introduce(incarnation, secret)
         self._review(peer)
 
@@ -319,15 +325,15 @@ class Membership(Reachability):
         self._review(peer)
 
     def set_silent_for_master(self, away: AddressSet) -> None:
-        """Set the hosts that the master reports as silent or isolated."""
+        """Record the hosts that the master cannot reach, so that startup does not wait for them."""
         self._away = away
 
     def mark_abandoned(self, peer: Address) -> None:
-        """Record that a supervisord died, and that no agent reports the programs that still run."""
+        """Record that a host's programs may run unmonitored: its supervisord and agent are gone."""
         peer.liveness.is_abandoned = True
 
     def set_fenced(self, address: Address, fenced: bool, auto: bool = False) -> None:
-        """Fence or unfence a peer.
+        """Exclude (fence) a peer from the cluster or readmit it, and save the decision.
 
         Args:
             auto: the peer is fenced because it is silent, not by an operator.
@@ -365,13 +371,16 @@ class Membership(Reachability):
         self.due_s = min([due_s for due_s in dues if due_s is not None], default=None)
 
     def _hold_on_mass_silence(self) -> None:
-        """Allow one more timeout if many hosts fall silent: they may be switching NATS servers."""
+        """Extend the heartbeat timeout once if many hosts stop sending at the same time.
+
+        They may be switching to another NATS server.
+        """
         now = self._clock.now
         limit_s = self._limits.inactivity_s
         if self._mass_s is None or now < self._mass_s or self.is_held:
             return
-        there = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
-        late = (there & self.late) - self.relayed
+        connected = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
+        late = (connected & self.late) - self.relayed
         count = len(late) if late - self.presumed_alive else 0  # once the first one is due
         if count > max(MASS_COUNT, MASS_SHARE * len(self._addresses)):
             self._held_s = now + limit_s
@@ -483,7 +492,7 @@ class Membership(Reachability):
         self._fencing = self._fencing.with_member(peer, bool(heartbeat.fences))
 
     def _are_observers(self, peer: Address) -> bool:
-        """Return whether a peer and this host both know all hosts of the cluster."""
+        """Return whether a peer and this host both receive the heartbeats of all hosts."""
         return peer in self.observers and not self._roles.is_member
 
     def _read_report(self, peer: Address, heartbeat: Heartbeat) -> None:
@@ -542,7 +551,7 @@ class Membership(Reachability):
     # --- fences ----------------------------------------------------------------------------
 
     def _merge(self, sender: Address, fences: tuple[Fence, ...]) -> None:
-        """Merge the fence records from a peer, which other hosts may have written."""
+        """Merge, save and apply a peer's records of excluded (fenced) hosts."""
         if not fences:
             return
         higher = self.fences.merge(fence for fence in fences if self._accepts_fence(fence))
@@ -555,17 +564,18 @@ class Membership(Reachability):
             self._apply_fence(fence)
 
     def _merge_ignored_fences(self) -> None:
-        """Merge the peers' fence records again, after a host has gone from RUNNING to SILENT.
+        """Apply the peers' exclusions of a host that were ignored while the host was reachable.
 
-        An automatic fence is ignored while its host is RUNNING. A later heartbeat would not apply
-        it, because unchanged heartbeats are not processed.
+        An automatic exclusion (fence) is ignored while its host is RUNNING, so this is called when
+        a host becomes SILENT. A later heartbeat would not apply it, because unchanged heartbeats
+        are not processed.
         """
         for peer in self._addresses.of(self.usable & self._fencing):
             assert peer.heartbeat is not None, f"{peer.name} is usable but has sent no heartbeat"
             self._merge(peer, peer.heartbeat.fences)
 
     def _accepts_fence(self, fence: Fence) -> bool:
-        """Return whether a fence record from another agent applies here.
+        """Return whether to apply another agent's record that excludes (fences) or readmits a host.
 
         An agent never isolates itself. An automatic fence of a RUNNING peer is ignored too: after a
         partition in which both sides fenced each other, it would separate hosts that are connected.
@@ -619,7 +629,7 @@ class Membership(Reachability):
             self.step(peer, AddressTrigger.INACTIVE)
 
     def _check_death(self, peer: Address) -> None:
-        """Mark a peer with a dead supervisord as SILENT once its heartbeats are two ticks late."""
+        """Mark a peer as SILENT early if its supervisord is dead and two heartbeats are missing."""
         is_overdue = self._clock.now >= peer.liveness.grace_s and self.is_late(peer)
         if is_overdue and not self.is_fresh(peer):
             self.step(peer, AddressTrigger.DIED)
@@ -633,7 +643,7 @@ class Membership(Reachability):
 
         Its host can then be declared lost.
         """
-        assert peer.heartbeat is not None, "it said that it is orphaned"
+        assert peer.heartbeat is not None, "only a heartbeat marks a host as orphaned"
         peer.heartbeat = replace(peer.heartbeat, orphaned=False)
         peer.liveness.is_abandoned = True
         reason = (

@@ -22,7 +22,7 @@ def shares_indexes(heartbeat: Heartbeat, ours: Digests) -> bool:
 def report_of(
     sender: Address, heartbeat: Heartbeat, addresses: AddressTable, ours: Digests
 ) -> PeerReport:
-    """Return a heartbeat's report on other hosts, as sets over the local address list."""
+    """Decode which hosts a heartbeat's sender reports as unreachable, late, silent and so on."""
     others = addresses.all - sender.as_set
     sets = heartbeat.peers
     if sets is not None and shares_indexes(heartbeat, ours):
@@ -49,10 +49,10 @@ def report_of(
 def member_report(
     sender: Address, heartbeat: Heartbeat, addresses: AddressTable, directors: AddressSet
 ) -> PeerReport:
-    """Return which directors the sender of a heartbeat cannot reach, as a `PeerReport`.
+    """Return which directors (hosts that can become master) a heartbeat's sender cannot reach.
 
-    This is used for heartbeats between a member and a director. A sending director is assumed to
-    reach no other director.
+    This is used for heartbeats between a director and a host that is not one. A sending director is
+    assumed to reach no other director.
     """
     if sender in directors:  # A director's heartbeat has no list of names.
         return PeerReport(directors - sender.as_set)
@@ -60,16 +60,16 @@ def member_report(
 
 
 class ReportIndex:
-    """The reverse index of one field of `PeerReport`: for each host, the peers that list it."""
+    """Maps each host to the peers that report it in one category, such as unreachable."""
 
     def __init__(self) -> None:
         self._reporters: defaultdict[int, AddressSet] = defaultdict(lambda: NO_ADDRESSES)
 
     def update(self, reporter: Address, before: AddressSet, after: AddressSet) -> None:
-        """Record that the set reported by a peer has changed."""
+        """Update the index after the set of hosts that a peer reports has changed."""
         for index in (before ^ after).indexes():
             self._reporters[index] ^= reporter.as_set
 
     def of(self, address: Address) -> AddressSet:
-        """Return the peers whose reported set contains an address."""
+        """Return the peers that report this host in the index's category, such as unreachable."""
         return self._reporters[address.index]

@@ -62,7 +62,7 @@ def _never() -> bool:
 
 @dataclass(slots=True)
 class _Pending:
-    """An outgoing call that has no outcome yet.
+    """An outgoing remote call that has neither received a response nor timed out yet.
 
     Attributes:
         call: the message, or None for a call to the local supervisord.
@@ -86,7 +86,7 @@ class _Pending:
 
 
 class PeerCalls:
-    """The outgoing and incoming calls of this agent.
+    """Sends remote calls to other agents with retries, and filters duplicate incoming calls.
 
     Args:
         incarnation: the ID of this run of the agent.
@@ -135,7 +135,7 @@ class PeerCalls:
     def call(
         self,
         address: Address,
-        verb: RpcAction,
+        action: RpcAction,
         namespec: str,
         argument: str,
         outcome: Outcome,
@@ -160,7 +160,7 @@ class PeerCalls:
             address,
             self._clock.now + patience_s,
             outcome,
-            verb in READS,
+            action in READS,
             patience_s=patience_s,
             is_void=is_void,
         )
@@ -172,18 +172,18 @@ class PeerCalls:
         self._outbox.note(
             "command sent",
             ("address", address.name),
-            ("action", verb),
+            ("action", action),
             ("process", namespec or None),
             ("cause", cause or None),
             ("id", number),
             level="debug" if pending.is_read else "info",
         )
         if address is self._local:
-            self._outbox.emit(RunLocal(number, verb, namespec, argument, cause, run))
+            self._outbox.emit(RunLocal(number, action, namespec, argument, cause, run))
             return
         pending.call = Call(
             number,
-            verb,
+            action,
             namespec,
             argument,
             leader,
@@ -213,20 +213,21 @@ class PeerCalls:
         self._outbox.emit(SendCall(address.name, call))
 
     def renew(self, address: Address, leader: Vote, agent_boot: str, heartbeat: int) -> None:
-        """Send a renewal of a host's self-fencing lease, counted from the given heartbeat of it.
+        """Renew a host's lease on its self-fencing programs, which it stops if the lease expires.
 
-        The call is sent only once, because a retry could refer to a later heartbeat.
+        The lease counts from the time at which the host sent the heartbeat number `heartbeat`. The
+        call is sent only once, because a retry could refer to a later heartbeat.
         """
         call = Call(self.new_id(), "renew", "", "", leader, agent_boot, heartbeat, TIMEOUT_S)
         self._outbox.emit(SendCall(address.name, call))
 
     def new_id(self) -> str:
-        """Return an ID that is unique among the calls and plans of all agents."""
+        """Return a new cluster-wide unique ID for a remote call or a start or stop operation."""
         self._count += 1
         return f"{self._local.name}-{self._incarnation}-{self._count}"
 
     def is_run_command(self, call_id: str) -> bool:
-        """Return whether a waiting call asks a peer to start, cancel or stop a run."""
+        """Return whether a pending remote call starts, cancels or stops a process on a peer."""
         pending = self._pending.get(call_id)
         return pending is not None and pending.call is not None and pending.call.run is not None
 
@@ -274,7 +275,7 @@ class PeerCalls:
 
     def _retry(self, number: str, pending: _Pending) -> None:
         """Send a call again. A rejected call gets a new ID and goes to the host's current agent."""
-        assert pending.call is not None, "our own supervisord does not say 'not yet'"
+        assert pending.call is not None, "calls to the local supervisord are never retried"
         address = pending.address
         pending.retry_s = self._retry_s
         if pending.is_refused:

@@ -81,7 +81,7 @@ class Reachability:
     # --- maintaining the sets --------------------------------------------------------------
 
     def advance(self) -> None:
-        """Update which peers are usable, late and so on, at the start of a loop iteration."""
+        """Update the sets of reachable and late peers for the timeouts that have now expired."""
         now = self._clock.now
         steady = self._steady
         while steady and now >= (first := next(iter(steady))).liveness.received_s + self._steady_s:
@@ -97,7 +97,7 @@ class Reachability:
         return changed
 
     def _review(self, peer: Address) -> None:
-        """Add a peer to or remove it from `usable`, `late` and the other sets of this class.
+        """Recompute whether a peer is reachable, late and so on, and schedule its next check.
 
         Call this after every change to the peer.
         """
@@ -163,19 +163,22 @@ class Reachability:
         return peer in self.usable
 
     def find_relay(self, peer: Address) -> Address | None:
-        """Return the first usable peer that is trusted to reach a host, or None."""
+        """Return a connected peer that can reach a host and forward its updates, or None."""
         return next(self._addresses.each(self._trusted_reporters(peer)), None)
 
     def runs_for_others(self, peer: Address) -> bool:
-        """Return whether a usable director reaches a host and has its process snapshot."""
+        """Return whether a connected peer that can become master sees a host as RUNNING."""
         return bool((self._reporters(peer) & self.directors) - self._unlisted_at.of(peer))
 
     def is_fresh(self, peer: Address) -> bool:
-        """Return whether a usable peer has received a host's latest heartbeats."""
+        """Return whether another connected peer still receives a host's heartbeats on time."""
         return bool(self._trusted_reporters(peer) - self._late_at.of(peer))
 
     def is_shared(self, peer: Address) -> bool:
-        """Return whether at least two usable peers, including a director, can reach a host."""
+        """Return whether at least two connected peers can reach a host, so that it counts as alive.
+
+        At least one of them must be a director (a host that can become master).
+        """
         reporters = self._reporters(peer)
         return len(reporters) > 1 and reporters.intersects(self.directors)
 

@@ -59,12 +59,12 @@ class Roster:
 
     @property
     def has_left(self) -> bool:
-        """Whether this host was removed."""
+        """Whether this host was removed from the cluster."""
         return self._is_unlisted or self.is_reported_removed
 
     @property
     def has_changed(self) -> bool:
-        """Whether the roster has changed since it was created from `address_list`."""
+        """Whether the cluster's host list has changed since it was read from `address_list`."""
         return self.mark != UNCHANGED
 
     def get(self, name: str) -> RosterEntry | None:
@@ -76,11 +76,11 @@ class Roster:
         return tuple(sorted(self._entries.values(), key=lambda entry: (entry.slot, entry.name)))
 
     def is_changing(self, heartbeat: Heartbeat) -> bool:
-        """Return whether the heartbeat's sender has a different roster."""
+        """Return whether the heartbeat's sender has another version of the host list."""
         return heartbeat.roster not in (None, self.mark)
 
     def lacks(self, heartbeat: Heartbeat) -> bool:
-        """Return whether the heartbeat's sender may have roster entries that this agent lacks."""
+        """Return whether the heartbeat's sender may have newer entries in its host list."""
         return (
             heartbeat.roster is not None
             and heartbeat.roster != self.mark
@@ -88,7 +88,7 @@ class Roster:
         )
 
     def stamp(self, entries: Iterable[RosterEntry], wall_ns: int) -> list[RosterEntry]:
-        """Return these entries with a new timestamp and a list position, for the master to merge.
+        """Return host list entries with a new timestamp and a position, for the master to merge.
 
         The first change also includes the entries that came from `address_list`.
 
@@ -113,7 +113,7 @@ class Roster:
         return list(written.values())
 
     def merge(self, entries: Iterable[RosterEntry]) -> list[RosterEntry]:
-        """Adopt the entries that are newer than the local ones, and return them in list order.
+        """Adopt and return the host list entries that are newer than the local ones, in list order.
 
         The first roster that is received replaces `address_list`, so hosts that it lacks are
         removed.
@@ -128,7 +128,7 @@ class Roster:
         return sorted(higher, key=lambda entry: (entry.slot, entry.name))
 
     def seal(self, order: Sequence[str]) -> None:
-        """Recompute the checksums (`mark`, `digests`) with which peers detect a different roster.
+        """Recompute the checksums with which peers detect that their host lists differ.
 
         Args:
             order: the names in local index order, including removed hosts.
@@ -141,7 +141,10 @@ class Roster:
             self.digests = replace(self._changed_digests, addresses=f"{digest:x}")
 
     def stop_comparing_directors(self) -> None:
-        """Stop comparing the `directors` option with peers: a stored list now overrides it."""
+        """Leave the option `directors` out of the configuration checksum that peers compare.
+
+        The option names the hosts that can become master, and a stored list now overrides it.
+        """
         if self._without_directors is not None:
             self._changed_digests = self._without_directors
             self.digests = replace(self._without_directors, addresses=self.digests.addresses)

@@ -85,8 +85,10 @@ _FOLLOWED: Final = (
 )
 
 
-def way(state: SupvisorsState, goal: SupvisorsState) -> tuple[StateTrigger, ...]:
-    """Return the shortest sequence of triggers that leads a follower from `state` to `goal`.
+def shortest_path(state: SupvisorsState, goal: SupvisorsState) -> tuple[StateTrigger, ...]:
+    """Return the shortest sequence of events that changes the cluster state to `goal`.
+
+    An agent uses it to catch up with the master's state.
 
     The follower's clients then see the same states as the master's clients, even if one heartbeat
     covers two changes. The result is empty if no such sequence exists. It is also empty for an
@@ -96,19 +98,22 @@ def way(state: SupvisorsState, goal: SupvisorsState) -> tuple[StateTrigger, ...]
         return ()
     if goal in ENDING and (state is _INITIALIZATION or state in ENDING):
         return ()
-    ways: dict[SupvisorsState, tuple[StateTrigger, ...]] = {state: ()}
+    paths: dict[SupvisorsState, tuple[StateTrigger, ...]] = {state: ()}
     found = [state]
     for reached in found:
         for trigger in _FOLLOWED:
             following = TRANSITIONS.get((reached, trigger), reached)
-            if following not in ways:
-                ways[following] = (*ways[reached], trigger)
+            if following not in paths:
+                paths[following] = (*paths[reached], trigger)
                 found.append(following)
-    return ways.get(goal, ())
+    return paths.get(goal, ())
 
 
 class SystemState:
-    """The Supvisors state that is published to clients. It starts as INITIALIZATION."""
+    """Holds the cluster's overall state, such as DEPLOYMENT or OPERATION, and publishes it.
+
+    It starts as INITIALIZATION.
+    """
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
@@ -116,11 +121,14 @@ class SystemState:
 
     @property
     def status(self) -> SupvisorsStatus:
-        """The status to publish."""
+        """The cluster's overall state, as the message that is published to clients."""
         return SupvisorsStatus(self.state)
 
     def move(self, trigger: StateTrigger) -> bool:
-        """Apply a trigger and publish the result. Return whether the state changed."""
+        """Apply an event to the cluster's state machine. If the state changes, publish it.
+
+        Return whether the state changed.
+        """
         before = self.state
         self.state = TRANSITIONS.get((before, trigger), before)
         if self.state is before:
@@ -135,6 +143,6 @@ class SystemState:
         return True
 
     def follow(self, goal: SupvisorsState) -> None:
-        """Move to the master's state, through all intermediate states."""
-        for trigger in way(self.state, goal):
+        """Change the local cluster state to the master's, publishing every intermediate state."""
+        for trigger in shortest_path(self.state, goal):
             self.move(trigger)

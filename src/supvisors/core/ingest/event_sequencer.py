@@ -55,7 +55,7 @@ _STOPS: Final = frozenset(
 
 @dataclass(slots=True, eq=False)
 class _Incarnation:
-    """One run of a supervisord.
+    """One run of a supervisord, and how many of its numbered events have been published.
 
     Attributes:
         published: all events up to this number were published or announced as missing.
@@ -69,7 +69,7 @@ class _Incarnation:
 
 @dataclass(frozen=True, slots=True)
 class _Request:
-    """A request to a peer for the events of one incarnation, with its deadline."""
+    """A pending request to a peer for the missing events of one run of a supervisord."""
 
     number: int
     peer: str
@@ -79,7 +79,7 @@ class _Request:
 
 @dataclass(slots=True, eq=False)
 class _Source:
-    """The sequencing state for the events of one address.
+    """Tracks which process events of one host are published, held back or missing.
 
     Attributes:
         incarnations: oldest first.
@@ -106,7 +106,7 @@ class _Source:
     is_gone: bool = False
     gone_until_s: float | None = None
 
-    def wanted(self) -> _Incarnation | None:
+    def oldest_incomplete(self) -> _Incarnation | None:
         """Return the oldest run of the supervisord that may have missing events, or None."""
         for incarnation in self.incarnations:
             if incarnation.published < incarnation.known or incarnation is self.unsure:
@@ -114,7 +114,7 @@ class _Source:
         return None
 
     def incarnation(self, boot: str) -> _Incarnation | None:
-        """Return the incarnation with this boot ID, or None if it is unknown."""
+        """Return the run of the supervisord with this boot ID, or None if it is unknown."""
         return next(
             (
                 incarnation
@@ -124,14 +124,14 @@ class _Source:
             None,
         )
 
-    def begin_round(self) -> None:
-        """Reset the failed tries, so that every peer is asked about the next gap."""
+    def reset_tries(self) -> None:
+        """Reset the failure counts, so that all peers are asked for missing events again."""
         self.failed_tries.clear()
         self.nearest = None
 
 
 class EventSequencer:
-    """Orders the events of all addresses before they are published to clients.
+    """Publishes each host's process events to clients in order, and fetches missing ones.
 
     Args:
         holders: returns the hosts that receive all events, and so may have those of others.
@@ -160,14 +160,14 @@ class EventSequencer:
 
     @property
     def due_s(self) -> float | None:
-        """When `retry` must be called next, or None."""
+        """The monotonic time at which the next request for missing events times out, or None."""
         if not self._behind:
             return None
         pending = [self._sources[a.name].pending for a in self._addresses.of(self._behind)]
         return min((request.due_s for request in pending if request is not None), default=None)
 
     def load(self, incarnations: Incarnations) -> None:
-        """Continue from the events that the previous agent has published."""
+        """Restore the last event number published for each host before this agent's restart."""
         self._began_s = self._clock.now
         for name, published in incarnations.items():
             if self._addresses.get(name) is not None and published:
@@ -187,7 +187,9 @@ class EventSequencer:
         if source is None:
             # Events from before the first snapshot do not count as missing, unless a command caused
             # them while this agent was running.
-            ordered = (each.number - 1 for each in recent if self._is_news(address, boot, each))
+            ordered = (
+                each.number - 1 for each in recent if self._must_publish(address, boot, each)
+            )
             begin = min([number, *ordered])
             source = _Source([_Incarnation(boot, begin, number)])
             self._sources[address.name] = source
@@ -206,7 +208,7 @@ class EventSequencer:
         # Start again with the host's own agent, which is the best source and may have restarted.
         source.pending = None
         source.helper = ""
-        source.begin_round()
+        source.reset_tries()
         self._catch_up(address, source)
 
     def publish(
@@ -236,19 +238,19 @@ class EventSequencer:
             if not source.is_behind:
                 self._catch_up(address, source)
 
-    def handle_history(self, peer: Address, past: EventHistory) -> None:
-        """Handle a peer's response with past events."""
-        source = self._sources.get(past.address)
+    def handle_history(self, peer: Address, history: EventHistory) -> None:
+        """Publish the missing events that a peer has sent, and request the remaining ones."""
+        source = self._sources.get(history.address)
         pending = source.pending if source is not None else None
         if (
             source is None
             or pending is None
-            or (pending.number, pending.peer) != (past.number, peer.name)
+            or (pending.number, pending.peer) != (history.number, peer.name)
         ):
             return  # The response is late, and the request was replaced.
         source.pending = None
-        address = self._addresses[past.address]
-        incarnation = source.wanted()
+        address = self._addresses[history.address]
+        incarnation = source.oldest_incomplete()
         if (
             ISOLATED_STATES & {peer.state, address.state}
             or incarnation is None
@@ -257,20 +259,22 @@ class EventSequencer:
             return
         before = incarnation.published
         was_unsure = source.unsure is not None
-        self._learn(source, past.incarnations)
-        self._publish_recovered(address, source, incarnation, past.events)
+        self._merge_incarnations(source, history.incarnations)
+        self._publish_recovered(address, source, incarnation, history.events)
         if incarnation.published > before or (was_unsure and source.unsure is None):
             source.helper = peer.name
-            source.begin_round()
+            source.reset_tries()
         else:
             source.failed_tries[peer.name] = TRIES_MAX
-            found = [event.number for event in past.events if event.number > incarnation.published]
+            found = [
+                event.number for event in history.events if event.number > incarnation.published
+            ]
             found += [source.nearest] if source.nearest is not None else []
             source.nearest = min(found, default=None)
         self._catch_up(address, source)
 
     def retry(self, *, is_tick: bool) -> None:
-        """Repeat the requests that timed out, and request the final events of silent hosts."""
+        """Repeat timed-out requests for missing events, and fetch silent hosts' last events."""
         due = self._behind
         if is_tick:
             silent = self._addresses.in_state(AddressState.SILENT)
@@ -291,12 +295,12 @@ class EventSequencer:
         is_gone = address.state is AddressState.SILENT
         if is_gone and not source.is_gone and source.unsure is None:
             source.unsure = source.incarnations[-1]
-            source.begin_round()
+            source.reset_tries()
         source.is_gone = is_gone
-        if source.pending is None and source.wanted() is not None:
+        if source.pending is None and source.oldest_incomplete() is not None:
             self._catch_up(address, source)
 
-    def _is_news(self, address: Address, boot: str, change: ProcessChanged) -> bool:
+    def _must_publish(self, address: Address, boot: str, change: ProcessChanged) -> bool:
         """Return whether a process change from before a host's first snapshot must be published.
 
         That is the case if it happened after this agent started, and is a stop or belongs to a run
@@ -312,10 +316,13 @@ class EventSequencer:
     # --- missing events --------------------------------------------------------------------
 
     def _catch_up(self, address: Address, source: _Source) -> None:
-        """Publish the held events that are next, then request missing ones or announce a gap."""
+        """Publish the buffered events that are next in order, and request any missing ones.
+
+        If no host has the missing events, announce the gap to clients.
+        """
         while True:
             self._publish_held(source)
-            incarnation = source.wanted()
+            incarnation = source.oldest_incomplete()
             source.is_behind = incarnation is not None
             is_watched = source.is_behind or source.pending is not None
             self._behind = self._behind.with_member(address, is_watched)
@@ -330,12 +337,12 @@ class EventSequencer:
                 self._count += 1
                 due_s = self._clock.now + TIMEOUT_S
                 source.pending = _Request(self._count, peer.name, incarnation.boot, due_s)
-                wanted = HistoryQuery(
+                query = HistoryQuery(
                     self._count, address.name, incarnation.boot, incarnation.published
                 )
-                self._outbox.emit(FetchHistory(peer.name, wanted))
+                self._outbox.emit(FetchHistory(peer.name, query))
                 return
-            if self._may_come(address, source, incarnation):
+            if self._should_wait(address, source, incarnation):
                 return
             self._skip_gap(address, source, incarnation)
 
@@ -360,7 +367,7 @@ class EventSequencer:
                     break
         return best
 
-    def _may_come(self, address: Address, source: _Source, incarnation: _Incarnation) -> bool:
+    def _should_wait(self, address: Address, source: _Source, incarnation: _Incarnation) -> bool:
         """Return whether to keep waiting for a host that may have the missing events."""
         if address is self._local:
             return False
@@ -392,9 +399,9 @@ class EventSequencer:
                 EventGap(address.name, incarnation.boot, incarnation.published + 1, last)
             )
             incarnation.published = last
-        source.begin_round()
+        source.reset_tries()
 
-    def _learn(self, source: _Source, incarnations: Sequence[tuple[str, int]]) -> None:
+    def _merge_incarnations(self, source: _Source, incarnations: Sequence[tuple[str, int]]) -> None:
         """Use a peer's list of a supervisord's runs to find out which events are missing.
 
         The list gives the last event number of the run `source.unsure`, and the runs that followed.
@@ -423,7 +430,7 @@ class EventSequencer:
             source.held.clear()  # They belong to the previous incarnation, and are requested again.
         while (
             len(source.incarnations) > INCARNATIONS_MAX
-            and source.wanted() is not source.incarnations[0]
+            and source.oldest_incomplete() is not source.incarnations[0]
         ):
             del source.incarnations[0]
 
@@ -453,7 +460,7 @@ class EventSequencer:
 
     def _publish_held(self, source: _Source) -> None:
         incarnation = source.incarnations[-1]
-        if not source.held or source.wanted() is not incarnation:
+        if not source.held or source.oldest_incomplete() is not incarnation:
             return
         while (event := source.held.pop(incarnation.published + 1, None)) is not None:
             incarnation.published += 1

@@ -36,7 +36,7 @@ class _Fetch:
 
 
 class ListFetches:
-    """The snapshot requests that are in flight or queued.
+    """Queues the requests for peers' process snapshots, and limits how many run at once.
 
     Args:
         send: sends the request to a peer.
@@ -64,7 +64,7 @@ class ListFetches:
         #: When the last snapshot arrived. The outstanding ones may just be queued behind it.
         self._received_s = NEVER
 
-    def want(self, peer: Address) -> None:
+    def request(self, peer: Address) -> None:
         """Send, queue or repeat the request for a peer's snapshot."""
         now = self._clock.now
         fetch = self._in_flight.get(peer)
@@ -88,7 +88,7 @@ class ListFetches:
         if peer in self._in_flight:
             self._begin(peer)
         else:
-            self.want(peer)
+            self.request(peer)
 
     def done(self, peer: Address) -> None:
         """Record that a peer's snapshot has arrived, and send the next queued request."""
@@ -98,7 +98,7 @@ class ListFetches:
         self._fill()
 
     def advance(self) -> None:
-        """Drop the requests that will get no response, and send queued ones instead."""
+        """Drop the snapshot requests that will get no response, and send queued ones instead."""
         begun_s = self._clock.now - self._membership.list_timeout_s
         self._in_flight = {
             peer: fetch

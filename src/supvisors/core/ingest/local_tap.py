@@ -56,7 +56,7 @@ class LocalTap:
         self.recent: deque[ProcessChanged] = deque(maxlen=RECENT_MAX)
 
     def heartbeat(self, tick: LocalTick) -> None:
-        """Treat the local tick as the heartbeat of the local address."""
+        """Update the local host's state on the periodic timer, as a heartbeat does for a peer."""
         self._local.set_times(tick.remote_ms, tick.local_ms)
         self.warnings = tick.warnings
         if not self.is_orphaned:
@@ -65,7 +65,7 @@ class LocalTap:
                 self._membership.step(self._local, AddressTrigger.CHECKED)
 
     def handle(self, input_: ProcessListLoaded | TapRecord | SupervisordDied) -> None:
-        """Handle a snapshot, the next record, or the death of supervisord.
+        """Apply a process snapshot or an update from the local supervisord, or handle its death.
 
         Raises:
             AssertionError: the input is from another address, or is out of sequence.

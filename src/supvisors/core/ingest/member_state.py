@@ -57,19 +57,19 @@ class MemberState:
         self._listed_seq = 0
 
     def load_table(self, saved: SavedTable | None) -> None:
-        """Load the desired state from the table on the disk, so that stops continue to apply."""
+        """Load the operator commands from an old table on disk, so that their stops still apply."""
         if saved is not None:
             self._desired.merge(r for r in saved.table.records if isinstance(r, DesiredState))
             self._must_discard = saved != _NO_TABLE
 
     def finish_write(self, *, is_saved: bool) -> None:
-        """Record whether the outdated table was erased from disk. If not, the next tick retries."""
+        """Record whether the outdated assignment table was erased from disk; retry later if not."""
         self._must_discard = not is_saved
 
     def mark_checked(self, director: Address) -> None:
-        """Move a director from CHECKING to RUNNING at its first heartbeat.
+        """Mark a peer as RUNNING at its first heartbeat, without loading its process snapshot.
 
-        Other agents first load the host's process snapshot, but a member loads no snapshots.
+        This agent cannot become master, so unlike other agents it loads no snapshots.
         """
         if director.is_followed:
             director.stream.loaded_incarnation = director.incarnation
@@ -91,17 +91,20 @@ class MemberState:
             self._must_discard = False
             self._outbox.emit(PersistRoster(self._roster.all() if self._roster.has_changed else ()))
             self._outbox.emit(SaveTable(_NO_TABLE))
-        wanted = master.incarnation, master.heartbeat.desired_version
-        is_current = self._received[0] == master.incarnation and self._received >= wanted
-        is_awaited = wanted == self._requested and self._clock.now < self._requested_s + TIMEOUT_S
+        latest = master.incarnation, master.heartbeat.desired_version
+        is_current = self._received[0] == master.incarnation and self._received >= latest
+        is_awaited = latest == self._requested and self._clock.now < self._requested_s + TIMEOUT_S
         if not is_current and not is_awaited:
-            self._requested = wanted
+            self._requested = latest
             self._requested_s = self._clock.now
-            had = HostSets(member=self._local.name, rules_timestamp=self._rules.stored.timestamp)
-            self._outbox.emit(FetchStream(master.name, master.incarnation, True, None, had))
+            query = HostSets(member=self._local.name, rules_timestamp=self._rules.stored.timestamp)
+            self._outbox.emit(FetchStream(master.name, master.incarnation, True, None, query))
 
     def handle_response(self, response: SnapshotReceived) -> None:
-        """Apply a director's response. Fetch again if it lacks this host's newest programs."""
+        """Apply the rules and desired state that the master has sent for this host's programs.
+
+        They are fetched again if the master did not know this host's newest programs yet.
+        """
         self._roster.is_reported_removed = False  # a removed member gets no response
         snapshot = response.peer_list
         if snapshot.roster:  # only a promoted member asks for it

@@ -66,7 +66,7 @@ class PeerStreams:
         self._lists = ListFetches(
             shared.clock,
             self._membership,
-            self._ask_list,
+            self._request_snapshot,
             limits.inactivity_s,
             has_members=coordinator.directors.has_members,
         )
@@ -84,7 +84,7 @@ class PeerStreams:
         fact: StreamRecordReceived | StreamGap | SnapshotReceived | HistoryReceived,
         leads: bool,
     ) -> None:
-        """Handle a record, gap, snapshot or history response from a peer.
+        """Handle a peer's process update or snapshot, its past events, or a gap in its updates.
 
         Args:
             leads: this agent is the master.
@@ -97,8 +97,8 @@ class PeerStreams:
             case SnapshotReceived():
                 self._awaited -= peer.as_set
                 self._on_snapshot(peer, fact, leads)
-            case HistoryReceived(past=past):
-                self._changes.sequencer.handle_history(peer, past)
+            case HistoryReceived(past=history):
+                self._changes.sequencer.handle_history(peer, history)
             case _:
                 assert_never(fact)
 
@@ -108,7 +108,7 @@ class PeerStreams:
             self.fetch(peer)
 
     def fetch(self, peer: Address) -> None:
-        """Request a peer's snapshot or missing records if needed. It is safe to call repeatedly."""
+        """Request a peer's process snapshot or missing updates if needed. Safe to repeat."""
         heartbeat = peer.heartbeat
         if not peer.is_followed or heartbeat is None:
             return
@@ -116,12 +116,12 @@ class PeerStreams:
         is_ahead = self._roster.lacks(heartbeat) and self._directors.includes(peer.name)
         self._ahead = self._ahead.with_member(peer, is_ahead)
         if peer in self._paged or ((is_new or is_ahead) and peer.liveness.relay is None):
-            self._lists.want(peer)
+            self._lists.request(peer)
         elif peer.liveness.relay is not None or peer.stream.has_gap:
-            self._ask(peer, whole=False)
+            self._send_fetch(peer, whole=False)
         elif (unlisted := self._unlisted(peer)) or peer in self._awaited:
             self._asked_about[peer] = self._asked_about.get(peer, NO_ADDRESSES) | unlisted
-            self._lists.want(peer)
+            self._lists.request(peer)
 
     def tick(self) -> None:
         """Send the periodic requests for peer data that heartbeats do not trigger.
@@ -137,14 +137,14 @@ class PeerStreams:
         for peer in self._addresses.of(due):
             self.fetch(peer)
 
-    def _ask_list(self, peer: Address) -> None:
+    def _request_snapshot(self, peer: Address) -> None:
         is_loaded = peer.stream.loaded_incarnation == peer.incarnation
         self._awaited = self._awaited.with_member(peer, is_loaded)
-        self._ask(peer, whole=True)
+        self._send_fetch(peer, whole=True)
 
-    def _ask(self, peer: Address, *, whole: bool) -> None:
+    def _send_fetch(self, peer: Address, *, whole: bool) -> None:
         via = peer.liveness.relay
-        had = None
+        received_hosts = None
         if via is not None and not self._directors.includes(via):
             return
         if peer not in self._paged:
@@ -152,10 +152,12 @@ class PeerStreams:
         asked = self._addresses[via] if via is not None else peer
         if asked not in self._membership.needs_long_form:
             listed = self._addresses.all - self._losses.unlisted
-            had = HostSets(self._received_lost.get(peer, NO_ADDRESSES).format(), listed.format())
+            received_hosts = HostSets(
+                self._received_lost.get(peer, NO_ADDRESSES).format(), listed.format()
+            )
         if peer in self._ahead:  # index sets are meaningless while the rosters differ
-            had = HostSets(roster=True)
-        self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole, via, had))
+            received_hosts = HostSets(roster=True)
+        self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole, via, received_hosts))
 
     def _unlisted(self, peer: Address) -> AddressSet:
         """Return the hosts whose process states this agent lacks and should request from a peer.
@@ -169,7 +171,7 @@ class PeerStreams:
         return (known & self._losses.unlisted) - self._asked_about.get(peer, NO_ADDRESSES)
 
     def _on_snapshot(self, peer: Address, fetched: SnapshotReceived, leads: bool) -> None:
-        """Apply a peer's snapshot."""
+        """Apply a peer's snapshot: its processes, the host list, desired state and lost hosts."""
         if peer.state in ISOLATED_STATES:
             self._membership.drop(peer.name, "the sender is isolated")
             return
@@ -191,7 +193,7 @@ class PeerStreams:
         peer.stream.has_gap = False
         peer.stream.number = snapshot.tap_number
         self._reports.load(peer, snapshot, is_same_incarnation=is_same_incarnation)
-        has_news = self._apply_hosts(peer, snapshot, leads)
+        has_new_hosts = self._apply_hosts(peer, snapshot, leads)
         is_whole = peer not in self._paged
         self._changes.load(peer, snapshot.processes)
         peer.stream.loaded_incarnation = fetched.incarnation
@@ -203,26 +205,28 @@ class PeerStreams:
         self._publisher.loading(peer)
         if is_whole:
             self._lists.done(peer)
-        elif has_news:  # otherwise each duplicate page would double the requests
+        elif has_new_hosts:  # otherwise each duplicate page would double the requests
             self._lists.next_page(peer)
 
     def _apply_hosts(self, peer: Address, snapshot: PeerSnapshot, leads: bool) -> bool:
-        """Apply the lost and silent hosts of a snapshot, and return whether any of them is new."""
+        """Store a peer snapshot's data on lost and unreachable hosts. Return whether any is new."""
         left_out = snapshot.left_out or HostSets()
         lost = AddressSet.parse(left_out.lost) & self._addresses.all
         before = self._received_lost.get(peer, NO_ADDRESSES)
         self._losses.handle_snapshot(peer, snapshot.lost, before & lost, leads)
         unlisted = self._losses.unlisted
         self._losses.adopt(snapshot.silent)
-        had = before | self._addresses.set_of(each.address for each in snapshot.lost)
-        self._received_lost[peer] = had
-        lacking = (lost - had) | (AddressSet.parse(left_out.silent) & self._losses.unlisted)
+        received_hosts = before | self._addresses.set_of(each.address for each in snapshot.lost)
+        self._received_lost[peer] = received_hosts
+        lacking = (lost - received_hosts) | (
+            AddressSet.parse(left_out.silent) & self._losses.unlisted
+        )
         has_hosts = bool(snapshot.lost or snapshot.silent)  # otherwise the requests would never end
         self._paged = self._paged.with_member(peer, lacking and has_hosts)
-        return had != before or self._losses.unlisted != unlisted
+        return received_hosts != before or self._losses.unlisted != unlisted
 
     def _on_record(self, peer: Address, received: StreamRecordReceived) -> None:
-        """Apply the next record of a peer's stream."""
+        """Apply a peer's next update: a process change, a host loss or an operator command."""
         if peer.state in ISOLATED_STATES:
             self._membership.drop(peer.name, "the sender is isolated")
             return
@@ -252,8 +256,8 @@ class PeerStreams:
         effect.
         """
         for record in recent:
-            of_it = record.address == peer.name and record.boot == peer.stream.boot
-            if of_it and record.seq == peer.stream.seq + 1:
+            is_from_peer = record.address == peer.name and record.boot == peer.stream.boot
+            if is_from_peer and record.seq == peer.stream.seq + 1:
                 self._record(peer, record)
 
     def _accepts_records(self, peer: Address, incarnation: str) -> bool:

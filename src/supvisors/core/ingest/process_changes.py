@@ -45,7 +45,7 @@ class ProcessObserver(Protocol):
 
 
 class ProcessChangeHandler:
-    """Applies process changes from the local address and from peers.
+    """Applies process changes from all hosts to the process table, and publishes them.
 
     Attributes:
         sequencer: publishes their events in order.

@@ -1,1 +1,1 @@
-"""The requests of operators at this agent: done here, or forwarded to the master."""
+"""Handles operators' requests, by executing them on this agent or forwarding them to the master."""

@@ -70,12 +70,12 @@ class RestorePlan:
     skipped: list[str] = field(default_factory=list)
 
     def add(self, record: DesiredState) -> None:
-        """Merge a record into `desired`."""
+        """Add a desired state record to those that the restore will write."""
         self.desired[record.key] = self.desired.get(record.key, record).merge(record)
 
 
 class Backups:
-    """Makes and restores backups, on a host that has the table."""
+    """Creates and restores backups of the cluster's hosts, rules and desired state."""
 
     def __init__(
         self,
@@ -99,7 +99,7 @@ class Backups:
         self._reconciler = reconciler
 
     def _cluster_id(self) -> int:
-        """Return `ClusterRecord.created_ns`, after checking that the table is up to date."""
+        """Return the cluster's ID; raise an error if this host lacks the master's latest state."""
         record = self._table.stored.get(ClusterRecord().key)
         if not self._table.is_current or not isinstance(record, ClusterRecord):
             text = (
@@ -142,15 +142,15 @@ class Backups:
     def _is_unrepeatable(self, outcome: Outcome) -> bool:
         """Return whether restoring a program's start could rerun a job or lose its arguments."""
         slot = outcome.slot
-        is_wanted = slot.desired.start > RULES and not slot.desired.is_stopped
+        is_requested = slot.desired.start > RULES and not slot.desired.is_stopped
         is_open_job = slot.rule.wait_exit and outcome.own_status.reason is not Reason.COMPLETED
         has_arguments = slot.run is not None and self._desired.arguments(
             slot.namespec, slot.run.address
         )
-        return is_wanted and (is_open_job or bool(has_arguments))
+        return is_requested and (is_open_job or bool(has_arguments))
 
     def _saved(self, record: DesiredState, unrepeatable: set[Key]) -> DesiredState:
-        """Return the commands of a record that currently apply and may be restored."""
+        """Return a desired state record reduced to the commands that belong in a backup."""
         is_managed = self._slots.is_managed(application_of(record.name))
         is_started = is_managed and not record.is_stopped and record.key not in unrepeatable
         is_stopped = record.is_stopped
@@ -168,7 +168,10 @@ class Backups:
     # --- restoring -------------------------------------------------------------------------
 
     def restore(self, backup: Backup, *, is_hosts_only: bool) -> list[DesiredState | RulesRecord]:
-        """As the master, restore a backup, and return the records whose commit confirms it."""
+        """As the master, restore a backup, and return the written records to wait for.
+
+        The restore is complete when these records have been committed.
+        """
         plan = self.plan(backup)
         if plan.waiting_for and not is_hosts_only:
             text = f"{', '.join(plan.waiting_for)} has stopped reporting. Hint: try again"
@@ -446,7 +449,7 @@ class Backups:
 
 
 def _scopes(namespec: str, replica: str) -> list[Key]:
-    """Return the keys of the desired state of a slot's application, program and replica."""
+    """Return the keys of the desired state records that apply to a program or replica."""
     scopes = [(application_of(namespec), ""), (namespec, ""), (namespec, replica)]
     return [DesiredState(name, address).key for name, address in scopes]
 

@@ -22,30 +22,30 @@ from supvisors.runs import Phase, Run
 
 
 @dataclass(slots=True)
-class _Part:
+class _Target:
     """One target of a direct start or stop: a process on one host.
 
     Attributes:
         before: its last run when the command was sent.
-        answer: of its supervisord, or None until it arrives.
+        response: the response of its supervisord, or None until it arrives.
     """
 
     namespec: str
     address: Address
     before: Run | None
-    answer: CallResult | None = None
+    response: CallResult | None = None
 
 
 @dataclass(slots=True)
 class _Command:
-    """A command that has no result yet.
+    """A start or stop that was sent straight to supervisords and has not finished yet.
 
     Attributes:
         arguments: those of a start, until they are stored.
     """
 
     is_start: bool
-    parts: list[_Part]
+    parts: list[_Target]
     waits: bool
     deadline_s: float
     done: Callable[[CallResult], None]
@@ -78,13 +78,15 @@ class DirectCommands:
             waits: until they run or have ended, and not only until supervisord has responded.
             cause: the text for events.
         """
-        parts = [_Part(name, address, self._run(name, address)) for name, address in targets]
+        parts = [_Target(name, address, self._run(name, address)) for name, address in targets]
         deadline_s = self._clock.now + LIMIT_S
         self._commands.append(_Command(is_start, parts, waits, deadline_s, done, arguments))
         for part in parts:
             action: RpcAction = "start" if is_start else "stop"
-            answered = partial(setattr, part, "answer")
-            self._calls.call(part.address, action, part.namespec, arguments, answered, cause=cause)
+            on_response = partial(setattr, part, "response")
+            self._calls.call(
+                part.address, action, part.namespec, arguments, on_response, cause=cause
+            )
 
     def respond(self) -> None:
         """Complete the commands that have finished or timed out. Called at least at every tick."""
@@ -103,32 +105,32 @@ class DirectCommands:
         return report.run if report is not None else None
 
     def _result(self, command: _Command) -> CallResult | None:
-        answers = [part.answer for part in command.parts if part.answer is not None]
-        if len(answers) < len(command.parts):
+        responses = [part.response for part in command.parts if part.response is not None]
+        if len(responses) < len(command.parts):
             return None
         ignored = ("",) if command.is_start else ("", "NOT_RUNNING")
-        if faults := [answer for answer in answers if answer.fault not in ignored]:
-            text = "; ".join(dict.fromkeys(answer.text for answer in faults))
+        if faults := [response for response in responses if response.fault not in ignored]:
+            text = "; ".join(dict.fromkeys(response.text for response in faults))
             return CallResult("", faults[0].fault, text)
-        end_of = self._end_of_start if command.is_start else self._end_of_stop
-        ends = [end_of(command, part) for part in command.parts]
+        result_of = self._start_result if command.is_start else self._stop_result
+        results = [result_of(command, part) for part in command.parts]
         if command.arguments and all(self._is_new(part) for part in command.parts):
             self._store_arguments(command)
-        if None in ends:
+        if None in results:
             return None
-        text = "; ".join(filter(None, ends))
+        text = "; ".join(filter(None, results))
         return CallResult("", "ABNORMAL_TERMINATION" if text else "", text)
 
-    def _is_new(self, part: _Part) -> bool:
-        """Return whether another run has been reported since the command was sent."""
+    def _is_new(self, part: _Target) -> bool:
+        """Return whether the process has been started again since the command was sent."""
         run = self._run(part.namespec, part.address)
         before = part.before
         if run is None or before is None:
             return run is not before
         return (run.incarnation, run.run_id) != (before.incarnation, before.run_id)
 
-    def _end_of_start(self, command: _Command, part: _Part) -> str | None:
-        """Return '' for success, the reason for a failure, or None while there is neither."""
+    def _start_result(self, command: _Command, part: _Target) -> str | None:
+        """Return '' if a start succeeded, an error if it failed, or None while it is pending."""
         run = self._run(part.namespec, part.address)
         if run is None or not self._is_new(part):
             return None
@@ -138,7 +140,7 @@ class DirectCommands:
             return None
         return f"{part.namespec} is {'FATAL' if run.phase is Phase.START_FAILED else 'STOPPED'}"
 
-    def _end_of_stop(self, command: _Command, part: _Part) -> str | None:
+    def _stop_result(self, command: _Command, part: _Target) -> str | None:
         run = self._run(part.namespec, part.address)
         if not command.waits or run is None or not run.is_alive or self._is_new(part):
             return ""

@@ -1,4 +1,4 @@
-"""Takes the requests of operators to the master, and serves the calls of peers.
+"""Forwards operators' requests to the master, and serves the calls of peers.
 
 Every request gets exactly one response. The master accepts a request once its records are
 committed, and the agent at which the operator asked then waits for the result.
@@ -57,7 +57,7 @@ class _Uncommitted:
 
 @dataclass(frozen=True, slots=True)
 class _Unconfirmed:
-    """A request whose rules are stored, with the hosts that may not have activated them yet."""
+    """A request to apply new rules, which waits until the hosts have activated them."""
 
     request: RequestId
     rules: RulesRecord
@@ -98,12 +98,12 @@ class RequestForwarder:
         self._rules = rules
         self._execute = execute
         self._direct = DirectCommands(shared, coordinator.calls, desired)
-        self._roles = RoleChanges(shared, coordinator, self._ask_master)
+        self._roles = RoleChanges(shared, coordinator, self._send_to_master)
         self._uncommitted: list[_Uncommitted] = []
         self._unconfirmed: list[_Unconfirmed] = []
 
     def respond(self) -> None:
-        """Send the responses that are due. Called after every input."""
+        """Respond to the requests that have finished or timed out. Called after every input."""
         for each in list(self._uncommitted):
             if all(map(self._is_stored, each.records)):
                 timestamp = min((record.timestamp for record in each.records), default=0)
@@ -148,7 +148,7 @@ class RequestForwarder:
 
     def start_here(self, command: DirectCommand) -> None:
         """Start processes on this host, as `supervisorctl start` would."""
-        request = self._signed(Request("start_process", command.namespecs), command)
+        request = self._with_origin(Request("start_process", command.namespecs), command)
         self._direct.send(
             [(name, self._local) for name in command.namespecs],
             partial(self._respond, command.request),
@@ -158,50 +158,50 @@ class RequestForwarder:
             arguments=command.argument,
         )
 
-    def forward(self, asked: MasterRequest) -> None:
+    def forward(self, input_: MasterRequest) -> None:
         """Send a request to the master, or execute it here if it needs no master."""
-        request = self._signed(asked.wanted, asked)
+        request = self._with_origin(input_.wanted, input_)
         master = self._leadership.master
         if request.action in MASTERLESS:
-            self._take_without_master(asked, request)
+            self._apply_without_master(input_, request)
         elif master is None:
             text = "no master. Hint: run 'supvisors status' to see why, then try again"
-            self._respond(asked.request, CallResult("", "FAILED", text))
+            self._respond(input_.request, CallResult("", "FAILED", text))
         elif request.action in ("promote", "demote"):
-            self._roles.begin(request, partial(self._respond, asked.request))
+            self._roles.begin(request, partial(self._respond, input_.request))
         else:
             drained = request.names[0] if request.action == "drain" else ""
             applications = self._waiting.applications_on(drained)
-            self._ask_master(request, partial(self._accepted, asked, request, applications))
+            self._send_to_master(request, partial(self._accepted, input_, request, applications))
 
-    def _signed(self, request: Request, asked: DirectCommand | MasterRequest) -> Request:
-        return replace(request, by=f"{self._local.name}#{asked.request}", operator=asked.by)
+    def _with_origin(self, request: Request, input_: DirectCommand | MasterRequest) -> Request:
+        return replace(request, by=f"{self._local.name}#{input_.request}", operator=input_.by)
 
-    def _ask_master(self, request: Request, done: _Done) -> None:
+    def _send_to_master(self, request: Request, done: _Done) -> None:
         master = self._leadership.master
         if master is None or master is self._local:
-            self._take_as_master(request, done)
+            self._execute_as_master(request, done)
         else:
             self._calls.call(master, "request", "", "", done, request=request)
 
     def _accepted(
-        self, asked: MasterRequest, request: Request, applications: list[str], answer: CallResult
+        self, input_: MasterRequest, request: Request, applications: list[str], response: CallResult
     ) -> None:
-        timestamp = int(answer.result) if answer.result.isdecimal() else 0
-        if request.action == "restart_process" and request.address and answer.result == "0":
-            self._restart_duplicates(asked, request)
-        elif answer.fault or not asked.wait or not timestamp:
-            self._respond(asked.request, replace(answer, result=""))
+        timestamp = int(response.result) if response.result.isdecimal() else 0
+        if request.action == "restart_process" and request.address and response.result == "0":
+            self._restart_duplicates(input_, request)
+        elif response.fault or not input_.wait or not timestamp:
+            self._respond(input_.request, replace(response, result=""))
         elif request.rules is not None:
             rules = replace(request.rules, timestamp=timestamp)
             deadline_s = self._clock.now + CONFIRM_RULES_S
             self._unconfirmed.append(
-                _Unconfirmed(asked.request, rules, list(self._addresses), deadline_s)
+                _Unconfirmed(input_.request, rules, list(self._addresses), deadline_s)
             )
         else:
-            self._waiting.add(asked.request, request, timestamp, applications)
+            self._waiting.add(input_.request, request, timestamp, applications)
 
-    def _restart_duplicates(self, asked: MasterRequest, request: Request) -> None:
+    def _restart_duplicates(self, input_: MasterRequest, request: Request) -> None:
         """Restart one host's copies directly, because a stored restart would replace all copies."""
         targets = [(name, self._addresses[request.address]) for name in request.names]
         cause = describe(cause_of(request, 0))
@@ -209,8 +209,8 @@ class RequestForwarder:
         before = list(map(self._desired.of_slot, request.names))
 
         def finished(result: CallResult) -> None:
-            if asked.wait:
-                self._respond(asked.request, result)
+            if input_.wait:
+                self._respond(input_.request, result)
 
         def stopped(result: CallResult) -> None:
             if result.fault:
@@ -225,10 +225,10 @@ class RequestForwarder:
                 send(finished, is_start=True, arguments=request.argument)
 
         send(stopped, is_start=False)
-        if not asked.wait:
-            self._respond(asked.request, CallResult(""))
+        if not input_.wait:
+            self._respond(input_.request, CallResult(""))
 
-    def _take_without_master(self, asked: MasterRequest, request: Request) -> None:
+    def _apply_without_master(self, input_: MasterRequest, request: Request) -> None:
         """Apply a request on this agent immediately, and then ask the master to confirm it.
 
         The master writes the request again with a timestamp above all that it knows, and commits
@@ -238,7 +238,7 @@ class RequestForwarder:
         try:
             records = self._requests.translate(request, timestamp)
         except RequestRejectedError as error:
-            self._respond(asked.request, CallResult("", error.fault, str(error)))
+            self._respond(input_.request, CallResult("", error.fault, str(error)))
             return
         processes = self._processes.find_all(
             request.names if request.action == "stop_process" else ()
@@ -253,28 +253,28 @@ class RequestForwarder:
         self._desired.write(records)
 
         def stopped(confirmation: CallResult, result: CallResult) -> None:
-            is_awaited = asked.wait and request.action == "stop_process" and records
+            is_awaited = input_.wait and request.action == "stop_process" and records
             if confirmation.fault == "FAILED" and not result.fault:
                 text = (
                     f"the command applies on the hosts that {self._local.name} can reach, but "
                     f"the master has not confirmed it: {confirmation.text}"
                 )
-                self._respond(asked.request, CallResult("", "FAILED", text))
+                self._respond(input_.request, CallResult("", "FAILED", text))
             elif result.fault or not is_awaited:
-                self._respond(asked.request, result)
+                self._respond(input_.request, result)
             else:
                 written = tuple(dict.fromkeys(record.name for record in records))
-                self._waiting.add(asked.request, replace(request, names=written), timestamp, [])
+                self._waiting.add(input_.request, replace(request, names=written), timestamp, [])
 
-        def confirmed(answer: CallResult) -> None:
+        def confirmed(response: CallResult) -> None:
             cause = describe(cause_of(request, timestamp))
-            done = partial(stopped, answer)
-            self._direct.send(direct, done, is_start=False, waits=asked.wait, cause=cause)
+            done = partial(stopped, response)
+            self._direct.send(direct, done, is_start=False, waits=input_.wait, cause=cause)
 
         if self._leadership.leads:
             self._await_commit(records, confirmed)
         elif self._leadership.master is not None and records:
-            self._ask_master(request, confirmed)
+            self._send_to_master(request, confirmed)
         else:
             confirmed(CallResult(""))
 
@@ -287,10 +287,15 @@ class RequestForwarder:
             text = f"{address.name} is {address.state.name} and cannot be queried"
             self._respond(query.request, CallResult("", "FAILED", text))
             return
-        taken = partial(self._respond, query.request)
+        on_response = partial(self._respond, query.request)
         patience_s = CHECK_TIMEOUT_S if query.action == "check" else TIMEOUT_S
         self._calls.call(
-            address, query.action, query.namespec, query.argument, taken, patience_s=patience_s
+            address,
+            query.action,
+            query.namespec,
+            query.argument,
+            on_response,
+            patience_s=patience_s,
         )
 
     # --- calls of peers --------------------------------------------------------------------
@@ -301,21 +306,21 @@ class RequestForwarder:
             case "start":
                 self._start(call)
             case "request":
-                self._take_request(call)
+                self._handle_request(call)
             case _:
                 self._run(call, call.argument)
 
-    def _take_request(self, call: Call) -> None:
+    def _handle_request(self, call: Call) -> None:
         assert call.request is not None, "the bus checks it"
         if not self._leadership.leads:
             text = f"{self._local.name} is not the master. Hint: try again"
             self._calls.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
         else:
-            self._take_as_master(
+            self._execute_as_master(
                 call.request, lambda result: self._calls.done(replace(result, call_id=call.call_id))
             )
 
-    def _take_as_master(self, request: Request, done: _Done) -> None:
+    def _execute_as_master(self, request: Request, done: _Done) -> None:
         try:
             self._await_commit(self._execute(request), done, is_large=request.is_large)
         except RequestRejectedError as error:
@@ -348,5 +353,5 @@ class RequestForwarder:
             RunLocal(call.call_id, call.action, call.namespec, argument, call.cause, call.run)
         )
 
-    def _respond(self, request: RequestId, answer: CallResult) -> None:
-        self._outbox.emit(CompleteRequest(request, answer.fault, answer.text, answer.result))
+    def _respond(self, request: RequestId, response: CallResult) -> None:
+        self._outbox.emit(CompleteRequest(request, response.fault, response.text, response.result))

@@ -58,7 +58,10 @@ class HostRemovals:
         self._reconciler = reconciler
 
     def preview(self, names: Sequence[str]) -> list[RemovalPreview]:
-        """Return what removing each of these hosts would mean. They must be in the cluster."""
+        """Return for each host whether it can be removed, and which programs that affects.
+
+        The hosts must belong to the cluster.
+        """
         running, unconfirmed = self._programs()
         fences = self._coordinator.membership.fences.all()
         # Fencing by an operator makes a host lost, even if it is alive.

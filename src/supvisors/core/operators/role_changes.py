@@ -30,24 +30,27 @@ class _Waiting:
 
 
 class RoleChanges:
-    """The promotions and demotions that operators are waiting for at this agent.
+    """Runs operators' requests to make a host eligible (promote) or ineligible to be master.
 
     Args:
-        ask_master: sends a request to the master, and calls a function with the response.
+        send_to_master: sends a request to the master, and calls a function with the response.
     """
 
     def __init__(
-        self, shared: Shared, coordinator: Coordinator, ask_master: Callable[[Request, _Done], None]
+        self,
+        shared: Shared,
+        coordinator: Coordinator,
+        send_to_master: Callable[[Request, _Done], None],
     ) -> None:
         self._addresses = shared.addresses
         self._clock = shared.clock
         self._coordinator = coordinator
         self._changes = coordinator.director_changes
-        self._ask_master = ask_master
+        self._send_to_master = send_to_master
         self._waiting: list[_Waiting] = []
 
     def begin(self, request: Request, done: _Done) -> None:
-        """Begin a change; `done` is called once with its outcome."""
+        """Begin a host's promotion or demotion; `done` is called once with the result."""
         accepted = partial(self._accepted, request, done)
 
         def checked(result: CallResult) -> None:
@@ -55,10 +58,10 @@ class RoleChanges:
                 text = f"{request.names[0]} was not promoted: {result.text}"
                 done(CallResult("", "FAILED", text))
             else:
-                self._ask_master(replace(request, argument=result.result), accepted)
+                self._send_to_master(replace(request, argument=result.result), accepted)
 
         if request.action == "demote":
-            self._ask_master(request, accepted)
+            self._send_to_master(request, accepted)
         elif why_not := self._changes.why_not(request):
             done(CallResult("", "FAILED", why_not))
         else:
@@ -67,7 +70,7 @@ class RoleChanges:
             self._coordinator.calls.call(host, "check_director", "", host_count, checked)
 
     def respond(self) -> None:
-        """Send the responses that are due."""
+        """Respond to the promotions and demotions that have finished or timed out."""
         for each in list(self._waiting):
             why = self._why_waiting(each.request)
             if why and self._clock.now < each.deadline_s:
@@ -84,7 +87,7 @@ class RoleChanges:
             self._waiting.append(_Waiting(request, done, self._clock.now + TIMEOUT_S))
 
     def _why_waiting(self, request: Request) -> str:
-        """Return why a change is not complete, or '' if it is."""
+        """Return why a host's promotion or demotion is not complete, or '' if it is."""
         parts = self._coordinator
         (name,) = request.names
         is_director = name in parts.directors.names
@@ -96,7 +99,7 @@ class RoleChanges:
         return why and f"the new role of {name} is stored, but {why}"
 
     def _why_not_ready(self, name: str) -> str:
-        """Return why the host or the master could not take the next command yet, or ''."""
+        """Return why the cluster is not ready again after a host's role change, or '' if it is."""
         parts = self._coordinator
         is_initialising = parts.system_state.state is SupvisorsState.INITIALIZATION
         if not parts.table.is_current or is_initialising:

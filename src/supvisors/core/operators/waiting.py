@@ -38,7 +38,7 @@ _REPLACEMENTS: Final = ("rolling_restart", "drain", *_MOVES)
 
 @dataclass(slots=True)
 class _Wait:
-    """One waiting operator.
+    """An accepted request whose response waits until its programs have started or stopped.
 
     Attributes:
         timestamp: of the records that the request has written.
@@ -86,12 +86,17 @@ class WaitingRequests:
     def add(
         self, request_id: RequestId, request: Request, timestamp: int, applications: list[str]
     ) -> None:
-        """Wait for an accepted request; see `_Wait` for the arguments."""
+        """Register an accepted request, to respond when its programs have started or stopped.
+
+        Args:
+            timestamp: that of the records that the request has written.
+            applications: for a drain, the applications that were running on the host.
+        """
         now = self._clock.now
         self._waits.append(_Wait(request_id, request, timestamp, applications, now + LIMIT_S, now))
 
     def respond(self) -> None:
-        """Respond to the requests that have settled or timed out. Called at least at every tick."""
+        """Respond to the requests that have finished or timed out. Called at every tick or more."""
         for wait in list(self._waits):
             if self._leadership.master is not None:
                 wait.led_s = self._clock.now
@@ -133,7 +138,7 @@ class WaitingRequests:
         problems = list(dict.fromkeys(filter(None, (self._problem(wait, o) for o in outcomes))))
         if not problems:
             return CompleteRequest(wait.request_id)
-        if wait.request.action not in _STOPS and not self._sees_what_master_sees():
+        if wait.request.action not in _STOPS and not self._has_masters_view():
             return None
         if len(problems) > PROBLEMS_MAX:
             problems[PROBLEMS_MAX:] = [f"and {len(problems) - PROBLEMS_MAX} more"]
@@ -147,7 +152,7 @@ class WaitingRequests:
         if request.action == "drain":
             for name in wait.applications:
                 for outcome in self._reconciler.of_application(name):
-                    if _is_ours(wait, outcome) or _runs_on(outcome, request.names[0]):
+                    if _is_caused_by(wait, outcome) or _runs_on(outcome, request.names[0]):
                         yield outcome
         elif request.action in ("start_application", "restart_application", "stop_application"):
             for outcome in self._reconciler.of_application(request.names[0]):
@@ -157,7 +162,7 @@ class WaitingRequests:
                     is_sequenced
                     or is_restarted
                     or request.action in _STOPS
-                    or _is_ours(wait, outcome)
+                    or _is_caused_by(wait, outcome)
                 ):
                     yield outcome
         else:
@@ -225,7 +230,7 @@ class WaitingRequests:
             return (reported.phase, reported.is_alive) == (run.phase, run.is_alive)
         return host.incarnation != run.incarnation or not run.has_started
 
-    def _sees_what_master_sees(self) -> bool:
+    def _has_masters_view(self) -> bool:
         """Return whether this agent has the master's table and reaches the hosts that it reaches.
 
         Only then is a failure that this agent computes also a failure for the master.
@@ -296,7 +301,7 @@ def _runs_on(outcome: Outcome, host: str) -> bool:
     return any(run.address == host for run in outcome.slot.live_runs)
 
 
-def _is_ours(wait: _Wait, outcome: Outcome) -> bool:
+def _is_caused_by(wait: _Wait, outcome: Outcome) -> bool:
     return outcome.own_status.cause.timestamp == wait.timestamp
 
 
@@ -326,7 +331,9 @@ def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
         return False
     match status.state:
         case State.READY:
-            return status.reason in (Reason.NONE, Reason.COMPLETED) or not _is_ours(wait, outcome)
+            return status.reason in (Reason.NONE, Reason.COMPLETED) or not _is_caused_by(
+                wait, outcome
+            )
         case State.OUTDATED:
             return action not in _REPLACEMENTS
         case State.STARTING:
@@ -343,4 +350,4 @@ def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
             is_earlier = status.cause.timestamp <= wait.timestamp + 1
             was_stopped = is_earlier and status.cause.kind is not CauseKind.CLUSTER_END
             return action in _RESTARTS and bool(slot.replica) and was_stopped
-    return action == "rolling_restart" and not _is_ours(wait, outcome)
+    return action == "rolling_restart" and not _is_caused_by(wait, outcome)

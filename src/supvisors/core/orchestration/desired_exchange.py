@@ -78,9 +78,9 @@ class DesiredExchange:
             self._desired.version += 1
 
     def handle_reports(self, changes: Iterable[tuple[str, str]]) -> None:
-        """Turn manual starts on trusted hosts into desired state.
+        """Record `supervisorctl start` commands on trusted hosts in the desired state.
 
-        Every agent that sees a report derives the same record from it, so none is sent.
+        Every agent derives the same record from the host's report, so the record is not sent.
 
         Args:
             changes: the namespec and the host of each report that has changed.
@@ -97,9 +97,9 @@ class DesiredExchange:
             if self._directors.is_trusted(host) and is_plausible_timestamp(
                 run.generation, self._clock.wall_ns
             ):
-                self._take_manual_start(namespec, host, run.generation)
+                self._record_manual_start(namespec, host, run.generation)
 
-    def _take_manual_start(self, namespec: str, host: str, timestamp: int) -> None:
+    def _record_manual_start(self, namespec: str, host: str, timestamp: int) -> None:
         group, _, name = namespec.partition(":")
         rules = self._processes.rules
         if rules.is_managed(group):
@@ -160,15 +160,15 @@ class DesiredExchange:
             return
         if after.is_disabled != before.is_disabled:
             cause = max(after.enable, after.disable)
-            wanted = "disabled" if after.is_disabled else "enabled"
+            state = "disabled" if after.is_disabled else "enabled"
         else:
             cause = max(after.start, after.stop)
             stopped = "stopped" if after.name else "drained"
-            wanted = stopped if after.is_stopped else "auto"
+            state = stopped if after.is_stopped else "auto"
         self._outbox.note(
             "desired state received",
             ("name", _display_name(after)),
-            ("wanted", wanted),
+            ("wanted", state),
             ("why", describe(cause)),
             ("by", cause.request.partition("#")[0] or cause.address),
             level="debug",
@@ -185,7 +185,7 @@ class DesiredExchange:
                 self._calls.send_desired_state(member, batch)
 
     def _hosts_of(self, record: DesiredState) -> set[Address]:
-        """Return the hosts that have a program in the scope of a record."""
+        """Return the hosts that have a program to which a desired state record applies."""
         if record.address:
             host = self._addresses.get(record.address)
             return {host} if host is not None and record.name else set()
@@ -194,7 +194,7 @@ class DesiredExchange:
 
 
 def _display_name(record: DesiredState) -> str:
-    """Return the scope of a record as the log shows it. Only that of a host has no colon."""
+    """Return the name of the application, program or host that a record is about, for the log."""
     name = f"{record.name}:*" if record.name and ":" not in record.name else record.name
     return " at ".join(filter(None, (name, record.address)))
 

@@ -1,4 +1,7 @@
-"""Puts the causes and statuses of `reconcile()` into words. No decision depends on these texts."""
+"""Builds the messages that explain starts, stops and program states to operators.
+
+No decision depends on these texts.
+"""
 
 from __future__ import annotations
 
@@ -173,7 +176,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
 
 
 def describe(cause: Cause, name: str = "") -> str:
-    """Return the text of a cause for events, plans and the history; '' for no cause.
+    """Return the reason for a start or stop as text for operators, or '' if there is none.
 
     Args:
         name: the application or namespec to which the cause applies, if there is one.
@@ -196,7 +199,9 @@ def describe(cause: Cause, name: str = "") -> str:
 
 
 def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
-    """Return a clause that explains a program's status, and refers to the program as "it".
+    """Return a phrase that explains to operators why a program is in its current state.
+
+    The phrase refers to the program as "it".
 
     Args:
         blocker: for a blocked slot, the result of `describe_blocker` if the caller has it.
@@ -293,7 +298,7 @@ def left_running(slot: Slot, *, is_drain: bool) -> str:
 
 
 def describe_blocker(state: str, rule: ProcessRule) -> str:
-    """Return the state of a required program, and the rule by which it blocks later ones."""
+    """Return a phrase that explains why a required program keeps later ones from starting."""
     strategy = _option("starting_failure_strategy", rule)
     return f"{state}. Not started because that program is required and its {strategy}"
 
@@ -384,7 +389,7 @@ def _option(name: str, rule: ProcessRule) -> str:
 
 
 def failure_policy(rule: ProcessRule) -> str:
-    """Return the rule that decides what follows a failure, as a clause with "because"."""
+    """Return a "because ..." phrase that cites the rule for what follows a program's failure."""
     if rule.wait_exit:
         return "because wait_exit is set"
     return f"because {_option('running_failure_strategy', rule)}"
@@ -398,7 +403,7 @@ def _why_not_automatic(rule: ProcessRule) -> str:
 
 
 def _start_errors(slot: Slot, hosts: Sequence[str]) -> str:
-    """Return hosts with their errors. Consecutive hosts that have the same error share it."""
+    """Return a text that lists the hosts on which a start has failed, with their errors."""
     groups = groupby(hosts, lambda host: _start_error(slot, host))
     return ", ".join(", ".join(names) + error for error, names in groups)
 

@@ -1,4 +1,6 @@
-"""The leases under which hosts run their self-fenced programs. See docs/self-fencing.md.
+"""Grants hosts the leases that they need to run programs with `self_fence`.
+
+A host stops such programs when its lease expires. See docs/self-fencing.md.
 
 A renewal names a heartbeat of the host, and the lease counts from the sending of that heartbeat.
 The master sends it only after a majority of the voters has acknowledged its epoch since it received
@@ -32,7 +34,7 @@ ROUNDS_MAX: Final = 8
 
 @dataclass(slots=True)
 class _Round:
-    """Renewals that wait for the confirmation that this agent is still the master.
+    """A batch of lease renewals that waits until the voters confirm that this agent is master.
 
     Attributes:
         heartbeats: for each host, its agent's incarnation and the number of its latest heartbeat.
@@ -45,7 +47,9 @@ class _Round:
 
 
 class HostLeases:
-    """Renews the leases as the master, and passes this host's renewals to its plugin.
+    """Renews the leases without which hosts must stop their `self_fence` programs.
+
+    The master sends the renewals, and each host passes its own on to its supervisord.
 
     Attributes:
         elected_s: when this agent took office as master, or None if it is not in office.
@@ -67,7 +71,7 @@ class HostLeases:
         self.elected_s: float | None = None
 
     def handle_lease_request(self, host: Address, lease_s: int) -> None:
-        """Record the shortest `self_fence` of a host, or 0 if it needs no lease."""
+        """Record the lease duration that a host needs, in seconds; 0 means no lease."""
         if not lease_s:
             self._requests_s.pop(host, None)
         elif self._requests_s.get(host) != lease_s:

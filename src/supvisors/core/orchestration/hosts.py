@@ -1,4 +1,4 @@
-"""Translates what membership and the failure detector know into the hosts of `reconcile()`."""
+"""Builds the state and load of each host, which `reconcile()` needs to place programs."""
 
 from __future__ import annotations
 
@@ -200,7 +200,7 @@ class Hosts:
         return saved
 
     def write_records(self, addresses: Iterable[Address]) -> None:
-        """As the master, store the incarnations, probe secrets and machines of reporting hosts."""
+        """As the master, store each reporting host's identity, so a later master can probe it."""
         for address in addresses:
             host = self.get(address.name)
             is_local = address is self._addresses.local

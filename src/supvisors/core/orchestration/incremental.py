@@ -114,32 +114,35 @@ class Reconciler:
     # --- the result ------------------------------------------------------------------------
 
     def get(self, key: Key) -> Outcome | None:
-        """Return the latest outcome for a program or replica, or None if the key is unknown."""
+        """Return the cached `reconcile()` result for a program or replica, or None."""
         return self.of_program(key[1]).get(key[2])
 
     def of_program(self, namespec: str) -> Mapping[str, Outcome]:
-        """Return a program's outcomes by replica host. A single-instance program has the key ''."""
+        """Return the cached `reconcile()` results for a program, by the host of each replica.
+
+        A single-instance program has the key ''.
+        """
         return self._programs.get(namespec, {})
 
     def of_application(self, name: str) -> Iterator[Outcome]:
-        """Yield the outcome of each program and replica of an application."""
+        """Yield the cached `reconcile()` result for each program and replica of an application."""
         if name in self._groups:
             yield from self._groups[name].outcomes.values()
 
     def of_host(self, name: str) -> Iterator[Outcome]:
-        """Yield the outcomes of the programs that have a run on a host, even an ended one."""
+        """Yield the cached results for the programs that run, or last ran, on a host."""
         return filter(None, map(self.get, self._on_host.get(name, ())))
 
     def samples(self, name: str) -> Iterator[Outcome]:
-        """Yield one representative outcome for each class of equivalent slots in an application."""
+        """Yield one cached result for each group of equivalent programs in an application."""
         if name in self._groups:
             group = self._groups[name]
             yield from (group.outcomes[next(iter(keys))] for keys in group.classes.values())
 
     def describe(self, namespec: str) -> list[Outcome]:
-        """Recompute and return a program's outcomes, without storing them.
+        """Run `reconcile()` for one program and return the results, without caching them.
 
-        Unlike the cached outcomes, they always name the program that it is currently waiting for.
+        Unlike the cached results, these always name the program that it is currently waiting for.
         """
         keys = [outcome.slot.key for outcome in self.of_program(namespec).values()]
         name = application_of(namespec)
@@ -150,13 +153,13 @@ class Reconciler:
 
     @property
     def applications(self) -> list[str]:
-        """The applications that have slots, by name."""
+        """The sorted names of the applications that have programs to reconcile."""
         return sorted(name for name, group in self._groups.items() if group.outcomes)
 
     def application(
         self, name: str, keys: Iterable[Key], extra: Sequence[DesiredState] = ()
     ) -> Application:
-        """Return the input of `reconcile()` for some slots of an application."""
+        """Return the input of `reconcile()` for the given programs of an application."""
         return Application(
             self._slots.record(name),
             self._slots.application_rule(name),
@@ -168,7 +171,7 @@ class Reconciler:
 
     @property
     def has_slots(self) -> bool:
-        """Whether any program has had a slot. Until then no outcome depends on the hosts."""
+        """Whether there has been any program to reconcile. Until then hosts need no tracking."""
         return bool(self._programs)
 
     @property
@@ -202,7 +205,7 @@ class Reconciler:
     # --- changes of the input --------------------------------------------------------------
 
     def mark(self, key: Key) -> None:
-        """Mark a program or replica for re-evaluation, which may also create or remove its slot."""
+        """Mark a program or replica for re-evaluation, even if it is new or has been removed."""
         if self.get(key) is not None or self._slots.exists(key):
             name = application_of(key[1])
             self._groups[name].dirty[key] = None
@@ -355,10 +358,10 @@ class Reconciler:
                 group.dirty[after.key] = None
 
     def _sample(self, group: _Group, dirty: Mapping[Key, None], room: int) -> dict[Key, Hashable]:
-        """Return a few unchanged slots from each class of equivalent slots, with their classes.
+        """Return a few unchanged programs to represent each group of equivalent programs.
 
-        The sample is large enough to reach the limit of a rolling restart, and to fill the `room`
-        for pending starts.
+        The result maps their keys to their groups. The sample is large enough to reach the limit of
+        a rolling restart, and to fill the `room` for pending starts.
         """
         statuses = [group.outcomes[next(iter(keys))].status for keys in group.classes.values()]
         limit = max((status.cause.at_a_time for status in statuses), default=0)
@@ -378,7 +381,7 @@ class Reconciler:
         return self._slots.slot(key, extra, changed_s)
 
     def _store(self, group: _Group, key: Key, outcome: Outcome | None) -> bool:
-        """Replace or remove the outcome of a slot, and return whether its class has changed."""
+        """Cache or remove a program's result; return whether its equivalence class changed."""
         previous = group.outcomes.get(key)
         if outcome == previous:
             if outcome is not None and outcome.commands:  # the sender may have been cleared
@@ -514,7 +517,7 @@ def _depends_on_order(group: _Group, outcomes: Sequence[Outcome]) -> bool:
 
 
 def _has_same_active_run(before: Assignment | None, after: Assignment) -> bool:
-    """Return whether a slot's only run has merely made progress, as from starting to running.
+    """Return whether a program's only run has merely progressed, as from starting to running.
 
     The outcome already reflects that, so the write needs no further call of `reconcile()`.
     """
@@ -533,7 +536,10 @@ def _runs(outcome: Outcome | None) -> tuple[RunRecord, ...]:
 
 
 def _class_of(outcome: Outcome) -> Hashable:
-    """Return a key that is equal for programs that affect the rest of their application alike."""
+    """Return a program's equivalence class, as a hashable key.
+
+    Programs with equal keys have the same effect on the other programs of their application.
+    """
     slot = outcome.slot
     status = outcome.status
     own = outcome.own_status

@@ -63,11 +63,14 @@ class HostInstructions:
 
     @property
     def lease_s(self) -> int:
-        """The shortest `self_fence` of the local programs and their runs, or 0 if there is none."""
+        """The shortest `self_fence` timeout of the local programs, or 0 if none has one.
+
+        A program with this timeout is stopped when its host loses contact with the master.
+        """
         return min(self._leases_s.values(), default=0)
 
     def advance(self) -> None:
-        """Send the instructions if they have changed, and stop what must not run."""
+        """Send changed program settings to the plugin, and stop programs that must not run."""
         if self._local.stream.boot is None:
             return  # without the local programs, we would replace good instructions by worse ones
         for name in sorted(self._take_outdated()):
@@ -83,7 +86,7 @@ class HostInstructions:
         self._stop_runs()
 
     def _take_outdated(self) -> set[str]:
-        """Return the applications and programs whose instructions may have changed."""
+        """Return and clear the names whose settings for the plugin may have changed."""
         names = self._desired.affected.take()
         for namespec in self._changed_processes.take():
             if self._is_local(namespec) != (namespec in self._local_programs):
@@ -217,12 +220,12 @@ class HostInstructions:
                 "stop",
                 namespec,
                 "",
-                partial(self._take_response, namespec),
+                partial(self._handle_response, namespec),
                 cause=describe(stop),
                 run=RunCommand(run.incarnation, run.run_id, run.generation, run.round),
             )
 
-    def _take_response(self, namespec: str, _response: CallResult) -> None:
+    def _handle_response(self, namespec: str, _response: CallResult) -> None:
         """Schedule another check of a program after supervisord has responded to its stop.
 
         Only the program's report shows whether the stop had an effect.

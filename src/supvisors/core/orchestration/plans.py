@@ -1,4 +1,4 @@
-"""Groups the starts and stops in progress by their cause. Operators see each group as a plan."""
+"""Groups the starts and stops in progress into plans, one for each command or event."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _LOCAL_CAUSES: Final = frozenset(
 
 @dataclass(slots=True, eq=False)
 class _Plan:
-    """The programs and replicas that are still starting or stopping for the same cause.
+    """The programs that are still starting or stopping because of one command or event.
 
     Attributes:
         application: the one that it starts or stops as a whole, otherwise ''.
@@ -51,7 +51,7 @@ class _Plan:
 
 
 class Plans:
-    """Tracks the plans (starts and stops with a common cause), and logs their beginning and end."""
+    """Groups starts and stops into plans, one per command or event, and logs their progress."""
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
@@ -60,7 +60,7 @@ class Plans:
         self._changed: dict[_Plan, None] = {}
 
     def update_slot(self, cluster: Cluster, outcome: Outcome, *, is_ordered: bool) -> None:
-        """Update the plans with the new outcome of a program or replica.
+        """Add a program to the plan that is starting or stopping it, or remove it when done.
 
         Args:
             is_ordered: its cause starts or stops the application as a whole.
@@ -80,7 +80,7 @@ class Plans:
         self._changed[plan] = None
 
     def forget(self, key: Key) -> _Plan | None:
-        """Remove a program or replica from its plan, and return that plan."""
+        """Remove a program from its group of starts or stops (its plan), and return that plan."""
         plan = self._plan_of.pop(key, None)
         if plan is not None:
             del plan.slots[key]
@@ -88,7 +88,7 @@ class Plans:
         return plan
 
     def log(self) -> None:
-        """Log the plans that have ended or begun since the last call."""
+        """Log the groups of starts or stops (plans) that began or ended since the last call."""
         for plan in sorted(self._changed, key=lambda each: bool(each.slots)):
             if not plan.slots:
                 del self._plans[plan.cause, plan.application]
@@ -120,7 +120,7 @@ class Plans:
         self._outbox.note(reason, *facts, level="debug")
 
     def statuses(self) -> tuple[PlanStatus, ...]:
-        """Return the plans, by ID."""
+        """Return the starts and stops in progress, grouped by command or event, sorted by ID."""
         return tuple(sorted(map(_status, self._plans.values()), key=lambda each: each.plan_id))
 
 

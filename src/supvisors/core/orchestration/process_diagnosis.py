@@ -26,7 +26,7 @@ NAMES_MAX: Final = 5
 
 
 class SlotViews(Protocol):
-    """The interface of `Views` through which the warnings read the state of programs."""
+    """Read access to the state of programs, as needed to compute warnings about processes."""
 
     is_current: bool
 
@@ -69,7 +69,7 @@ class ProcessDiagnosis:
             )
 
     def warnings(self) -> Iterator[str]:
-        """Yield a warning for each process that is not as it should be, by name."""
+        """Yield warnings about processes that are down, duplicated, crashing or not stopping."""
         failing = {
             status.application_name
             for status in self._publisher.applications()
@@ -88,7 +88,7 @@ class ProcessDiagnosis:
                     unstopped.setdefault(own.why, []).append(f"{name} on {address.name}")
             held = intent if intent is not None and intent.wanted in HELD else None
             if process.in_conflict:
-                yield self._too_often(process)
+                yield self._conflict_warning(process)
             elif process.present:
                 yield from self._running(cluster, process, outcomes, is_held=held is not None)
             elif found := self._down(cluster, process, outcomes, held, process.group in failing):
@@ -118,8 +118,8 @@ class ProcessDiagnosis:
     def _is_in_progress(self, outcomes: Sequence[Outcome]) -> bool:
         return self._views.is_current and any(o.status.state in IN_PROGRESS for o in outcomes)
 
-    def _too_often(self, process: Process) -> str:
-        """Return the warning about a conflict."""
+    def _conflict_warning(self, process: Process) -> str:
+        """Return the warning that a process runs on more hosts than its rule allows."""
         awake = process.awake
         # in the order that conciliation uses
         oldest, *_, newest = sorted(
@@ -238,9 +238,9 @@ class ProcessDiagnosis:
             f"{state} for {format_duration(self._age_s(address, event_ns))}" if event_ns else state
         )
 
-    def _age_s(self, address: Address, date_ns: int) -> float:
+    def _age_s(self, address: Address, timestamp_ns: int) -> float:
         """Return the age of a timestamp that was taken with the clock of a host."""
-        return (self._clock.wall_ns - date_ns) / NS_PER_S + address.ahead_ms / 1000
+        return (self._clock.wall_ns - timestamp_ns) / NS_PER_S + address.ahead_ms / 1000
 
 
 def _has_crashed(info: ProcessInfo) -> bool:

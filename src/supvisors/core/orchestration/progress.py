@@ -1,8 +1,8 @@
-"""Derives from the slots' outcomes what the statuses of processes and applications show.
+"""Derives the start and stop progress that clients see from the results of `reconcile()`.
 
-Outcomes arrive one loop iteration after the event that caused them. Until then the previous ones
+The results arrive one loop iteration after the event that caused them. Until then the previous ones
 apply, and those already count the later sequences as in progress, so an application does not flap.
-The cost of an outcome does not depend on the size of its application.
+The cost of an update does not depend on the size of its application.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _Marked = dict[_Mark, dict[str, Outcome]]
 
 
 class ProgressTracker:
-    """Tracks each program's part in starts and stops, and passes it to the status publisher."""
+    """Tracks which programs are starting, stopping or failed, for the statuses sent to clients."""
 
     def __init__(self, shared: Shared) -> None:
         self._processes = shared.processes
@@ -84,7 +84,7 @@ class ProgressTracker:
         self._changed.update(dict.fromkeys(self._programs))
 
     def tick(self) -> None:
-        """Mark the programs whose status can change without a new outcome to be published again.
+        """Schedule republishing of the statuses that can change without a new decision.
 
         A stopped replica is missing only while its host is up. FATAL gives way to any newer event,
         and applies again if that event has not changed the outcome.
@@ -173,7 +173,7 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
 
 
 def is_missing_replica(outcome: Outcome) -> bool:
-    """Return whether a replica of the start sequence is down, and is not about to start."""
+    """Return whether a replica that should start with its application is down and stays down."""
     slot = outcome.slot
     status = outcome.status
     if not slot.replica or slot.rule.start_sequence <= 0 or slot.rule.wait_exit or slot.live_runs:

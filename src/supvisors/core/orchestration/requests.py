@@ -40,7 +40,7 @@ class RequestRejectedError(Exception):
 
 
 def cause_of(request: Request, timestamp: int) -> Cause:
-    """Return the cause that a request gives to the starts and stops that follow from it."""
+    """Build the `Cause` record that attributes starts and stops to an operator's request."""
     if request.action in ("restart", "shutdown"):
         return Cause(timestamp, CauseKind.CLUSTER_END, request.by, request.operator, request.action)
     kind = CauseKind.MOVE if request.action == "keep" else CauseKind(request.action)
@@ -86,12 +86,12 @@ class Requests:
         }
 
     def translate(self, request: Request, timestamp: int) -> list[DesiredState]:
-        """Return the records that a request writes.
+        """Validate an operator's request, and return the desired state records that it writes.
 
-        The restart of one host's duplicates writes none: the caller sends it to that host.
+        A restart of one host's duplicate processes writes none: the caller sends it to that host.
 
         Raises:
-            RequestRejectedError: it cannot be carried out, or there is nothing to do.
+            RequestRejectedError: the request cannot be carried out, or there is nothing to do.
         """
         cause = cause_of(request, timestamp)
         if cause.address and self._addresses.get(cause.address) is None:
@@ -139,7 +139,7 @@ class Requests:
         yield DesiredState(name, start=cause, restart=cause)
 
     def _sequenced(self, name: str) -> list[Outcome]:
-        """Return the outcomes of an application's programs that have a start sequence.
+        """Return the current results for an application's programs that have a start sequence.
 
         The request is rejected if none of them is enabled.
         """
@@ -211,9 +211,10 @@ class Requests:
                 yield DesiredState(name, stop=cause)
 
     def is_direct_stop(self, process: Process, host: str) -> bool:
-        """Return whether a stop is a plain command to hosts, which leaves no desired state.
+        """Return whether a stop goes straight to the hosts, without being stored.
 
-        That is so for an unmanaged program, and for one of several copies of a single instance.
+        This applies to a program that has no rules, and to one duplicate of a single-instance
+        program.
         """
         if not process.managed:
             return True
@@ -307,7 +308,7 @@ class Requests:
             yield from (DesiredState(name, s.replica, start=start, restart=restart) for s in slots)
 
     def _arguments(self, process: Process, request: Request, cause: Cause) -> DesiredState:
-        """Return the record of extra arguments, for the named host's copy if there are several."""
+        """Return the desired state record that stores a request's extra command-line arguments."""
         _, name, replica = self._slots.key_at(process.namespec, request.address)
         return DesiredState(name, replica, arguments=replace(cause, arguments=request.argument))
 
@@ -322,9 +323,10 @@ class Requests:
                 yield DesiredState(process.namespec, replica, stop=stop)
 
     def _reachable_replicas(self) -> list[str]:
-        """Return the RUNNING hosts if a fence has left at most half of the cluster reachable.
+        """Return the hosts to which the stop of a replicated program applies.
 
-        Otherwise return [''], which stands for all replicas.
+        The result is [''], which stands for all hosts, unless hosts are isolated and at most half
+        of the cluster is RUNNING. In that case it lists the RUNNING hosts.
         """
         near = self._addresses.of(self._addresses.in_state(AddressState.RUNNING))
         is_fenced = self._addresses.in_state(*ISOLATED_STATES) & self._addresses.all
@@ -378,7 +380,7 @@ class Requests:
             raise RequestRejectedError("FAILED", text)
 
     def _check_duplicates(self, request: Request) -> None:
-        """Check the restart of one host's copies of programs that are in conflict."""
+        """Reject the restart of duplicate processes on one host, unless all can restart there."""
         for process in map(self._find, request.names):
             if not process.in_conflict:
                 text = (
@@ -391,7 +393,7 @@ class Requests:
             self._check_host(process, request.address, starts=True)
 
     def _check_copies_are_tracked(self, process: Process) -> None:
-        """Reject `keep` if it could not stop a copy, because that host's reports are ignored."""
+        """Reject a request to keep one copy if the master cannot stop one of the other copies."""
         name = process.namespec
         for host in (address.name for address in process.awake):
             if not self._slots.accepts_reports(name, host):
@@ -436,11 +438,11 @@ class Requests:
     def _check_fit_together(self, names: Sequence[str], host: str) -> None:
         """Reject programs that fit on a host one by one, but not all together."""
         new = [p for p in map(self._find, names) if host not in self._active_hosts(p)]
-        asked = sum(process.rule.expected_loading for process in new)
+        needed = sum(process.rule.expected_loading for process in new)
         loading = self._slots.hosts[host].loading
-        if len(new) > 1 and loading + asked > LOADING_MAX:
+        if len(new) > 1 and loading + needed > LOADING_MAX:
             text = (
-                f"{host} is loaded with {loading} %, and these processes together ask for {asked} "
+                f"{host} is loaded with {loading} %, and these processes together ask for {needed} "
                 "% more. Hint: name fewer processes, or choose another host"
             )
             raise RequestRejectedError("FAILED", text)
@@ -467,7 +469,7 @@ def _needs_no_start(outcome: Outcome) -> bool:
 
 
 def _repeat_init_jobs(slots: Sequence[Slot], cause: Cause) -> _Records:
-    """Yield the restarts without which completed init jobs would not run again."""
+    """Yield restart records for completed `wait_exit` jobs, so that they run again."""
     for slot in slots:
         if slot.rule.wait_exit and slot.run is not None and slot.run.phase is Phase.COMPLETED:
             yield DesiredState(slot.namespec, slot.replica, restart=cause)

@@ -1,4 +1,4 @@
-"""Sends the commands of `reconcile()`, and repeats each until it is no longer in the result."""
+"""Sends the master's start and stop commands to the hosts, and retries until they take effect."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ class CommandSender:
         return self._repeats[0][0] if self._repeats else None
 
     def update(self, outcomes: Iterable[Outcome]) -> None:
-        """Replace the pending commands of programs with the commands in their new outcomes."""
+        """Replace the pending start and stop commands of programs with newly decided ones."""
         for outcome in outcomes:
             key = outcome.slot.key
             self._commands.pop(key, None)
@@ -66,7 +66,7 @@ class CommandSender:
                     self._due[identity] = None
 
     def clear(self) -> None:
-        """Forget all commands, because this agent may no longer act."""
+        """Discard all pending commands, for example because this agent is no longer the master."""
         self._commands.clear()
         self._due.clear()
 
@@ -89,7 +89,7 @@ class CommandSender:
         run = command.run
         namespec = identity[0][1]
 
-        def answered(_result: CallResult) -> None:
+        def on_response(_result: CallResult) -> None:
             self._repeats.append((self._clock.now + REPEAT_S, identity))
 
         self._sent.add(identity)
@@ -98,7 +98,7 @@ class CommandSender:
             command.action,
             namespec,
             self._desired.arguments(namespec, run.address) if command.action == "start" else "",
-            answered,
+            on_response,
             self._leadership.vote,
             cause=describe(run.stop_requested or run.cause, namespec),
             run=RunCommand(

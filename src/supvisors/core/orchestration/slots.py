@@ -86,7 +86,7 @@ class Slots:
         )
 
     def record(self, application: str) -> ApplicationRecord:
-        """Return the stored record of an application, or its initial one."""
+        """Return an application's stored automatic restart counters, or the defaults."""
         initial = ApplicationRecord(application)
         record = self._table.get(initial.key)
         return record if isinstance(record, ApplicationRecord) else initial
@@ -161,7 +161,7 @@ class Slots:
         )
 
     def _longest_stop_s(self, process: Process, names: Sequence[str], default_s: int) -> int:
-        """Return the longest `stopwaitsecs` of the hosts on which a slot's next run may be."""
+        """Return a program's longest `stopwaitsecs` among the hosts on which it may start next."""
         hosts = map(self._addresses.get, names)
         infos = (process.infos[host] for host in hosts if host in process.infos)
         return max((info.timing.stopwaitsecs for info in infos), default=default_s)

@@ -1,4 +1,4 @@
-"""Ends a cluster restart or shutdown: once all applications have stopped, every supervisord does.
+"""Restarts or shuts down every supervisord, after the applications of the cluster have stopped.
 
 Each supervisord gets one command, and the master's own is the last.
 """
@@ -51,7 +51,7 @@ class SystemStop:
         self.reset()
 
     def reset(self) -> None:
-        """Start from the beginning, because the master or the epoch has changed."""
+        """Discard the progress of a cluster restart or shutdown, because the master has changed."""
         self._phase = Phase.NOT_BEGUN
         self._boots: dict[str, str] = {}
         self._awaited: set[str] = set()
@@ -73,18 +73,19 @@ class SystemStop:
             self._end_peers(ending)
         if self._phase is Phase.PEERS_END and not self._awaited:
             self._phase = Phase.LOCAL_ENDS
-            self._order(self._addresses.local, ending)
+            self._send_command(self._addresses.local, ending)
 
     def step_down(self, ending: ClusterStop) -> None:
-        """End the local supervisord on losing the mastership, if the peers are already ending.
+        """Restart or shut down the local supervisord if the master loses its role midway.
 
-        Their leave notices may cost this master its quorum before their responses arrive.
+        This applies only if the peers are already exiting. Their exit can cost this master its
+        quorum before their responses arrive.
         """
         heartbeats = (peer.heartbeat for peer in self._addresses.peers if peer.name in self._boots)
         if self._phase is Phase.PEERS_END and any(
             heartbeat and heartbeat.leaving for heartbeat in heartbeats
         ):
-            self._order(self._addresses.local, ending)
+            self._send_command(self._addresses.local, ending)
 
     def _begin(self) -> None:
         peers = self._addresses.running_peers()
@@ -94,7 +95,7 @@ class SystemStop:
         self._phase = Phase.APPLICATIONS_STOP
 
     def _end_peers(self, ending: ClusterStop) -> None:
-        """Send the command to the peers once all have published the new state to their clients."""
+        """Send the restart or shutdown to the peers, once they have announced it to clients."""
         peers = self._addresses.running_peers()
         # A supervisord that was started meanwhile is left alone.
         targets = [peer for peer in peers if self._boots.get(peer.name, "") == peer.stream.boot]
@@ -107,13 +108,13 @@ class SystemStop:
         self._phase = Phase.PEERS_END
         self._awaited = {peer.name for peer in targets}
         for peer in targets:
-            self._order(peer, ending)
+            self._send_command(peer, ending)
 
-    def _order(self, address: Address, ending: ClusterStop) -> None:
-        taken = partial(self._taken, address.name)
+    def _send_command(self, address: Address, ending: ClusterStop) -> None:
+        on_response = partial(self._handle_response, address.name)
         leader = self._leader()
         cause = describe(ending.cause)
-        self._calls.call(address, ending.action, "", "", taken, leader, cause=cause)
+        self._calls.call(address, ending.action, "", "", on_response, leader, cause=cause)
 
-    def _taken(self, name: str, _answer: CallResult) -> None:
+    def _handle_response(self, name: str, _response: CallResult) -> None:
         self._awaited.discard(name)

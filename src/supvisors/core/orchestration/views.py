@@ -109,7 +109,11 @@ class Views:
                 self._publisher.loading(address)
 
     def advance(self, *, is_current: bool, is_tick: bool) -> None:
-        """Publish the changes. `is_current` must not become true before the outcomes reflect it."""
+        """Publish the changed progress of starts and stops to clients.
+
+        `is_current` means that this agent has a master and its latest assignments. It must not
+        become true before the results of `reconcile()` reflect those assignments.
+        """
         if is_current != self.is_current:
             self.is_current = is_current
             self._progress.invalidate()
@@ -129,7 +133,7 @@ class Views:
             self._plans.log()
 
     def _is_ordered(self, outcome: Outcome) -> bool:
-        """Return whether the cause of a status starts or stops the application as a whole."""
+        """Return whether a program starts or stops as part of its whole application."""
         cause = outcome.status.cause
         if cause.kind in _ORDERED:
             return True
@@ -139,11 +143,11 @@ class Views:
     # --- queries ---------------------------------------------------------------------------
 
     def cluster(self) -> Cluster:
-        """Return the hosts as the reconciler sees them."""
+        """Return the cluster-wide input of `reconcile()`, such as the state of each host."""
         return self._slots.cluster(may_act=False)
 
     def outcomes(self, namespec: str, stale: Collection[State] = (State.BLOCKED,)) -> list[Outcome]:
-        """Return the outcomes of a program's slots, by host.
+        """Return the `reconcile()` result for a program or for each replica, sorted by host.
 
         Args:
             stale: the states for which to find out again which other program holds a slot up.
@@ -158,7 +162,7 @@ class Views:
         return self._plans.statuses() if self.is_current else ()
 
     def intents(self) -> tuple[Intent, ...]:
-        """Return what operators have asked for, by kind and name."""
+        """Return the operators' stops, starts, disables and drains that still apply, sorted."""
         records = list(self._desired)
         found = [
             _intent(record.stop, record.address, "drained")
@@ -175,7 +179,10 @@ class Views:
         return tuple(sorted(found, key=lambda each: (each.kind, each.name)))
 
     def _program_intent(self, process: Process) -> Intent | None:
-        """Return the intent of a program. For an unmanaged one, only `disable` persists."""
+        """Return the operator's command that still applies to a program, or None.
+
+        For a program without rules, only `disable` persists.
+        """
         name = process.namespec
         desired = self._desired.of_slot(name)
         if not process.managed and not desired.is_disabled:
@@ -183,7 +190,7 @@ class Views:
         return _intent_of(name, desired, self._reconciler.get(slot_key(name)))
 
     def _intents_of(self, name: str) -> list[Intent]:
-        """Return the intent of a program, and those of the replicas that differ from it."""
+        """Return the operator's command that applies to a program, and any replica exceptions."""
         outcomes = self._reconciler.of_program(name)
         program = _intent_of(name, self._desired.of_slot(name), outcomes.get(""))
         found = [program] if program is not None else []
@@ -197,7 +204,7 @@ class Views:
         return found
 
     def why(self, namespec: str) -> ProcessExplanation | None:
-        """Return all that is known about a process, or None if no host has it."""
+        """Return the facts that explain a process's state, or None if no host has the process."""
         process = self._processes.find(namespec)
         if process is None or process.status is None:
             return None

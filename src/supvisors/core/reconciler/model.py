@@ -126,25 +126,25 @@ class Slot:
 
     @property
     def run(self) -> RunRecord | None:
-        """The assigned run, which may have ended."""
+        """The record of the program's current or last execution, or None if it has had none."""
         return self.assignment.run if self.assignment is not None else None
 
     @property
     def live_runs(self) -> list[RunRecord]:
-        """The assigned run and its duplicates, as far as they are alive or pending."""
+        """The program's executions that are running or about to start, including duplicates."""
         if self.assignment is None:
             return []
         return [run for run in (self.assignment.run, *self.assignment.others) if run.is_alive]
 
     def reported(self, record: RunRecord) -> Run | None:
-        """Return a run as its host reports it, or None if that host reports no run or another."""
+        """Return the host's own report of the execution that `record` describes, or None."""
         report = self.reports.get(record.address)
         run = report.run if report is not None else None
         is_same = run and (run.incarnation, run.run_id) == (record.incarnation, record.run_id)
         return run if is_same else None
 
     def is_ready(self, run: RunRecord) -> bool:
-        """Return whether the start of a run has succeeded. An init job must complete for that."""
+        """Return whether a program has started successfully, or a `wait_exit` job has completed."""
         return run.phase is Phase.COMPLETED or (run.has_started and not self.rule.wait_exit)
 
 
@@ -252,7 +252,10 @@ class Status:
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A command for the host of a run. It may be sent once the assignment is committed."""
+    """A start, stop or cancellation that the master sends to a host.
+
+    It may be sent only after the program's assignment has been committed.
+    """
 
     action: Literal["start", "cancel", "stop"]
     run: RunRecord
@@ -275,7 +278,10 @@ class Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The new record of an application, and an outcome for each slot of the input, in order."""
+    """The result of `reconcile()`: the updated application record, and each program's outcome.
+
+    The outcomes are in the order of the input's slots.
+    """
 
     record: ApplicationRecord
     outcomes: tuple[Outcome, ...]

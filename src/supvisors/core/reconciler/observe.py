@@ -63,12 +63,12 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
 
 
 def is_superseded(application: Application, slot: Slot, run: RunRecord) -> bool:
-    """Return whether a run predates a restart of its program or of its whole application."""
+    """Return whether a run must be replaced, because a restart was requested after it began."""
     return run.generation < slot.desired.restart.timestamp or run.round < application.record.round
 
 
 def is_final(slot: Slot, run: RunRecord) -> bool:
-    """Return whether a run has begun to end, and no start has been requested since."""
+    """Return whether a run is stopping or has ended, and no start has been requested since."""
     return run.phase not in ACTIVE_PHASES and run.ended_at >= slot.desired.start.timestamp
 
 
@@ -78,22 +78,23 @@ def is_stopped_by_operator(slot: Slot, run: RunRecord) -> bool:
 
 
 def is_operator_stop(run: RunRecord) -> bool:
-    """Return whether a run was stopped on its host, or by the conciliation strategy STOP."""
+    """Return whether a run was stopped with `supervisorctl` or by the conflict strategy STOP."""
     cause = run.stop_requested
     is_conciliated = cause is not None and cause.strategy == ConciliationStrategy.STOP
     return run.phase is Phase.STOPPED_LOCALLY or is_conciliated
 
 
 def is_moved_away(slot: Slot, run: RunRecord) -> bool:
-    """Return whether an operator has asked for another host since a run started."""
+    """Return whether an operator has requested a move to another host since a run started."""
     move = slot.desired.move
     return run.generation < move.timestamp and run.address != move.address
 
 
 def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
-    """Return when a live self-fenced run has certainly ended, if its host does not report.
+    """Return the monotonic time by which a silent host has certainly stopped a program.
 
-    The result is None for any other run, and for a caller that is not the master.
+    A host stops a program that has `self_fence` when it loses contact with the master. The result
+    is None for other programs, if the host reports, and if the caller is not the master.
     """
     host = cluster.host(run.address)
     is_silent = run.is_alive and host.state is not HostState.REPORTING
@@ -131,9 +132,9 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
 
 
 def _rejoin(application: Application, before: RunRecord, run: RunRecord) -> RunRecord:
-    """Mark a run that survived the loss of its host as current, so a failover does not stop it.
+    """Mark a run that survived the presumed loss of its host as current, so it is not stopped.
 
-    A failover asks for no restart. If it has replaced the run, the two copies are a conflict.
+    If a failover has already replaced the run, the two copies are treated as a conflict.
     """
     record = application.record
     is_failover = record.cause.kind in (CauseKind.HOST_LOST, CauseKind.HOST_RETURNED)
@@ -143,7 +144,7 @@ def _rejoin(application: Application, before: RunRecord, run: RunRecord) -> RunR
 
 
 def _end(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:
-    """Return a run that is over, although its host has not reported that."""
+    """Return a run's record marked as ended, although its host has not reported the end."""
     if record.phase not in ACTIVE_PHASES:
         return replace(record, is_alive=False)
     phase = Phase.CANCELLED if record.phase is Phase.PENDING else phase
@@ -182,7 +183,7 @@ def _with_status(cluster: Cluster, record: RunRecord, run: Run) -> RunRecord:
 def _unassigned_runs(
     cluster: Cluster, application: Application, slot: Slot, known: list[RunRecord]
 ) -> list[RunRecord]:
-    """Return the reported runs that the table lacks, if they are alive or newer than its own."""
+    """Return the runs that hosts report and the master has not recorded, if alive or newer."""
     found = []
     for name, report in slot.reports.items():
         host = cluster.host(name)
@@ -223,7 +224,7 @@ def _new_record(
 
 
 def with_self_fence(slot: Slot, run: RunRecord, self_fence_s: int) -> RunRecord:
-    """Return a new run with its `self_fence` and stop timeouts set, if it has `self_fence`."""
+    """Copy the `self_fence` and stop timeouts into a run's record, unless `self_fence_s` is 0."""
     if not self_fence_s:
         return run
     return replace(run, self_fence_s=self_fence_s, stop_wait_s=slot.stop_wait_s)
@@ -236,7 +237,7 @@ def _adopt(
     updated: list[RunRecord],
     found: list[RunRecord],
 ) -> Assignment:
-    """Choose which of a program's runs is the assigned one, and return the updated assignment."""
+    """Choose the primary one among a program's running copies, and return the new assignment."""
     assigned, *others = updated
     candidates = [run for run in (*others, *found) if run.is_active]
     if is_stopped_by_operator(slot, assignment.run):
@@ -272,10 +273,10 @@ def _is_replaced_by_local_stop(slot: Slot, previous: Assignment, run: RunRecord)
 
 
 def _satisfy_commands(application: Application, slot: Slot, run: RunRecord) -> RunRecord:
-    """Mark an active run as up to date if the latest commands do not require replacing it.
+    """Mark a run as up to date if the latest commands do not require restarting it.
 
-    This raises its generation and round. A disabled program satisfies even a restart, because it
-    could not be started again.
+    The run of a disabled program is kept even after a restart command, because it could not be
+    started again.
     """
     desired = slot.desired
     if not run.is_active or desired.is_stopped:

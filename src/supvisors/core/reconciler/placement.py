@@ -76,7 +76,7 @@ def place(
     cause: Cause,
     failed_hosts: Collection[str] = (),
 ) -> str | None:
-    """Return the host for a new run, or None if none fits.
+    """Return the host on which a program should start, or None if no host can run it.
 
     The host of an unreported manual start comes first, then the target of a move. Next comes the
     previous host, unless the start failed there or the operator has chosen a strategy. Otherwise

@@ -58,7 +58,10 @@ _DOWN_FOR_NOW: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.DISAB
 
 
 def reconcile(cluster: Cluster, application: Application) -> Result:
-    """Return the new records, the commands and the statuses of an application's slots."""
+    """Decide which programs of an application to start or stop, and on which hosts.
+
+    Return the updated records, the commands to send, and the status of each program or replica.
+    """
     # Steps 1 and 2: observe the assigned runs, and adopt others.
     slots = [observe(cluster, application, slot) for slot in application.slots]
     outcomes = _own_statuses(cluster, application, slots)
@@ -145,7 +148,7 @@ def _apply_halt(cluster: Cluster, outcomes: list[Outcome]) -> list[Outcome]:
 
 
 def _start_order(outcome: Outcome) -> float:
-    """Return the start sequence of a slot. Programs without one come last."""
+    """Return a program's start sequence as a sort key. Programs without one come last."""
     sequence = outcome.slot.rule.start_sequence
     return sequence if sequence > 0 else math.inf
 
@@ -247,7 +250,7 @@ def _is_in_service(outcome: Outcome) -> bool:
 
 
 def _is_late_replica(outcome: Outcome) -> bool:
-    """Return whether an init job's replica is due without an explicit start or restart of it.
+    """Return whether a replica of a `wait_exit` job would start without a command naming it.
 
     This happens when its host joins after the application has started.
     """
@@ -380,7 +383,7 @@ def _duplicate_stop_cause(
 def _stop_in_order(
     cluster: Cluster, application: Application, outcomes: list[Outcome]
 ) -> list[Outcome]:
-    """Among the programs that must stop, stop those with the highest stop sequence."""
+    """Request the stop of the programs that come next in the application's stop order."""
     if cluster.ending is not None and application.earlier_application:
         return outcomes
     ranks = [each.slot.rule.stop_rank for each in outcomes if each.status.state is State.STOPPING]
@@ -493,10 +496,10 @@ def _commands(cluster: Cluster, outcome: Outcome) -> Iterator[Command]:
             yield Command("stop", run)
         elif run.phase is Phase.PENDING:
             status = outcome.status
-            is_wanted = (
+            should_start = (
                 (status.state is State.STARTING or status.reason is Reason.START_OVERDUE)
                 and runs == [slot.run]
                 and not slot.desired.is_disabled
                 and (host.drain is None or bool(slot.replica) or run.cause == host.drain)
             )
-            yield Command("start" if is_wanted else "cancel", run)
+            yield Command("start" if should_start else "cancel", run)

@@ -44,14 +44,17 @@ APPLICATION_STARTS: Final = frozenset(
 #: The causes for which all programs leave a host.
 EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
 
-_UNWANTED: Final = frozenset(
+_MEANT_TO_BE_DOWN: Final = frozenset(
     {State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED, State.ABSENT}
 )
 _AWAITING_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
 
 
 def update_halt(cluster: Cluster, application: Application, outcome: Outcome) -> Slot:
-    """Return the slot with `halted_at` set if its failure stops the application, else cleared."""
+    """Record whether a program's failure keeps its whole application stopped.
+
+    Return the program's slot with `halted_at` set or cleared.
+    """
     slot = outcome.slot
     assignment = slot.assignment
     if assignment is None:
@@ -93,7 +96,7 @@ def _stops_application(application: Application, outcome: Outcome, run: RunRecor
 
 
 def halt_cause(slot: Slot) -> Cause | None:
-    """Return the cause for stopping an application after this program has failed, or None."""
+    """Return the failure of this program that has stopped its application, or None."""
     assignment = slot.assignment
     if assignment is None or not assignment.halted_at:
         return None
@@ -111,7 +114,7 @@ def latest_halt(outcomes: Sequence[Outcome]) -> Cause | None:
 def next_record(
     cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
 ) -> ApplicationRecord:
-    """Return an application's record, with a new round (automatic restart) if one is needed.
+    """Return an application's record, with its restart counter raised if it must restart.
 
     Args:
         application: with the slots as they were before this call of `reconcile()` observed them.
@@ -169,7 +172,7 @@ def _rounds(
 
 
 def _has_just_completed(before: Slot, outcome: Outcome) -> bool:
-    """Return whether an init job has just completed, which must not restart its application."""
+    """Return whether a `wait_exit` job has just completed, which is no reason for a restart."""
     is_complete = outcome.own_status.reason is Reason.COMPLETED
     return is_complete and before.rule.wait_exit and bool(before.live_runs)
 
@@ -177,12 +180,12 @@ def _has_just_completed(before: Slot, outcome: Outcome) -> bool:
 def _interruptions(
     cluster: Cluster, runs: Sequence[tuple[Outcome, RunRecord]]
 ) -> Iterator[tuple[Cause, bool]]:
-    """Yield reasons to restart an application that a configuration update or a host took down."""
+    """Yield reasons to restart an application that is down after an update or a host's loss."""
     for outcome, run in runs:
         # Until the update is over, the init jobs would start on other hosts, or for nothing.
         is_over = outcome.own_status.reason not in _AWAITING_HOST
-        is_wanted = outcome.own_status.state not in _UNWANTED
-        if run.phase is Phase.STOPPED_BY_UPDATE and is_over and is_wanted:
+        should_run = outcome.own_status.state not in _MEANT_TO_BE_DOWN
+        if run.phase is Phase.STOPPED_BY_UPDATE and is_over and should_run:
             yield Cause(kind=CauseKind.UPDATE_RESTARTS_APPLICATION, address=run.address), True
     if any(_restarts_in_place(cluster, outcome, run) for outcome, run in runs):
         return
@@ -232,7 +235,7 @@ def _may_repeat(application: Application, runs: Sequence[tuple[Outcome, RunRecor
         run.phase is not Phase.COMPLETED
         and not run.is_alive
         and not outcome.slot.desired.is_stopped
-        and (_is_stopped_with_cluster(run) or outcome.own_status.state not in _UNWANTED)
+        and (_is_stopped_with_cluster(run) or outcome.own_status.state not in _MEANT_TO_BE_DOWN)
         for outcome, run in runs
     )
 

@@ -186,7 +186,10 @@ def _relocation_cause(
 
 
 def drain_of(cluster: Cluster, run: RunRecord) -> Cause | None:
-    """Return the drain of a run's host, unless the run was started there by hand afterwards."""
+    """Return the drain command that requires a run to leave its host, or None.
+
+    A run that was started by hand after the drain may stay.
+    """
     drain = cluster.host(run.address).drain
     if drain is not None and drain.kind is CauseKind.RESTORED_DRAIN:
         return None  # a restore never restarts a program
@@ -198,7 +201,7 @@ def drain_of(cluster: Cluster, run: RunRecord) -> Cause | None:
 
 
 def _is_complete(application: Application, slot: Slot, run: RunRecord) -> bool:
-    """Return whether a run has completed, and nothing has asked for another one since."""
+    """Return whether a program has exited successfully, and no new start has been requested."""
     if run.phase is not Phase.COMPLETED:
         return False
     if slot.rule.start_sequence <= 0:
@@ -208,7 +211,7 @@ def _is_complete(application: Application, slot: Slot, run: RunRecord) -> bool:
 
 
 def failure(cluster: Cluster, application: Application, slot: Slot) -> Reason | None:
-    """Return how a program's run has failed, unless a start or a restart has followed.
+    """Return why a program's last run failed, or None if it did not or was started again.
 
     The loss of a host is a failure only until that host is back, and only if the run was ready.
     """
@@ -332,7 +335,7 @@ def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status:
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """The planned next start of a program that is down; see `Assignment` for the shared fields.
+    """The planned next start of a program that is down: its reason, host and earlier failures.
 
     Attributes:
         host: where it would start, or None if no host fits.

@@ -21,7 +21,7 @@ ANY_DISK: Final = ""
 
 
 class Quorum:
-    """Determines which directors vote, and how many votes an election or a commit needs.
+    """Determines which hosts vote, and how many votes a master election or a commit needs.
 
     The voters come from the latest assignment table. If it lists none, all directors vote.
 
@@ -59,7 +59,7 @@ class Quorum:
             self._recount()
 
     def set_directors(self, names: Sequence[str]) -> None:
-        """Set the directors after a promotion or a demotion, and recompute the quorum."""
+        """Set the hosts that can become master (the directors), and recompute the quorum."""
         if names is not self._names:
             self._names = names
             self._recount()
@@ -101,20 +101,21 @@ class Quorum:
     def may_elect(self, hosts: AddressSet) -> bool:
         """Return whether these hosts may elect a master.
 
-        They may if they include a quorum or all directors, or if an operator has forced a recovery.
+        They may if they include a quorum or all eligible hosts, or if an operator has forced a
+        recovery.
         """
         return self.is_reached(hosts) or self.is_forced or self.directors <= hosts
 
     def survives_without(self, host: Address, reachable: AddressSet) -> bool:
-        """Return whether the reachable hosts would still form a quorum if `host` were demoted."""
+        """Return whether the reachable hosts would still form a quorum if `host` lost its vote."""
         voter_count = len(self._disks) - (host.name in self._disks)
         remaining = (reachable & self.voters) - host.as_set
         return len(remaining) >= max(1, self._size_for(voter_count))
 
     def without_demoted(self, directors: Sequence[str]) -> VoterRecord | None:
-        """Return the list of voters with one demoted host (not in `directors`) removed.
+        """Return the voters minus one that is no longer in `directors` (the eligible hosts).
 
-        Return None if no voter was demoted, or if only one voter is left.
+        Return None if there is no such voter, or if only one voter is left.
         """
         demoted = next((name for name in self._disks if name not in directors), None)
         if demoted is None or len(self._disks) == 1:
@@ -130,16 +131,25 @@ class Quorum:
         return is_known and host in self.voters
 
     def lacks(self, host: Address, disk: str) -> bool:
-        """Return whether a list of voters is stored and does not have this host with this disk."""
+        """Return whether a host must still be registered as a voter with this disk ID.
+
+        The result is False while no list of voters is stored.
+        """
         return self.record is not None and self._disks.get(host.name) != disk
 
     def replaced(self, applicants: Mapping[Address, str]) -> AddressSet:
-        """Return the voters in `applicants` whose disk ID differs from the registered ID."""
+        """Return the voters that have lost their saved data, as shown by a changed disk ID.
+
+        `applicants` maps hosts to their current disk IDs.
+        """
         hosts = (host for host, disk in applicants.items() if not self.counts(host, disk))
         return AddressSet.of(hosts) & self.voters
 
     def with_disks(self, disks: Mapping[Address, str]) -> VoterRecord:
-        """Return the list of voters, with missing disk IDs filled in from `disks`."""
+        """Return the list of voters, adding from `disks` the storage IDs that are not known yet.
+
+        The ID of a voter's disk reveals later whether the voter has lost its saved data.
+        """
         known = {host.name: disk for host, disk in disks.items()}
         return VoterRecord.of(
             {name: disk or known.get(name, ANY_DISK) for name, disk in self._disks.items()}

@@ -19,7 +19,9 @@ RETRY_S: Final = 1.0
 
 
 class Replica:
-    """This agent's copy of the assignment table, including changes that are not committed yet.
+    """This agent's copy of the master's replicated records (the assignment table), on disk.
+
+    It includes changes that are not committed yet.
 
     Only one disk write is in progress at a time. The next write includes all changes made
     meanwhile.
@@ -46,7 +48,7 @@ class Replica:
         self._appended: int | None = None
 
     def load(self, saved: SavedTable | None, incarnation: str) -> None:
-        """Load the table and the accepted epoch that were read from disk.
+        """Load the replicated records and the highest accepted master epoch, as read from disk.
 
         `saved` is None if the agent has no disk storage. All changes then count as saved at once.
         """
@@ -68,7 +70,10 @@ class Replica:
         return epoch == self.promise
 
     def fits(self, batch: Batch) -> bool:
-        """Return whether a batch of changes builds on the current version, or is a whole table."""
+        """Return whether a batch of changes can be applied to this copy of the table.
+
+        The batch must build on the current version, or contain a whole table.
+        """
         return batch.base in (None, self.version)
 
     def append(self, batch: Batch) -> None:
@@ -98,7 +103,7 @@ class Replica:
         return Batch(None, self.version, tuple(self.records.values()))
 
     def save(self) -> None:
-        """Begin to write the unsaved changes, unless a write is in progress or has just failed."""
+        """Start to write the table's unsaved changes to disk, unless busy or waiting to retry."""
         saved = self.saved
         if self._writing is not None or (self.due_s is not None and self._clock.now < self.due_s):
             return

@@ -21,7 +21,7 @@ NAMES_MAX: Final = 10
 
 
 class ReplicatedStore(Store):
-    """Stores the assignment table by replicating it to the voting directors.
+    """Stores the master's records (the assignment table) by replicating them to voting hosts.
 
     A batch of changes is committed when a quorum of the voters has written it to disk.
     """
@@ -36,7 +36,10 @@ class ReplicatedStore(Store):
         self._is_incumbent = self._is_incumbent and self._led is not None
 
     def recover(self, highest_epoch: int) -> None:
-        """Become the master without a quorum, and make the reachable directors the voters."""
+        """Force this agent to become master without a quorum, on an operator's request.
+
+        The reachable hosts that can become master then replace the previous voters.
+        """
         self._quorum.is_forced = True
         self._election.exceed(highest_epoch + RECOVERY_EPOCH_STEP)
         self._step_down()
@@ -82,7 +85,7 @@ class ReplicatedStore(Store):
         self._send(None, TableUpdate(epoch, self._batch))
         self._save()
 
-    def _take_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
+    def _handle_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
         quorum = self._quorum
         if state.version.is_of(epoch) and quorum.lacks(host, state.disk):
             self._applicants[host] = state.disk
@@ -121,19 +124,19 @@ class ReplicatedStore(Store):
         needs_all = needs_all or self._is_from_nats
         if needs_all and self._awaits_directors:
             return
-        if not quorum.may_elect(self._answered) and not self._is_overdue:
+        if not quorum.may_elect(self._responded) and not self._is_overdue:
             return
         keeps_own = quorum.is_low and self._is_incumbent
         if not keeps_own and self._fetch_newest(epoch, quorum.voters):
             return
-        disks = {host: state.disk for host, state in self._answers.items()}
+        disks = {host: state.disk for host, state in self._saved_states.items()}
         records: tuple[TableRecord, ...]
         if quorum.is_reached(self._promised()):
             is_first = quorum.record is None and quorum.directors != self._local.as_set
             records = (quorum.with_disks(disks),) if is_first or self._is_from_nats else ()
         elif self._fetch_newest(epoch, quorum.directors):
             return
-        elif disks and (quorum.is_forced or quorum.directors <= self._answered):
+        elif disks and (quorum.is_forced or quorum.directors <= self._responded):
             records = self._replace_voters(disks)
         else:
             return
@@ -151,7 +154,7 @@ class ReplicatedStore(Store):
         is_blank = self._replica.version == NO_VERSION and not self._quorum.is_low
         return AddressSet.of(
             host
-            for host, state in self._answers.items()
+            for host, state in self._saved_states.items()
             # A damaged file proves that the cluster is not new.
             if self._quorum.counts(host, state.disk) and not (is_blank and state.is_lost)
         )

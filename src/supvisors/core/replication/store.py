@@ -47,7 +47,7 @@ MOVE_EPOCH_STEP: Final = 1000
 
 
 class Election(Protocol):
-    """The part of `Leadership` that a store needs: this agent's vote and the current master."""
+    """The interface through which a store reads the election result and forces a new epoch."""
 
     vote: Vote | None
     leads: bool
@@ -58,7 +58,9 @@ class Election(Protocol):
 
 
 class Store(ABC):
-    """Keeps this agent's assignment table up to date, as the master or as a follower.
+    """Base class that replicates and saves the master's records (the assignment table).
+
+    It keeps this agent's copy up to date, as the master or as a follower.
 
     Attributes:
         is_departing: this host is shutting down, and the rest of the cluster is not.
@@ -89,8 +91,8 @@ class Store(ABC):
         self._epoch: Vote | None = None
         self._batch: Batch | None = None
         self._batch_count = 0
-        self._answers: dict[Address, TableState] = {}
-        self._answered = NO_ADDRESSES
+        self._saved_states: dict[Address, TableState] = {}
+        self._responded = NO_ADDRESSES
         self._waiting_s = self._clock.now
         self._retry_s: float | None = None
 
@@ -107,18 +109,21 @@ class Store(ABC):
 
     @property
     def due_s(self) -> float | None:
-        """The monotonic time at which the next iteration is needed, or None."""
+        """The monotonic time of the next retry of a request or a disk write, or None."""
         dues = (self._retry_s, self._replica.due_s)
         return min((at_s for at_s in dues if at_s is not None), default=None)
 
     @property
     def committed_batch(self) -> int:
-        """As the master, the number of the latest batch that followers can fetch; otherwise 0."""
+        """The sequence number of this master's latest batch of table changes; 0 on a follower.
+
+        Followers compare it with their own copy to find out whether they must fetch changes.
+        """
         return self._replica.version.number if self.table.is_writable else 0
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """The messages for operators about problems with the table."""
+        """The warnings for operators about problems with replicating or saving the table."""
         notice = self._notice if self._clock.now < self._notice_s + NOTICE_S else ""
         return tuple(filter(None, (self.table.problem, notice)))
 
@@ -135,11 +140,14 @@ class Store(ABC):
         return self._batch is None and not (is_voter and self._quorum.should_shrink(self._away))
 
     def disk_of_promise(self, epoch: Vote | None) -> str | None:
-        """Return the local disk's ID if `epoch` is the highest accepted epoch, otherwise None."""
+        """Return the ID of the local storage if `epoch` is the latest master term accepted here.
+
+        Otherwise return None. The ID changes when the host loses its saved table.
+        """
         return self._replica.saved.disk if epoch == self._replica.promise else None
 
     def count_voters(self) -> None:
-        """Bring the quorum up to date with the table and the roster."""
+        """Recompute the voters and the quorum size from the stored voter list and the host list."""
         record = self._replica.records.get(VOTERS_KEY)
         self._quorum.update(record if isinstance(record, VoterRecord) else None)
 
@@ -180,7 +188,7 @@ class Store(ABC):
         """Handle a peer's table replication message. The sender must already be authorized."""
         match message:
             case TableState():
-                self._take_state(peer, message)
+                self._handle_state(peer, message)
             case TableFetch(epoch, version):
                 is_served = self.table.is_writable or self._has_batch or epoch.address == peer.name
                 if is_served and epoch == self._replica.promise:
@@ -271,7 +279,7 @@ class Store(ABC):
             self._send(source, TableFetch(epoch, self._replica.version))
 
     def _adopt(self, batch: Batch) -> None:
-        """Apply a batch that this agent did not write."""
+        """Apply a batch of table changes from another host to the local copy."""
         self._replica.append(batch)
         if batch.base is None:
             self.table.load(batch.records)
@@ -291,7 +299,7 @@ class Store(ABC):
             return
         self._reported = saved
         if saved.promise == self._epoch:
-            self._take_state(self._local, saved)
+            self._handle_state(self._local, saved)
         elif saved.promise == self._replica.promise:
             self._send_state(saved.promise.address)
 
@@ -307,11 +315,11 @@ class Store(ABC):
 
     @abstractmethod
     def _lead(self, epoch: Vote) -> None:
-        """As the master, load the latest table if needed, and retry unanswered requests."""
+        """As the master, load the latest assignment table if needed, and retry pending requests."""
 
     @abstractmethod
-    def _take_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
-        """Handle a director's report of its saved table version, after it accepted our epoch."""
+    def _handle_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
+        """Handle a host's report of the table version that it has saved for this master's epoch."""
 
     def _begin_epoch(self, epoch: Vote) -> None:
         self._epoch = epoch
@@ -335,20 +343,23 @@ class Store(ABC):
         self._reset()
 
     def _give_up(self, other_epoch: int) -> None:
-        """End our epoch. If this agent remains the master, it continues in a higher one."""
+        """Stop writing in the current epoch (term as master), and require one above `other_epoch`.
+
+        If this agent remains the master, it continues in a higher epoch.
+        """
         assert self._epoch is not None, "only a master has an epoch to give up"
         self._election.exceed(max(other_epoch, self._epoch.epoch + 1))
         self._step_down()
 
-    def _take_state(self, host: Address, state: TableState) -> None:
+    def _handle_state(self, host: Address, state: TableState) -> None:
         epoch = self._epoch
         if epoch is None or state.promise is None:
             return
         if state.promise == epoch:
             if not self.table.is_writable:
-                self._answers[host] = state
-                self._answered |= host.as_set
-            self._take_acknowledgement(epoch, host, state)
+                self._saved_states[host] = state
+                self._responded |= host.as_set
+            self._handle_acknowledgement(epoch, host, state)
         elif state.promise.epoch >= epoch.epoch:
             self._give_up(state.promise.epoch)
 
@@ -358,9 +369,9 @@ class Store(ABC):
 
     @property
     def _awaits_directors(self) -> bool:
-        """Whether a reachable director has not reported its table, and may still do so."""
+        """Whether to keep waiting for a reachable voting host to report its table version."""
         return not self._is_overdue and bool(
-            (self._present & self._quorum.directors) - self._answered
+            (self._present & self._quorum.directors) - self._responded
         )
 
     def _is_retry_due(self) -> bool:
@@ -372,7 +383,7 @@ class Store(ABC):
 
     def _fetch_newest(self, epoch: Vote, hosts: AddressSet) -> bool:
         """Request the newest table that these hosts have; return False if ours is as new."""
-        found = [(s.version, host) for host, s in self._answers.items() if host in hosts]
+        found = [(s.version, host) for host, s in self._saved_states.items() if host in hosts]
         version, host = max(found, default=(NO_VERSION, self._local))
         if version <= self._replica.version:
             return False
@@ -381,14 +392,14 @@ class Store(ABC):
 
     @property
     def _is_from_nats(self) -> bool:
-        """Whether this agent's copy was last committed in NATS mode."""
+        """Whether the local copy of the assignment table was last committed in NATS JetStream."""
         record = self._replica.records.get(VOTERS_KEY)
         return isinstance(record, VoterRecord) and record.is_from_nats
 
     @property
     @abstractmethod
     def _is_from_other_store(self) -> bool:
-        """Whether the cluster has moved to or from NATS mode since this copy was committed."""
+        """Whether the cluster has switched to or from NATS since the local table was committed."""
 
     def _skip_epochs(self, epoch: Vote) -> bool:
         """Move to a much higher epoch if the cluster has just switched to or from NATS mode.
@@ -418,7 +429,7 @@ class Store(ABC):
         self.table.problem = ""
         self._batch = None
         self._retry_s = None
-        self._answers = {}
+        self._saved_states = {}
 
     def _warn(self, reason: str, notice: str) -> None:
         self._outbox.note(reason, level="warn")

@@ -48,11 +48,11 @@ class StreamStore(Store):
         self._recorded_directors = NO_ADDRESSES
 
     def count_voters(self) -> None:
-        """Treat all directors as voters, ignoring the list of voters in the table."""
+        """Treat all hosts that can become master as voters, ignoring the stored list of voters."""
         self._quorum.update(None)
 
     def _changed_voters(self) -> tuple[VoterRecord, ...]:
-        """Return a record that lists all directors as voters, or () if the table has it already."""
+        """Return a record that lists all eligible masters as voters, or () if already stored."""
         self._recorded_directors = self._quorum.directors
         names = sorted(host.name for host in self._addresses.of(self._recorded_directors))
         record = VoterRecord(tuple((name, ANY_DISK) for name in names), is_from_nats=True)
@@ -89,11 +89,11 @@ class StreamStore(Store):
             return
         self._length = result.length
         if isinstance(result, TableStreamRead):
-            self._take_stored(epoch, result.batch)
+            self._handle_stored(epoch, result.batch)
         else:
             self._finish(epoch, was_empty=self._stored < self._replica.version)
 
-    def _take_stored(self, epoch: Vote, stored: Batch | None) -> None:
+    def _handle_stored(self, epoch: Vote, stored: Batch | None) -> None:
         self._stored = stored.version if stored is not None else NO_VERSION
         if self._batch is not None and self._stored == self._batch.version:
             self._finish(epoch, was_empty=False)  # only the response to the write was lost
@@ -121,8 +121,8 @@ class StreamStore(Store):
         self._commit()
         self._send(None, TableUpdate(epoch, batch))
 
-    def _take_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
-        """Do nothing: in NATS mode, JetStream acknowledges commits instead of the directors."""
+    def _handle_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
+        """Do nothing: in NATS mode, JetStream acknowledges commits instead of the voting hosts."""
 
     def _lead(self, epoch: Vote) -> None:
         if self._batch is None and self.table.is_writable:
@@ -172,15 +172,15 @@ class StreamStore(Store):
 
     @property
     def _missing_directors(self) -> AddressSet:
-        """The other directors that have not reported their table version or are not reachable.
+        """The other eligible masters that are unreachable or have not reported their table version.
 
         Both are checked because a report can arrive before the director's heartbeats.
         """
-        return self._quorum.directors - (self._answered & self._present) - self._local.as_set
+        return self._quorum.directors - (self._responded & self._present) - self._local.as_set
 
     @property
     def _needs_more_directors(self) -> bool:
-        """Whether the latest table may exist only on directors that have not responded."""
+        """Whether a new master must wait, as only missing hosts may have the latest table."""
         directors = self._quorum.directors
         missing = self._missing_directors
         if self._is_from_other_store:
@@ -192,7 +192,10 @@ class StreamStore(Store):
         return stored == NO_VERSION or stored < self._replica.version
 
     def _operate(self) -> None:
-        """Read the stream if its end is not known, and otherwise write the batch in flight."""
+        """Send the next JetStream request: write the pending batch, or first read the stream.
+
+        The stream is read if there is no batch, or if its last sequence number is not known.
+        """
         self._operation_count += 1
         self._operation = self._operation_count
         self._retry_s = self._clock.now + PATIENCE_S

@@ -44,7 +44,7 @@ class Table:
         return self._queued.get(key) or self._in_flight.get(key) or self.stored.get(key)
 
     def is_committed(self, key: Key) -> bool:
-        """Return whether no write to a record is waiting to be committed."""
+        """Return whether the record with this key has no write that is waiting to be committed."""
         return key not in self._queued and key not in self._in_flight
 
     @property
@@ -53,7 +53,7 @@ class Table:
         return bool(self._queued or self._in_flight)
 
     def write(self, record: TableRecord) -> None:
-        """Add a record to the next batch. The table must be writable."""
+        """Queue a record for the next commit. Only the master may call this, once `is_writable`."""
         assert self.is_writable, f"only the master may write {record.key}"
         self._queued[record.key] = record
 
@@ -84,7 +84,7 @@ class Table:
         self._in_flight = {}
 
     def apply(self, records: Iterable[TableRecord]) -> None:
-        """Add these records to `stored`, replacing older values, and mark them as changed."""
+        """Store committed or received records, replacing older values, and mark them as changed."""
         for record in records:
             self.stored[record.key] = record
             self._changed[record.key] = None

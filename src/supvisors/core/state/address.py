@@ -87,7 +87,7 @@ SETTLED_STATES: Final = frozenset({_RUNNING, _SILENT, _ISOLATED})
 
 @dataclass(slots=True)
 class Liveness:
-    """The timestamps from which `Membership` decides whether an address is alive.
+    """The timestamps and flags that determine whether a host counts as alive.
 
     Times are values of `Clock.now`, in seconds.
 
@@ -131,7 +131,7 @@ class Liveness:
 
 
 class PeerReport(NamedTuple):
-    """The state of other addresses according to a peer's last heartbeat; see `PeerSets`.
+    """The hosts that a peer's last heartbeat reported as unreachable, late, silent and so on.
 
     Attributes:
         reachable_count: the number of addresses that the peer can reach, including itself.
@@ -147,7 +147,7 @@ class PeerReport(NamedTuple):
 
 @dataclass(slots=True)
 class StreamPosition:
-    """How far the record stream of an address has been applied. `core/ingest/` updates it.
+    """How far this agent has applied the numbered process updates (records) of one host.
 
     Attributes:
         boot: the ID of the supervisord run that is followed, or None before the first snapshot.
@@ -174,7 +174,7 @@ class StreamPosition:
 
 @dataclass(slots=True)
 class Claims:
-    """The host losses that a peer has declared. They apply only while that peer is the master.
+    """The hosts that a peer has declared dead. This applies only while that peer is the master.
 
     Attributes:
         lost: the hosts that it has declared lost, by name. `HostLosses` updates it.
@@ -185,7 +185,9 @@ class Claims:
 
 @dataclass(slots=True, eq=False)
 class Address:
-    """One entry of the address list. Addresses are hashed by identity and sort in list order.
+    """One host of the cluster, with its state and everything that this agent knows about it.
+
+    Addresses are hashed by identity and sort in list order.
 
     `StatusPublisher` updates `status`, and `Membership` updates the fields that come from
     heartbeats.
@@ -224,7 +226,7 @@ class Address:
         return self.index < other.index
 
     def after(self, trigger: AddressTrigger) -> AddressState:
-        """Return the state to which a trigger would lead. `AddressTable.fire` makes the change."""
+        """Return the state that this host would have after an event, without changing the state."""
         return TRANSITIONS.get((self.state, trigger), self.state)
 
     @property
@@ -235,7 +237,7 @@ class Address:
 
     @property
     def is_leaving(self) -> bool:
-        """Whether its supervisord is shutting down or reloading, and therefore starts nothing."""
+        """Whether the host's supervisord is shutting down or reloading, and so starts nothing."""
         return self.stream.leaving is not None
 
     @property
@@ -245,12 +247,12 @@ class Address:
 
     @property
     def has_left(self) -> bool:
-        """Whether its supervisord was shut down, and no new agent has appeared since."""
+        """Whether the host's supervisord was shut down, and no new agent has appeared since."""
         return self.liveness.gone_incarnation == self.incarnation
 
     @property
     def ahead_ms(self) -> int:
-        """How far its clock was ahead of the local clock at its last heartbeat."""
+        """How many ms the host's clock was ahead of the local clock at its last heartbeat."""
         return self.remote_time_ms - self.local_time_ms
 
     def to_local_ms(self, remote_ns: int) -> int:
@@ -289,7 +291,7 @@ class Address:
             self.heartbeat = replace(self.heartbeat, number=0)
 
     def load(self, loaded: ProcessListLoaded) -> None:
-        """Set the stream position to the last record that a process snapshot covers.
+        """Record the sequence number of the last update that a host's process snapshot includes.
 
         Raises:
             AssertionError: the snapshot is older than a record of the same supervisord run.
@@ -303,11 +305,11 @@ class Address:
         self.stream.number = loaded.number
 
     def follow(self, record: TapRecord) -> None:
-        """Advance the stream position to the next record of the local supervisord.
+        """Record the sequence number of the next update from the local supervisord.
 
         Raises:
-            AssertionError: the record is out of sequence. The tap preserves order and sends a new
-                snapshot after any loss, so a gap is an internal error.
+            AssertionError: the update is out of sequence. The plugin preserves order and sends a
+                new snapshot after any loss, so a gap is an internal error.
         """
         assert self.stream.boot is not None, (
             f"record {record.seq} of {self.name} came before its process list was loaded"

@@ -13,7 +13,7 @@ from supvisors.model import AddressState
 
 
 class AddressTable:
-    """The addresses in list order. Inputs use names; within the core, the `Address` is the key.
+    """All hosts of the cluster as `Address` objects in list order, by name, index and state.
 
     Attributes:
         local: the address of this agent.
@@ -51,7 +51,7 @@ class AddressTable:
 
     @property
     def slots(self) -> Sequence[Address]:
-        """The addresses by index, removed ones included."""
+        """All hosts that were ever listed, including removed ones, by their index."""
         return self._by_index
 
     def add(self, name: str) -> Address:
@@ -127,7 +127,7 @@ class AddressTable:
         return addresses
 
     def fire(self, address: Address, trigger: AddressTrigger) -> bool:
-        """Apply a trigger to an address, and return whether its state changed."""
+        """Apply an event to a host's state machine, and return whether its state changed."""
         state = address.after(trigger)
         if state is address.state or address not in self.all:
             return False
@@ -135,7 +135,7 @@ class AddressTable:
         return True
 
     def put(self, address: Address, state: AddressState) -> None:
-        """Set the state of an address. Only dry runs should call this directly; use `fire`."""
+        """Set the state of a host without checking that the transition is allowed; see `fire`."""
         self._by_state[address.state] -= address.as_set
         self._by_state[state] |= address.as_set
         address.state = state

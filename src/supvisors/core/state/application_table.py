@@ -64,7 +64,7 @@ NO_PROGRESS: Final = Progress()
 
 
 class Share(NamedTuple):
-    """How one process counts toward the status of its application."""
+    """One process's contribution to its application's status: a state and failure flags."""
 
     state: ApplicationState
     ordered: ApplicationState | None
@@ -77,7 +77,7 @@ _share: Final = cache(Share)
 
 
 def share_of(status: ProcessStatus, rule: ProcessRule, progress: Progress = NO_PROGRESS) -> Share:
-    """Return how a process counts toward the status of its application."""
+    """Return the state and failure flags that a process contributes to its application."""
     is_excused = progress.ordered is not None or (
         progress.has_completed and status.state is ProcessState.STOPPED
     )
@@ -101,7 +101,7 @@ class Tally:
         return not any(self.by_state)
 
     def add(self, share: Share, number: int) -> None:
-        """Add a process to the sums (`number` is 1) or subtract it (`number` is -1)."""
+        """Add a process to its application's counters (`number` is 1) or subtract it (-1)."""
         self.by_state[share.state] += number
         if share.ordered is not None:
             self.ordered[share.ordered] += number
@@ -109,7 +109,7 @@ class Tally:
         self.minor_failures += number * share.is_minor_failure
 
     def _state(self) -> ApplicationState:
-        """Derive the application's state from the counters (semantics, section 6)."""
+        """Return the application's state, derived from the number of processes in each state."""
         if self.by_state[ApplicationState.STARTING]:
             return ApplicationState.STARTING
         # In a restart, the programs that have stopped are already waiting to start.
@@ -139,7 +139,7 @@ class Tally:
 
 
 class ApplicationTable:
-    """All applications that have a process."""
+    """Derives the status of every application (Supervisor group) from its processes' states."""
 
     def __init__(self) -> None:
         self._tallies: dict[str, Tally] = {}

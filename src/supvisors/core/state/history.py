@@ -19,13 +19,13 @@ TRANSITIONS_MAX: Final = 8
 def remember(
     process: Process, address: Address, before: ProcessInfo | None, info: ProcessInfo
 ) -> None:
-    """Record a state change of a process on an address."""
+    """Append a state change on one host, with its reason, to the process's recent history."""
     state_before = before.state if before is not None else None
     _add(process, Transition(info.event_ns, address.name, state_before, info.state, why(info)))
 
 
 def remember_loss(process: Process, address: Address, before: ProcessState) -> None:
-    """Record that a host on which the process was present is lost.
+    """Append the loss of the host that a process ran on to the process's recent history.
 
     Args:
         before: the last state of the process on that host.

@@ -72,7 +72,9 @@ class LostHostState:
 
 @dataclass(frozen=True, slots=True)
 class Override:
-    """Why a process that runs nowhere is shown as FATAL, although no supervisord reports that.
+    """A failure that Supvisors shows as FATAL for a process, although no supervisord reports it.
+
+    It applies only while the process runs nowhere.
 
     Attributes:
         after_ns: the POSIX time of its newest info when the override was set. A newer info cancels
@@ -85,7 +87,7 @@ class Override:
 
 @dataclass(frozen=True, slots=True)
 class ProcessOnAddress:
-    """The information about a process on one address.
+    """A process's last reported state on one host, and any state that overrides it.
 
     Attributes:
         lost: the assumed state if the host is lost, otherwise None.
@@ -146,26 +148,32 @@ class Process:
 
     @property
     def newest_info(self) -> ProcessInfo | None:
-        """The newest info of any address, None without one."""
+        """The most recent state of this process that any host has reported, or None."""
         return self.infos[self.newest] if self.newest is not None else None
 
     @property
     def in_conflict(self) -> bool:
-        """Whether it runs on more hosts than its rule allows (semantics, section 5)."""
+        """Whether the process runs on several hosts although its rule allows only one copy."""
         return self.managed and self.rule.single and len(self.awake) > 1
 
     @property
     def alive(self) -> list[Address]:
-        """The addresses where it is present or about to be restarted, in list order."""
+        """The hosts where the process is active or about to be restarted, in list order.
+
+        Active means STARTING, RUNNING, BACKOFF or STOPPING.
+        """
         return sorted([*self.present, *self.returning]) if self.returning else self.present
 
     def is_alive_at(self, address: Address) -> bool:
-        """Return whether the process is present or about to be restarted on this address."""
+        """Return whether the process is active or about to be restarted on this host.
+
+        Active means STARTING, RUNNING, BACKOFF or STOPPING.
+        """
         return _is_present(self.infos.get(address)) or address in self.returning
 
     @property
     def awake(self) -> list[Address]:
-        """The addresses where it is alive and not STOPPING, in list order."""
+        """The hosts where the process is starting, running or about to restart, in list order."""
         if self._counts < _UNITS[ProcessState.STOPPING]:
             return list(self.alive)
         infos = self.infos
@@ -181,7 +189,7 @@ class Process:
 
     @property
     def cause(self) -> str:
-        """The reason for its state: an override, the loss of its host, or the reported cause."""
+        """A readable reason for the process's state, such as who stopped it or a lost host."""
         if self.decision or self.newest is None:
             return self.decision
         address = self.newest if self.present else self._last
@@ -190,7 +198,7 @@ class Process:
 
     @property
     def _last(self) -> Address:
-        """The address with the newest event. The loss of a host counts as an event."""
+        """The host with this process's newest event. The loss of a host counts as an event."""
         assert self.newest is not None, f"no address knows {self.namespec}"
         if not self.forced:
             return self.newest
@@ -198,7 +206,7 @@ class Process:
         return max((self.newest_ns, self.newest), *losses)[1]
 
     def put(self, address: Address, info: ProcessInfo | None) -> int:
-        """Set the info from an address, or remove it if `info` is None.
+        """Store the state of the process that a host reports, or remove it if `info` is None.
 
         The infos of one address arrive in order, so each replaces the previous one regardless of
         its timestamp.
@@ -235,7 +243,10 @@ class Process:
         return now - was
 
     def _is_newest(self, address: Address, info: ProcessInfo) -> bool:
-        """Return whether no other info is newer. In a tie, the last address in the list wins."""
+        """Return whether `info` is the newest state of this process reported by any host.
+
+        In a tie, the last host in the address list wins.
+        """
         newest = self.newest.index if self.newest is not None else -1
         return (info.event_ns, address.index) >= (self.newest_ns, newest)
 
@@ -256,10 +267,10 @@ class Process:
         )
 
     def _merged(self) -> tuple[ProcessState, bool]:
-        """Return the merged state, and whether its exit was expected (semantics, section 5).
+        """Return one state for the process across all hosts, and whether its exit was expected.
 
-        If the process is present anywhere, `_PRECEDENCE` selects the state. Otherwise the newest
-        info or assumed state applies.
+        If the process is active on any host, `_PRECEDENCE` selects the state. Otherwise the newest
+        reported or assumed state applies (semantics, section 5).
         """
         if self._counts:
             lowest_bit = self._counts & -self._counts
@@ -277,7 +288,7 @@ def _is_present(info: ProcessInfo | None) -> bool:
 
 
 def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInfo:
-    """Return the info of a process after a state change.
+    """Return the updated `ProcessInfo` (state, PID, exit details) after a state change.
 
     The details of the previous exit are kept during the next run.
     """

@@ -36,7 +36,7 @@ from supvisors.model import (
 
 
 class ChangeFeed:
-    """Collects the namespecs of changed managed processes for one consumer."""
+    """Collects the names (`group:process`) of changed processes until a consumer takes them."""
 
     def __init__(self) -> None:
         self._names: set[str] = set()
@@ -46,14 +46,14 @@ class ChangeFeed:
         self._names.add(namespec)
 
     def take(self) -> set[str]:
-        """Return and clear the collected namespecs."""
+        """Return and clear the names (`group:process`) of the processes that have changed."""
         names = self._names
         self._names = set()
         return names
 
 
 class ProcessTable:
-    """All processes that exist on any address.
+    """Holds every process of the cluster, with its state on each host and each host's load.
 
     Attributes:
         conflicts: the processes that run on more hosts than their rule allows.
@@ -84,14 +84,14 @@ class ProcessTable:
         return self._feeds[-1]
 
     def _touch(self, process: Process) -> None:
-        """Notify the feeds that a process or its rule has changed."""
+        """Notify all consumers of changes that a managed process or its rule has changed."""
         if process.managed:
             name = process.namespec
             for feed in self._feeds:
                 feed.add(name)
 
     def known_to(self, address: Address) -> list[Process]:
-        """Return the processes that an address has, by application and name."""
+        """Return the processes that are configured on a host, sorted by application and name."""
         return in_order(self._known[address])
 
     def find(self, named: str) -> Process | None:
@@ -104,7 +104,7 @@ class ProcessTable:
         return in_order(filter(None, map(self.find, names)))
 
     def loading(self, address: Address) -> int:
-        """Return the total expected loading of an address in percent, capped at 100."""
+        """Return the declared load of the processes that run on a host, in percent, at most 100."""
         return min(100, self._loadings[address])
 
     def override(self, namespec: str, why: str) -> None:
@@ -114,7 +114,10 @@ class ProcessTable:
             process.decided = Override(why, process.newest_ns) if why else None
 
     def reread(self, rules: RuleBook) -> None:
-        """Switch to new rules. Callers that keep counters must recount."""
+        """Apply new placement rules to all processes, and recompute host loads and conflicts.
+
+        Callers that keep counters must recount.
+        """
         self._rules = rules
         self._loadings.clear()
         self.conflicts.clear()
@@ -128,27 +131,30 @@ class ProcessTable:
             self._update_conflict(process)
 
     def load_of(self, address: Address) -> int:
-        """Return the total expected loading of an address in percent, which may exceed 100."""
+        """Return the declared load of the processes that run on a host, in percent, uncapped."""
         return self._loadings[address]
 
     @property
     def rules(self) -> RuleBook:
-        """The current rules, which also cover programs that no host has."""
+        """The active placement rules, which also cover programs that no host has configured."""
         return self._rules
 
     def rule_of(self, application: str) -> ApplicationRule:
-        """Return the rule of an application, the default when it is not managed."""
+        """Return an application's settings from the rules file, or the defaults if it has none."""
         return self._rules.application(application)
 
     def program_rule(self, namespec: str) -> ProcessRule:
-        """Return the rule of a program, even if no host has the program."""
+        """Return a program's settings from the rules file, even if no host has the program."""
         if (process := self.find(namespec)) is not None:
             return process.rule
         application, _, name = namespec.partition(":")
         return self._rules.process(application, name)
 
     def replica_at(self, namespec: str, host: str) -> str:
-        """Return the replica name of a program on a host, or '' for a single-instance program."""
+        """Return the key for a program's copy on a host: the host's name, or '' if it runs once.
+
+        A program runs once if the rules allow only one copy in the whole cluster.
+        """
         is_managed = self._rules.is_managed(namespec.partition(":")[0])
         return "" if is_managed and self.program_rule(namespec).single else host
 
@@ -179,7 +185,7 @@ class ProcessTable:
     def replace(
         self, address: Address, infos: Iterable[ProcessInfo], group: str | None = None
     ) -> list[Process]:
-        """Replace all infos of an address, or only those of one group.
+        """Replace the states of all processes on a host, or only of those in one group.
 
         Returns:
             the processes whose info changed, in the order of `infos`, followed by those that the
@@ -212,7 +218,7 @@ class ProcessTable:
         return listed
 
     def infos_of(self, address: Address) -> tuple[ProcessInfo, ...]:
-        """Return the infos of an address, sorted by application and name."""
+        """Return the last reported state of each process on a host, by application and name."""
         return tuple(process.infos[address] for process in self.known_to(address))
 
     def lose(self, address: Address, at_ns: int, left: bool = False) -> list[Process]:
@@ -244,7 +250,7 @@ class ProcessTable:
     def presume_ended(
         self, address: Address, process: Process, state: ProcessState, at_ns: int, why: str
     ) -> None:
-        """Show a host's copy of a process in a final state, until that host reports again."""
+        """Show a process on a host as ended, in `state`, until that host reports again."""
         info = process.infos[address]
         self._put(address, process, replace(info, state=ProcessState.UNKNOWN, pid=0, again=False))
         lost = LostHostState(state, max(at_ns, info.event_ns), at_ns, why)
@@ -277,7 +283,7 @@ class ProcessTable:
         return process
 
     def _put(self, address: Address, process: Process, info: ProcessInfo | None) -> None:
-        """Set or remove the info from an address, and update the loading and the conflicts."""
+        """Store or remove a process's state on a host, and update the host's load and conflicts."""
         self._loadings[address] += process.put(address, info) * process.rule.expected_loading
         if info is None:
             self._known[address].pop(process, None)
@@ -305,7 +311,7 @@ class ProcessTable:
 
 
 def _normalised(info: ProcessInfo) -> ProcessInfo:
-    """Return an info without a stale PID, and with common values shared to save memory."""
+    """Return a process's state without a stale PID, sharing common values to save memory."""
     group, cause, timing = _shared(info.group, info.cause, info.timing)
     pid = info.pid if info.state in SPAWNED_STATES else 0
     return replace(info, group=group, pid=pid, cause=cause, timing=timing)
@@ -322,7 +328,7 @@ def in_order(processes: Iterable[Process]) -> list[Process]:
 
 
 def reports_on(processes: Iterable[Process]) -> tuple[ProcessOnAddress, ...]:
-    """Return the information about these processes on each address."""
+    """Return one entry per process and host, with the process's last state on that host."""
     return tuple(
         ProcessOnAddress(address.name, info, process.forced.get(address), process.decision)
         for process in processes

@@ -30,7 +30,9 @@ _NONE: Final[Mapping[str, ProgramReport]] = MappingProxyType({})
 
 
 class Reports:
-    """Each host's latest report on the runs of each program, indexed by program and by host.
+    """Stores each host's latest report on who started each program and how that run ended.
+
+    Reports are indexed by program and by host.
 
     Returned mappings are live views.
     """
@@ -41,11 +43,11 @@ class Reports:
         self._changes: dict[tuple[str, str], None] = {}
 
     def of(self, namespec: str) -> Mapping[str, ProgramReport]:
-        """Return the reports about a program, by host name."""
+        """Return each host's report on how a program was last started and ended, by host name."""
         return self._by_program.get(namespec, _NONE)
 
     def of_host(self, name: str) -> Mapping[str, ProgramReport]:
-        """Return the reports of a host, by namespec."""
+        """Return a host's reports on how each program was last started and ended, by namespec."""
         return self._by_host.get(name, _NONE)
 
     @property
@@ -53,7 +55,7 @@ class Reports:
         return bool(self._changes)
 
     def take_changes(self) -> dict[tuple[str, str], None]:
-        """Return namespec and host of each report that was added, changed or removed, in order."""
+        """Return and clear the (program, host) pairs whose report was added, changed or removed."""
         changes = self._changes
         self._changes = {}
         return changes
@@ -61,7 +63,7 @@ class Reports:
     def load(
         self, host: Address, listed: ProcessListLoaded | PeerSnapshot, *, is_same_incarnation: bool
     ) -> None:
-        """Replace a host's reports with those of its process list, unless these are older."""
+        """Replace a host's program reports with those in its process snapshot, unless older."""
         seq = listed.seq if isinstance(listed, ProcessListLoaded) else listed.tap_seq
         seq = max(seq, listed.reports_seq)
         if is_same_incarnation and seq < host.stream.reports_seq:
@@ -71,7 +73,7 @@ class Reports:
         self._replace(host.name, listed.reports)
 
     def apply(self, host: Address, record: TapRecord) -> None:
-        """Update a host's program reports from its next stream record, unless already applied."""
+        """Update a host's reports on its programs from its next update, unless already applied."""
         stream = host.stream
         if record.seq <= stream.reports_seq:
             return

@@ -28,7 +28,7 @@ NO_PASSWORD = (
 
 @dataclass(frozen=True)
 class RpcAccess:
-    """The access policy of one HTTP server.
+    """Specifies which `supvisors.*` methods one of supervisord's HTTP servers allows.
 
     Attributes:
         allows: `cluster` for all methods, `local` for those of the role `watch`, or `off` for none.
@@ -44,7 +44,7 @@ class RpcAccess:
 
     @property
     def role(self) -> str:
-        """The role of the HTTP API that corresponds to this server's callers."""
+        """The permission level of this server's callers, as a role of the HTTP API."""
         return "admin" if self.allows == CLUSTER else "watch"
 
     def denial_reason(self, *, is_privileged: bool) -> str:

@@ -76,7 +76,7 @@ def caller_name() -> str:
 
 
 def is_local() -> bool:
-    """Return whether a request is being served that may affect only this host.
+    """Return whether the current HTTP request lacks the permission to affect other hosts.
 
     This is the case if its server does not allow `cluster` access, or if it may be a cross-site
     request.

@@ -24,8 +24,8 @@ def cross_site_reason(header: Iterable[str], names: Collection[str]) -> str:
     """
     fields = [line.lower().partition(":") for line in header]
     hosts, origins, sites = (
-        [value.strip() for name, _, value in fields if name.strip() == wanted]
-        for wanted in ("host", "origin", "sec-fetch-site")
+        [value.strip() for name, _, value in fields if name.strip() == header_name]
+        for header_name in ("host", "origin", "sec-fetch-site")
     )
     for host in hosts:
         if not _is_allowed_host(host, names):

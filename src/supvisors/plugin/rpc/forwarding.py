@@ -32,7 +32,7 @@ XMLRPC_INT_MAX = 2**31 - 1
 
 
 class AgentConnection(Protocol):
-    """The connection to the agent."""
+    """The interface through which the plugin sends XML-RPC calls to the agent."""
 
     closed: bool
 

@@ -50,7 +50,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward("get_master_address", (), required_role="watch")
 
     def get_strategies(self) -> Any:
-        """Return the active and the available strategies.
+        """Return the configured and available starting and conciliation strategies.
 
         @return struct result  The strategies.
         """
@@ -78,7 +78,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward("get_warnings", (), required_role="watch")
 
     def get_board(self) -> Any:
-        """Return a summary of the cluster state that events do not cover.
+        """Return the master, ongoing work, operator requests, conflicts and warnings.
 
         @return struct result  Master, plans, intents, conflicts and warnings.
         """
@@ -134,7 +134,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward("get_backup", (), required_role="admin")
 
     def restore_backup(self, text: Any, dry_run: Any = False, force: Any = False) -> Any:
-        """Restore a backup, keeping everything that is newer.
+        """Restore the cluster's state from a backup, keeping any newer changes.
 
         @param string text  The content of a backup file.
         @param boolean dry_run  Only return what would change.
@@ -243,14 +243,14 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward("absent", (address_name,), required_role="admin")
 
     def recover_quorum(self) -> Any:
-        """Continue with the reachable directors after a majority of the voters is lost for good.
+        """Restore the quorum after most voters are lost for good, by counting only reachable ones.
 
         @return boolean result  Always true unless there is a fault.
         """
         return self._forward("recover_quorum", (), required_role="admin")
 
     def promote(self, address_name: Any) -> Any:
-        """Make a member a director, in a star or in NATS mode.
+        """Make a host a director, which can be elected master (star and NATS topologies).
 
         @param string address_name  The name of the host.
         @return boolean result  Always true unless there is a fault.
@@ -258,7 +258,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward("promote", (address_name,), required_role="admin", wait=True)
 
     def demote(self, address_name: Any) -> Any:
-        """Make a director a member, in a star or in NATS mode.
+        """Make a director a member, which cannot be elected master (star and NATS only).
 
         @param string address_name  The name of the host.
         @return boolean result  Always true unless there is a fault.
@@ -345,7 +345,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward("update_groups", (address_name, digest), required_role="admin")
 
     def get_update(self, address_name: Any) -> Any:
-        """Return the progress of the last update on a host.
+        """Return the progress of the last configuration update on a host.
 
         @param string address_name  The name of the host.
         @return struct result  The updated and waiting groups, any error, and the health of groups.
@@ -688,7 +688,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward("plan_rolling_restart", (namespec, at_a_time), required_role="watch")
 
     def plan_on_host(self, namespec: Any, action: Any, address_name: Any) -> Any:
-        """Preview the steps of a command that names a host, without changing anything.
+        """Preview the steps of an action on a process on one host, changing nothing.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
         @param string action  `start`, `stop`, `restart`, `move` or `keep`.
@@ -724,21 +724,21 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward("plan_loss", (address_name,), required_role="watch")
 
     def get_dump(self) -> Any:
-        """Return the input from which starts and stops are decided, for a bug report.
+        """Return the state from which the master decides starts and stops, for bug reports.
 
         @return string result  The input as TOML, without secrets.
         """
         return self._forward("get_dump", (), required_role="watch")
 
     def get_hooks(self) -> Any:
-        """Return the hooks of this host.
+        """Return the notification hooks of this host.
 
         @return array result  Each hook with its delivery counts and its last error.
         """
         return self._forward("get_hooks", (), required_role="view")
 
     def test_hook(self, name: Any) -> Any:
-        """Send a test message through a hook of this host.
+        """Send a test message through a notification hook of this host.
 
         @param string name  The name of the hook.
         @return boolean result  Always true unless there is a fault.

@@ -63,7 +63,7 @@ class Takeover:
     def adopt(self, supervisord: Any) -> None:
         """Adopt the processes that a killed supervisord left, or stop those that cannot be kept.
 
-        Call this before the tap reads any process state.
+        Call this before any process state is read for the agent.
         """
         self._supervisord = supervisord
         self._adopted = []

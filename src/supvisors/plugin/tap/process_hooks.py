@@ -54,7 +54,7 @@ class ReportedState:
 
 
 class ProcessHooks:
-    """The plugin's state and hooks for one process.
+    """Wraps one of Supervisor's processes to capture its PID, exit status and reasons for changes.
 
     Args:
         process: Supervisor's `Subprocess`.
@@ -313,7 +313,7 @@ def spawn_error_of(process: Any) -> str:
 
 
 def hooks_of(process: Any) -> ProcessHooks | None:
-    """Return the hooks of a `Subprocess`, or None if they are not installed yet."""
+    """Return the `ProcessHooks` that the plugin has attached to a `Subprocess`, or None."""
     return getattr(process, ATTRIBUTE, None)
 
 

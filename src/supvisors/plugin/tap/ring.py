@@ -1,4 +1,4 @@
-"""The ring buffer of the tap's records, and their encoding as lines of JSON.
+"""A ring buffer of the changes (records) that the plugin sends to the agent, as lines of JSON.
 
 Records have consecutive sequence numbers, and the ring holds a contiguous range of them. Process
 events also have an event number, which counts only events and is the number that clients see.
@@ -35,7 +35,7 @@ def frame(content: Mapping[str, object]) -> bytes:
 
 
 class RecordRing:
-    """The most recent records, in encoded form.
+    """Buffers supervisord's most recent changes (records), so that the agent can catch up.
 
     Attributes:
         last: the sequence number of the newest record, or 0 before the first.

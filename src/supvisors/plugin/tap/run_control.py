@@ -149,8 +149,11 @@ class RunControl:
         self.tracker.instruct(instructions)
 
     def poll(self) -> None:
-        """Enforce `self_fence`, check leftover process groups and save the local stops."""
-        self.follow_mood()
+        """Stop programs whose permission to run has expired, and do the other periodic work.
+
+        This also checks leftover process groups, and saves which programs were stopped locally.
+        """
+        self.detect_shutdown()
         self._fence()
         if self._remainders and time.monotonic() >= self._next_poll_s:
             self._poll_remainders()
@@ -185,8 +188,8 @@ class RunControl:
             "master. Hint: check the agent and the network of this host",
         )
 
-    def follow_mood(self) -> None:
-        """Check whether supervisord has begun a shutdown or reload, and pass that to the tracker.
+    def detect_shutdown(self) -> None:
+        """Check whether supervisord has begun a shutdown or reload, and record that.
 
         Supervisor's own event for this comes one loop iteration later.
         """
@@ -197,7 +200,7 @@ class RunControl:
                 self._check_gone(namespec)
 
     def remove(self, group: Iterable[ProcessHooks]) -> None:
-        """Record the removal of a group."""
+        """Record that a group was removed from supervisord, which ends its programs' runs."""
         namespecs = [hooks.namespec for hooks in group]
         self.tracker.remove(namespecs, self._caller())
         for namespec in namespecs:
@@ -252,7 +255,7 @@ class RunControl:
                 self._check_gone(hooks.namespec)
 
     def _begin_run(self, hooks: ProcessHooks, command: RunCommand | None) -> Rejection | None:
-        self.follow_mood()
+        self.detect_shutdown()
         if command is not None:
             return self.tracker.start_by_command(hooks.namespec, command)
         return self.tracker.start_manually(hooks.namespec, is_trusted=not is_local())
@@ -319,8 +322,8 @@ class RunControl:
     # --- changes of state ------------------------------------------------------------------
 
     def observe(self, hooks: ProcessHooks, state: int, expected: bool) -> bool:
-        """Pass a new state to the tracker; return whether `autorestart` will follow."""
-        self.follow_mood()
+        """Record a process's state change; return whether `autorestart` will start it again."""
+        self.detect_shutdown()
         tracker = self.tracker
         namespec = hooks.namespec
         restarts = state == ProcessStates.EXITED and hooks.autorestarts(expected)

@@ -1,4 +1,4 @@
-"""The tap's unix socket server, which runs in supervisord's own loop.
+"""The unix socket server in supervisord's own loop, to which the agent connects.
 
 It never blocks, bounds the memory of each connection, and accepts only the agent that this
 supervisord started.
@@ -40,7 +40,7 @@ RETRY_ERRNOS = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
 
 
 class RecordSource(Protocol):
-    """Provides the records and snapshots for a stream."""
+    """Provides the process snapshots and the numbered changes that are streamed to the agent."""
 
     ring: RecordRing
 
@@ -66,7 +66,7 @@ class StreamOrigin(NamedTuple):
 
 
 class TapConnection:
-    """One accepted connection in supervisord's socket map."""
+    """The base class of the agent's connections to supervisord, which exchange lines of JSON."""
 
     def __init__(self, owner: TapListener, sock: socket.socket) -> None:
         self._owner = owner
@@ -163,7 +163,7 @@ def _content(line: bytes) -> dict[str, Any]:
 
 
 class RecordStream(TapConnection):
-    """The connection that sends a snapshot, followed by every record.
+    """The connection that sends the agent a snapshot of all processes, and then every change.
 
     The snapshot includes the reader's position (`after`) and the range of later records that the
     ring no longer holds (`lost`). The buffered records follow, and then new ones as they occur. A
@@ -189,7 +189,7 @@ class RecordStream(TapConnection):
         return (bool(self._out) or behind) and not self.closed
 
     def send_newest(self) -> None:
-        """Send the first record of a loop iteration at once, and later ones in batches.
+        """Send the agent the first event of a loop iteration at once, and later ones in batches.
 
         The next iteration begins only after supervisord has forked all processes that are due,
         which can take long. Waking the agent for each record of such a burst would triple its CPU
@@ -266,15 +266,20 @@ class CommandConnection(TapConnection):
 
 
 class NewConnection(TapConnection):
-    """A connection whose first line, which selects its role, has not arrived yet."""
+    """A connection that has not yet specified whether it is for events or for commands."""
 
     def line_received(self, line: dict[str, Any]) -> None:
-        """Handle `{"open": "stream" | "commands", "v": version, "after": [boot, seq] | None}`."""
+        """Handle the first line, which selects whether the connection is for events or commands.
+
+        Its form is `{"open": "stream" | "commands", "v": version, "after": [boot, seq] | None}`.
+        """
         self._owner.opened(self, self._sock, line)
 
 
 class TapListener:
-    """The listening socket. It is added to supervisord's HTTP servers so that it gets closed.
+    """The listening unix socket through which the agent connects to supervisord.
+
+    It is added to supervisord's HTTP servers so that it gets closed.
 
     Args:
         guard: keeps exceptions from reaching supervisord's loop.
@@ -363,7 +368,7 @@ class TapListener:
         self.guard.wrap(self._on_close, None)()
 
     def send_newest(self) -> None:
-        """Send the newest record to the open streams."""
+        """Send the latest process change to the agent's open event connections."""
         for connection in self._connections:
             if isinstance(connection, RecordStream):
                 connection.send_newest()
@@ -412,7 +417,7 @@ class TapListener:
     # The connections call the following methods.
 
     def current(self, connection: TapConnection) -> TapConnection:
-        """Return the object that now handles this connection, which `opened` may have replaced."""
+        """Return the current handler of a connection, which changes once its purpose is known."""
         current: TapConnection = self._socket_map.get(connection._fd, connection)
         return current
 

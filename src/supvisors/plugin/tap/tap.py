@@ -1,7 +1,7 @@
 """Turns the state changes of supervisord's processes into numbered records.
 
 Each change produces one record, in the order in which Supervisor made the changes. A snapshot
-reflects all records up to the newest in the ring. The ring and its numbers survive a reload.
+reflects all records up to the newest one. The buffer and its numbers survive a reload.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class Tap:
         runs: allows or rejects starts, and reports each program's last run.
         admit_spawn: called before each spawn; returns False to prevent it.
         changed: called with each new state of a process.
-        recorded: called after a process event or a run report has been added to the ring.
+        recorded: called after a process event or a run report has been added to the buffer.
     """
 
     def __init__(
@@ -89,7 +89,7 @@ class Tap:
         self._hook_loop()
 
     def _hook_loop(self) -> None:
-        """Make each loop iteration poll `RunControl` and record any unpublished run changes."""
+        """Hook into supervisord's loop to run periodic checks and record run changes."""
         tick = self._supervisord.tick
         poll = self._guard.wrap(self._runs.poll, None)
         record_reports = self._guard.wrap(self._record_reports, None)
@@ -191,7 +191,7 @@ class Tap:
         self.ring.append("removed", {**content, "reports": self._changed_reports()})
 
     def _on_stopping(self, event: Any) -> None:
-        self._runs.follow_mood()
+        self._runs.detect_shutdown()
         reload = self._supervisord.options.mood == SupervisorStates.RESTARTING
         self.ring.append("stopping", {"mode": "reload" if reload else "shutdown"})
 
@@ -248,6 +248,6 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
 
 
 def _was(reported: ReportedState) -> list[Any]:
-    """Return the previous state as a list, in the order of the fields of `ReportedState`."""
+    """Convert a process's previous state to the list that is sent to the agent with an event."""
     before = [reported.state, reported.expected, reported.pid, reported.event_ns, reported.exit]
     return [*before, reported.cause, reported.restarts, reported.again]

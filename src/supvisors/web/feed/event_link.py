@@ -28,7 +28,7 @@ FRAME_BYTES: Final = 64
 
 
 class EventLink:
-    """A connection to the event port that returns a synchroniser's notifications.
+    """An asyncio subscriber to the agent's event port, which returns changes in their order.
 
     Args:
         queue_bytes_max: how much to read ahead, to absorb bursts.

@@ -42,7 +42,7 @@ SILENCE_S: Final = 3.0
 
 
 class Feed:
-    """Receives events and cluster summaries from the agent.
+    """Keeps the HTTP server's copy of the cluster state current, from the agent's events.
 
     Args:
         observe: called with each new status and summary, after the state is updated.
@@ -106,16 +106,19 @@ class Feed:
             raise HttpError(UNAVAILABLE, NO_AGENT)
 
     def summary_message(self) -> StreamMessage:
-        """Return the cluster summary as a message. If the agent is down, it passes all filters."""
+        """Return the cluster summary as a message for event stream clients.
+
+        While the agent is down, the message bypasses the clients' filters, so that all learn of it.
+        """
         data = as_json({"t": now_ms(), **msgspec.structs.asdict(self.summary)})
         return StreamMessage("board", data, Subject("board") if self.summary.agent else None)
 
-    async def snapshot(self, wanted: StreamFilter) -> StreamMessage:
+    async def snapshot(self, stream_filter: StreamFilter) -> StreamMessage:
         """Return the current statuses. Snapshots are throttled to half of the CPU time."""
         async with self._snapshots:
             await asyncio.sleep(self._snapshot_due_s - time.monotonic())
             began_s = time.thread_time()
-            data = self._statuses(wanted)
+            data = self._statuses(stream_filter)
             self._snapshot_due_s = time.monotonic() + time.thread_time() - began_s
             return StreamMessage("snapshot", data)
 
@@ -145,7 +148,7 @@ class Feed:
         finally:
             self._replays[owner].release()
 
-    def _statuses(self, wanted: StreamFilter) -> bytes:
+    def _statuses(self, stream_filter: StreamFilter) -> bytes:
         found: dict[str, list[object]] = {
             "supvisors": [],
             "address": [],
@@ -154,7 +157,7 @@ class Feed:
         }
         for body, facts in self.cluster.statuses():
             subject = subject_of(body)
-            if wanted.matches(subject):
+            if stream_filter.matches(subject):
                 raw = raw_body(body)
                 found[subject.header].append(
                     {"body": raw, "facts": facts} if subject.process else raw

@@ -15,12 +15,14 @@ from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, Subject
 
 @functools.lru_cache(maxsize=2048)
 def _shared(subject: Subject | None) -> Subject | None:
-    """Intern a subject, because separate copies would use as much memory as the messages."""
+    """Return one shared object for equal filter fields, to save memory in buffered messages."""
     return subject
 
 
 class MessageRing:
-    """The ring buffer. Its stream ID changes whenever the HTTP server starts.
+    """Buffers the latest event stream messages, so that HTTP clients can read and resume.
+
+    Its stream ID changes whenever the HTTP server starts.
 
     Attributes:
         head: the position after the newest message.

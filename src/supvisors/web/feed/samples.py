@@ -83,7 +83,7 @@ class StatisticsHistory:
     async def _sample(self, address: str, of_processes: bool) -> HttpError | None:
         method = "get_process_statistics" if of_processes else "get_host_statistics"
         try:
-            found = await self._agent.ask(method, address)
+            found = await self._agent.query(method, address)
         except HttpError as problem:
             return problem  # the timestamps of the samples show the gap
         now = time.monotonic()

@@ -22,10 +22,10 @@ RETRY_S: Final = 1.0
 
 
 async def follow_output(agent: AgentLink, values: Mapping[str, Any], piece: OutputBody) -> Batches:
-    """Yield an `output` message for each new chunk and a `problem` message for each new error.
+    """Follow a process's log like `tail -f`, yielding `output` and `problem` (error) messages.
 
     Args:
-        values: the parameters of `read_output`, in order.
+        values: the parameters of the agent's `read_output` command, in order.
         piece: the result of the first `read_output` call.
     """
     yield [StreamMessage("output", as_json(piece))]
@@ -38,7 +38,7 @@ async def follow_output(agent: AgentLink, values: Mapping[str, Any], piece: Outp
             yield [HEARTBEAT]
         values = {**values, "offset": piece["offset"], "file": piece["file"]}
         try:
-            piece = await agent.ask("read_output", *values.values())
+            piece = await agent.query("read_output", *values.values())
         except HttpError as problem:
             if problem.detail != last_error:
                 yield [StreamMessage("problem", as_json(problem.body()))]

@@ -44,7 +44,7 @@ _PLAIN_OPTIONS: Final = {option.name for option in HOOK_OPTIONS} - {"url", "comm
 
 
 class HookDispatcher:
-    """Runs all hooks of this HTTP server."""
+    """Passes cluster notifications to the configured hooks (webhook URLs and commands)."""
 
     def __init__(self, hooks: HookConfigs, feed: Feed, state_dir: str | None, log: Log) -> None:
         self._feed = feed

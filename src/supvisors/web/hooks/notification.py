@@ -75,7 +75,7 @@ def notification_from_event(message: StreamMessage, local: str) -> Notification:
 
 
 def summary_of(notifications: Sequence[Notification]) -> Notification:
-    """Combine the notifications that exceed the rate limit into one."""
+    """Combine several notifications into one, because a hook's rate limit held them back."""
     ids = [each.id for each in notifications]
     count = sum(each.count for each in notifications)
     quoted = "; ".join(each.text for each in notifications[-QUOTED_MAX:])

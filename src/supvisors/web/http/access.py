@@ -96,7 +96,7 @@ class AccessControl:
         tokens: the token store, or None if there is no `state_dir`.
 
     Attributes:
-        refusals: the number of failed authentications, by fault code.
+        rejections: the number of failed authentications, by fault code.
     """
 
     def __init__(
@@ -114,7 +114,7 @@ class AccessControl:
         self._sessions = ExpiringDict[tuple[str, Role]](limits.SESSION_IDLE_S, ENTRIES_MAX, clock)
         self._failure_times_s = ExpiringDict[list[float]](60, ENTRIES_MAX, clock)
         self._anonymous_count = 0
-        self.refusals: Counter[str] = Counter()
+        self.rejections: Counter[str] = Counter()
 
     async def identify(self, request: HTTPConnection, secret: str | None) -> HttpCaller:
         """Authenticate a request by its token (None if it has none), and return the caller.
@@ -202,5 +202,5 @@ class AccessControl:
             self._failure_times_s.put(address, [*times_s, now])
             self._log.write("warn", "authentication failed", [("from", address)])
             problem = HttpError("UNAUTHORIZED", text)
-        self.refusals[problem.fault] += 1
+        self.rejections[problem.fault] += 1
         return problem

@@ -64,24 +64,29 @@ class EventRoutes:
     async def history(self, request: Request) -> ASGIApp:
         query = query_of(request)
         now_ms = selection.now_ms()
-        wanted = selection.parse_request(query, HISTORY_KEYS, "happening")
-        since_ms = now_ms - HISTORY_SINCE_MS if wanted.since_ms is None else wanted.since_ms
+        selected = selection.parse_request(query, HISTORY_KEYS, "happening")
+        since_ms = now_ms - HISTORY_SINCE_MS if selected.since_ms is None else selected.since_ms
         until_ms = selection.time_ms(query, "until")
         until_ms = now_ms if until_ms is None else until_ms
-        replay = JournalReplay(self._feed, caller_of(request).name, wanted.after, since_ms)
-        entries, rest = await self._events(replay, wanted, since_ms, until_ms, _limit(query))
+        replay = JournalReplay(self._feed, caller_of(request).name, selected.after, since_ms)
+        entries, rest = await self._events(replay, selected, since_ms, until_ms, _limit(query))
         link = None
         if rest is not None:
             further = {**query, "after": str(rest[0]), "since": rest[1] + 1, "until": until_ms}
             # The link is relative, because a proxy may publish the API below any path.
             link = f"history?{urlencode(further, doseq=True)}"
             until_ms = rest[1]
-        entries += await self._history_entries(wanted.filter, since_ms, until_ms)
+        entries += await self._history_entries(selected.filter, since_ms, until_ms)
         items = [item for _, item in sorted(entries, key=lambda entry: entry[0])]
         return compressed(request, as_json({"items": items, "next": link}) + b"\n")
 
     async def _events(
-        self, replay: JournalReplay, wanted: ReaderRequest, since_ms: int, until_ms: int, limit: int
+        self,
+        replay: JournalReplay,
+        selected: ReaderRequest,
+        since_ms: int,
+        until_ms: int,
+        limit: int,
     ) -> tuple[list[_Entry], tuple[StreamId, int] | None]:
         """Read one page of past process events and gaps (lost events) from the journal.
 
@@ -89,7 +94,7 @@ class EventRoutes:
             The entries, and the ID and time to continue from, or None if this is the last page.
         """
         entries: list[_Entry] = []
-        if not wanted.filter.wants("event"):
+        if not selected.filter.wants("event"):
             return entries, None
         t_ms = 0
         scanned = 0
@@ -100,25 +105,25 @@ class EventRoutes:
                     if t_ms > until_ms:
                         return entries, None
                     scanned += 1
-                    entries += [(t_ms, _item(message))] if wanted.filter.passes(message) else []
+                    entries += [(t_ms, _item(message))] if selected.filter.passes(message) else []
                     if message.id is not None and (len(entries) >= limit or scanned >= SCANNED_MAX):
                         return entries, (message.id, max(t_ms, since_ms - 1))
         return entries, None
 
     async def _history_entries(
-        self, wanted: StreamFilter, since_ms: int, until_ms: int
+        self, selected: StreamFilter, since_ms: int, until_ms: int
     ) -> list[_Entry]:
-        if not wanted.wants("happening") or wanted.states:
+        if not selected.wants("happening") or selected.states:
             return []
         margin_s = 60  # the agent measures the age from when it receives the call
-        found = await self._agent.ask(
+        found = await self._agent.query(
             "get_history", (selection.now_ms() - since_ms) // 1000 + margin_s
         )
         return [
             (t_ms, {"event": "happening", "data": {"t": t_ms, **each}})
             for each in found
             if since_ms <= (t_ms := each.pop("date_ms")) <= until_ms
-            and _matches_names(each, wanted)
+            and _matches_names(each, selected)
         ]
 
 
@@ -127,13 +132,13 @@ def _item(message: StreamMessage) -> dict[str, Any]:
     return {"event": message.event, **position, "data": msgspec.Raw(message.data)}
 
 
-def _matches_names(entry: dict[str, Any], wanted: StreamFilter) -> bool:
+def _matches_names(entry: dict[str, Any], selected: StreamFilter) -> bool:
     """Return whether a history entry's text contains a name from each non-empty filter."""
     text = "{who} {what} {why}".format_map(entry)
     words = {word.rstrip(":") for word in re.split(r"[\s,;()#]+", text)}
     groups = {word.partition(":")[0] for word in words}
     words |= groups | {f"{group}:*" for group in groups}
-    filters = (wanted.applications, wanted.processes, wanted.addresses)
+    filters = (selected.applications, selected.processes, selected.addresses)
     return all(not names or not names.isdisjoint(words) for names in filters)
 
 

@@ -41,7 +41,7 @@ class CommandGateway:
     ) -> Any:
         """Run a read-only command, and return its result as raw JSON."""
         by = f"{caller.name} by http"
-        return await self._agent.ask(
+        return await self._agent.query(
             spec.name, *values.values(), result_type=msgspec.Raw, role=caller.role, by=by
         )
 

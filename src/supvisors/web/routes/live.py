@@ -175,9 +175,9 @@ class _Connection:
             for key, value in _object(request, "watch").items()
             if value is not None
         }
-        wanted = selection.parse_request(query, ["snapshot", "conflate"])
+        selected = selection.parse_request(query, ["snapshot", "conflate"])
         conflates = selection.flag(query, "conflate")
-        reader = FeedReader(self._parts.feed, self._caller.name, wanted)
+        reader = FeedReader(self._parts.feed, self._caller.name, selected)
         self._parts.feed.check_joined()
 
         async def write(batch: list[StreamMessage]) -> None:
@@ -194,7 +194,7 @@ class _Connection:
         spec = self._allowed("read_output")
         agent = self._parts.agent
         values = bodies.bind(spec.parameters, _object(request, "tail"))
-        batches = follow_output(agent, values, await agent.ask(spec.name, *values.values()))
+        batches = follow_output(agent, values, await agent.query(spec.name, *values.values()))
         stream = OpenStream(self._caller, "websocket", batches)
         await self._parts.sender.send_stream(stream, lambda batch: self._send(number, batch))
 
@@ -242,7 +242,7 @@ def conflated(batch: list[StreamMessage]) -> list[StreamMessage]:
 
 
 def _is_stream(task: asyncio.Task[None]) -> bool:
-    """Return whether a task serves a stream, as opposed to a command, which is not cancellable."""
+    """Return whether a task serves a subscription, which unlike a command can be cancelled."""
     return task.get_name() != "do"
 
 

@@ -96,7 +96,7 @@ class RestRoutes:
         query = bodies.query_of(request)
         own: Query = {key: query.pop(key) for key in ("follow", "format") if key in query}
         values = _values(spec, request, bodies.parse_query_values(spec.parameters, query))
-        piece = await self._agent.ask(spec.name, *values.values())
+        piece = await self._agent.query(spec.name, *values.values())
         if flag(own, "follow"):
             kind = format_of(request, own)
             batches = follow_output(self._agent, values, piece)

@@ -78,7 +78,7 @@ def as_ndjson(message: StreamMessage) -> bytes:
 
 
 class StreamSender:
-    """Sends and counts all open streams.
+    """Writes event and output streams to HTTP clients, and counts the streams for metrics.
 
     Attributes:
         readers: the number of open streams, by kind.

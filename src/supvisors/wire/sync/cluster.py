@@ -23,7 +23,7 @@ Key = tuple[type, str, str]
 
 
 def key_of(body: Body) -> Key:
-    """Return a key that is equal for all statuses of the same object."""
+    """Return a key that identifies the host, application or process that a status describes."""
     match body:
         case AddressStatus():
             return AddressStatus, body.address_name, ""
@@ -69,7 +69,7 @@ class Cluster:
         return MappingProxyType(self._facts)
 
     def statuses(self) -> Iterator[tuple[Body, ProcessFacts | None]]:
-        """Yield each status with its facts, which are None except for processes."""
+        """Yield (status, details) pairs. Only processes have details, such as their exit code."""
         if self.supvisors is not None:
             yield self.supvisors, None
         for table in (self._addresses, self._applications):
@@ -113,7 +113,10 @@ class Cluster:
             del self._addresses[name]
 
     def missing_in(self, keys: Iterable[Key]) -> list[Gone]:
-        """Return the processes, then the applications, that are not in `keys`, sorted by name."""
+        """Return the stored processes and applications that a new snapshot (`keys`) lacks.
+
+        Processes come first, and each kind is sorted by name.
+        """
         known = set(keys)
         processes = [
             Gone(status.application_name, status.process_name)

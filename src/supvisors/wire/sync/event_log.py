@@ -85,7 +85,7 @@ class EventLog:
         return sources
 
     def change_stream(self, now: float) -> list[Output]:
-        """Handle a publisher restart, which resets the numbers and may lose the last events."""
+        """Handle a publisher restart: replay the missed events, or report a possible gap."""
         if self._last_seq is None:
             return []
         self._waiting.clear()
@@ -162,7 +162,7 @@ class EventLog:
         return self._check_sources(positions.sources)
 
     def _move_to(self, positions: Positions) -> None:
-        """Record that all events up to the publisher's positions were delivered."""
+        """Advance the resume position to the end of the publisher's journal, if it has one."""
         if positions.journal is None:
             self._journal_position.move(None)
         else:

@@ -17,7 +17,7 @@ RETRY_LAST_S: Final = 16.0
 
 
 class Slots:
-    """Numbers a client's requests from 0 to `SLOTS - 1` in rotation, to match their responses."""
+    """Hands out small rotating request IDs, with which a client matches responses to requests."""
 
     def __init__(self) -> None:
         self._last = -1
@@ -57,8 +57,10 @@ class RetryingRequest:
     def send(self, now: float, topic_of: Callable[[int], bytes]) -> tuple[bytes, bytes]:
         """Start an attempt, and return the topics to unsubscribe (b"" for none) and subscribe.
 
+        A client sends a request by subscribing to a topic that encodes it.
+
         Args:
-            topic_of: returns the request's topic for a slot number.
+            topic_of: returns the request's topic, given the request ID (slot) of this attempt.
         """
         previous = self.topic
         self.topic = topic_of(self._slots.next_slot())
@@ -68,7 +70,7 @@ class RetryingRequest:
         return previous, self.topic
 
     def release(self) -> bytes:
-        """Return the topic to unsubscribe after its response has arrived."""
+        """Forget the topic that carried this request, and return it for unsubscribing."""
         previous = self.topic
         self.topic = b""
         return previous

@@ -99,12 +99,15 @@ class Synchroniser:
 
     @property
     def cursor(self) -> Cursor | None:
-        """The position to resume from; None before the first snapshot or without a journal."""
+        """A position that a client can save to resume the event stream later.
+
+        It is None before the first snapshot, and if the publisher has no journal.
+        """
         return self._events.cursor
 
     @property
     def position(self) -> tuple[str, int] | None:
-        """The journal ID and the record number of the cursor."""
+        """The ID of the publisher's journal, and the record number after which to resume."""
         return self._events.position
 
     @property
@@ -191,7 +194,7 @@ class Synchroniser:
         return ReplayRequest(self._client, slot, journal, after, since_ms).topic
 
     def _change_stream(self, now: float, stream: str) -> list[Output]:
-        """Switch to a restarted publisher, whose sequence numbers start again."""
+        """Handle a publisher restart, after which the sequence numbers start again."""
         if self._stream:
             self._past.append(self._stream)
         self._stream = stream
@@ -236,7 +239,7 @@ class _StatusTracker:
         return self._last_seqs is not None
 
     def change_stream(self) -> None:
-        """Ignore all statuses until the snapshot of the new stream arrives."""
+        """Ignore all statuses until the restarted publisher has sent a snapshot."""
         self._last_seqs = None
 
     def handle_status(self, now: float, message: Live | RemovedMessage) -> list[Output]:

@@ -118,7 +118,10 @@ class JournalPosition:
         self.delivered = 0 if cursor is None else max(cursor.seq, cursor.told or 0)
 
     def move(self, position: tuple[str, int] | None) -> None:
-        """Set the position. `delivered` is reset unless the move is forward in the same journal."""
+        """Set the (journal ID, record number) to resume after, or None if there is no journal.
+
+        `delivered` is reset to that record unless the position advances within the same journal.
+        """
         before = self.position
         self.position = position
         reached = 0 if position is None else position[1]
@@ -131,7 +134,10 @@ class JournalPosition:
             self.delivered = max(self.delivered, record)
 
     def cursor(self, high: HighWatermarks) -> Cursor | None:
-        """Return a cursor for this position, or None if there is no journal."""
+        """Return a resumable cursor with this position and the highest event numbers (`high`).
+
+        Return None if there is no journal.
+        """
         if self.position is None:
             return None
         delivered = self.delivered if self.delivered > self.position[1] else None
