@@ -300,6 +300,50 @@ class AddressMarker(StrEnum):
     OWN_INDEX = "#"
 
 
+class Distribution(StrEnum):
+    """Over how many hosts the processes of an application may be spread."""
+
+    ALL_INSTANCES = "ALL_INSTANCES"
+    #: All processes run on one address.
+    SINGLE_INSTANCE = "SINGLE_INSTANCE"
+    #: All processes run on one node, which is the set of addresses with the same host string.
+    SINGLE_NODE = "SINGLE_NODE"
+
+
+class CheckKind(StrEnum):
+    """The type of a health check. Each value is the name of an attribute in the rules file."""
+
+    TCP = "tcp"
+    HTTP = "http"
+    EXEC = "exec"
+    LOG = "log"
+    NOTIFY = "notify"
+    WATCHDOG = "watchdog"
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """A readiness or liveness check of a process.
+
+    Attributes:
+        target: `HOST:PORT` for TCP, the URL for HTTP, the name of a `[supvisors_check:NAME]`
+            section for EXEC, the text for LOG, and otherwise ''. For TCP and HTTP it can contain
+            `%(process_num)d` and `%(host)s`.
+        period_s: the time from the end of one attempt to the next. For WATCHDOG, the interval at
+            which the process must send `WATCHDOG=1`.
+        timeout_s: an attempt fails after this time.
+        within_s: for readiness, the time from the spawn until the process is LATE.
+        failures: for liveness, the number of consecutive failed attempts that make it fail.
+    """
+
+    kind: CheckKind
+    target: str = ""
+    period_s: int = 1
+    timeout_s: int = 5
+    within_s: int = 60
+    failures: int = 3
+
+
 @dataclass(frozen=True, slots=True)
 class ApplicationRule:
     """The rule of an application. The defaults apply to an application without a rule.
@@ -310,6 +354,9 @@ class ApplicationRule:
         starting_strategy: how hosts are chosen; None to use the option of the same name.
         starting_failure_strategy, running_failure_strategy, self_fence: the defaults for its
             processes.
+        distribution: unless it is ALL_INSTANCES, the application is *colocated*. The parser then
+            copies the application's `addresses` into the rule of each of its processes.
+        operational_status: a formula that defines when the application is operational, or ''.
     """
 
     start_sequence: int = 0
@@ -318,6 +365,8 @@ class ApplicationRule:
     starting_failure_strategy: StartingFailureStrategy = StartingFailureStrategy.ABORT
     running_failure_strategy: RunningFailureStrategy = RunningFailureStrategy.CONTINUE
     self_fence: int = 0
+    distribution: Distribution = Distribution.ALL_INSTANCES
+    operational_status: str = ""
 
     @property
     def stop_rank(self) -> int:
@@ -341,6 +390,11 @@ class ProcessRule:
             unset.
         extra_args: the hosts that may add arguments; None to use `Settings.extra_args`.
         self_fence: for how many seconds it may run without contact to the master; 0 for no limit.
+        readiness: its start is complete only when this check has passed.
+        liveness: its host restarts it when this check fails.
+        memory_limit_bytes: its host restarts it when it uses more resident memory; 0 for no limit.
+        requires: what must be ready before the master starts it: application names, namespecs, and
+            `:name` for a process of the same application. It includes the application's entries.
     """
 
     required: bool = False
@@ -354,6 +408,10 @@ class ProcessRule:
     running_failure_strategy: RunningFailureStrategy = RunningFailureStrategy.CONTINUE
     extra_args: ExtraArgs | None = None
     self_fence: int = 0
+    readiness: Check | None = None
+    liveness: Check | None = None
+    memory_limit_bytes: int = 0
+    requires: tuple[str, ...] = ()
 
     @property
     def stop_rank(self) -> int:

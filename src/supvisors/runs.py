@@ -10,7 +10,7 @@ The plugin imports this module, so it may depend on the standard library only.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from enum import StrEnum
+from enum import IntEnum, StrEnum
 from typing import Final
 
 
@@ -59,6 +59,20 @@ class Phase(StrEnum):
     LOST = "lost"
 
 
+class HealthState(IntEnum):
+    """The result of the health checks of one process on one host."""
+
+    #: The process is not alive, or it has no checks.
+    NONE = 0
+    #: It has been spawned, but is not RUNNING yet or has not passed its readiness check yet.
+    WAITING = 1
+    READY = 2
+    #: It has not passed its readiness check in time. It keeps running and can still become READY.
+    LATE = 3
+    #: Its liveness check or its memory limit has failed.
+    UNHEALTHY = 4
+
+
 #: The phases of a run that has not begun to end.
 ACTIVE_PHASES: Final = frozenset({Phase.PENDING, Phase.STARTING, Phase.RUNNING})
 #: The phases that only the master infers.
@@ -87,6 +101,8 @@ class Run:
         error: for START_FAILED, Supervisor's explanation. It is only displayed.
         self_fence_s: that of the start command. It never changes, so that the host and every master
             agree on it whatever rules they have.
+        health: that of the current process. It is WAITING again after each automatic restart.
+        health_reason: why it is WAITING, LATE or UNHEALTHY, otherwise ''. It is only displayed.
     """
 
     incarnation: str
@@ -100,6 +116,8 @@ class Run:
     stopped_at: int = 0
     error: str = ""
     self_fence_s: int = 0
+    health: HealthState = HealthState.NONE
+    health_reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)
