@@ -231,11 +231,19 @@ class Transition:
 
 
 class StartingStrategy(StrEnum):
-    """How an address is chosen for a start (semantics, section 7)."""
+    """How an address is chosen for a start (semantics, section 7).
+
+    The code of a strategy is its position in this class, counted from 0.
+    """
 
     CONFIG = "CONFIG"
     LESS_LOADED = "LESS_LOADED"
     MOST_LOADED = "MOST_LOADED"
+    #: The address where the operator gave the command.
+    LOCAL = "LOCAL"
+    #: A node is the set of addresses with the same host string.
+    LESS_LOADED_NODE = "LESS_LOADED_NODE"
+    MOST_LOADED_NODE = "MOST_LOADED_NODE"
 
 
 class StartingFailureStrategy(StrEnum):
@@ -253,6 +261,9 @@ class RunningFailureStrategy(StrEnum):
     RESTART_PROCESS = "RESTART_PROCESS"
     STOP_APPLICATION = "STOP_APPLICATION"
     RESTART_APPLICATION = "RESTART_APPLICATION"
+    #: A crash shuts down or restarts the whole cluster. The loss of a host does not.
+    SHUTDOWN = "SHUTDOWN"
+    RESTART = "RESTART"
 
 
 class ConciliationStrategy(StrEnum):

@@ -107,7 +107,7 @@ def completed(*words: str) -> list[str]:
         (["why", "-c", "CONF", "web", ":", "f"], ["front"]),
         (["rules", "show", "-c", "CONF", "c"], ["cron", "cron:cron"]),
         (["conciliate", "S"], ["SENICIDE", "STOP"]),
-        (["start", "--strategy", "L"], ["LESS_LOADED"]),
+        (["start", "--strategy", "L"], ["LESS_LOADED", "LOCAL", "LESS_LOADED_NODE"]),
         (["site", "re"], ["remove", "replace", "reread", "restore", "restart", "recover"]),
     ],
 )

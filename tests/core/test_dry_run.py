@@ -70,7 +70,7 @@ def random_rules(chance: random.Random) -> dict[str, ProcessRule]:
             wait_exit=number == 0,
             single=number != 1,
             expected_loading=chance.choice((0, 20, 40)),
-            running_failure_strategy=chance.choice(list(RunningFailureStrategy)),
+            running_failure_strategy=chance.choice(list(RunningFailureStrategy)[:4]),
         )
         for number in range(8)
     }
@@ -87,7 +87,7 @@ def test_dry_run_predicts_the_effect_of_commands_and_host_losses(seed: int) -> N
     chance = random.Random(seed)
     rules = random_rules(chance)
     applications = {"shop": ApplicationRule(0)}
-    policy = Policy(chance.choice(list(StartingStrategy)))
+    policy = Policy(chance.choice(list(StartingStrategy)[:3]))
     cluster = ManagedCluster(
         rules, applications, peers=PEERS, policy=policy, quorum=chance.choice((1, 1, 3))
     )

@@ -62,11 +62,11 @@ def test_state_codes_match_the_published_values(
 
 
 WORDS: list[tuple[type[StrEnum], str]] = [
-    (StartingStrategy, "CONFIG LESS_LOADED MOST_LOADED"),
+    (StartingStrategy, "CONFIG LESS_LOADED MOST_LOADED LOCAL LESS_LOADED_NODE MOST_LOADED_NODE"),
     (StartingFailureStrategy, "ABORT STOP CONTINUE"),
     (
         RunningFailureStrategy,
-        "CONTINUE RESTART_PROCESS STOP_APPLICATION RESTART_APPLICATION",
+        "CONTINUE RESTART_PROCESS STOP_APPLICATION RESTART_APPLICATION SHUTDOWN RESTART",
     ),
     (ConciliationStrategy, "SENICIDE INFANTICIDE STOP RESTART RUNNING_FAILURE USER"),
 ]

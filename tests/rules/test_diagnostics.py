@@ -32,7 +32,7 @@ INVALID_RULES = {
     in_program("<start_sequence/>"): [f"4: {PROGRAM}, start_sequence: the value is empty. {RANK}"],
     in_application("\n<starting_strategy>BEST</starting_strategy>"): [
         "4: application shop, starting_strategy = 'BEST': not an allowed value. Use CONFIG, "
-        "LESS_LOADED or MOST_LOADED, for example: "
+        "LESS_LOADED, MOST_LOADED, LOCAL, LESS_LOADED_NODE or MOST_LOADED_NODE, for example: "
         "<starting_strategy>LESS_LOADED</starting_strategy>."
     ],
     in_program("<addresses>alpha, </addresses>"): [

@@ -13,14 +13,14 @@ from supvisors.agent.handlers.context import CheckedRules
 from supvisors.core.inputs import RequestId
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.records import RulesRecord
-from supvisors.model import ConciliationStrategy, StartingStrategy
+from supvisors.model import ConciliationStrategy
 from tests.checker.history import Action, Command, History, Result, application_of
 from tests.checker.slots import APPLICATION_ACTIONS
 from tests.memory_bus import DeliveryRule
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 from tests.sim.scheduler import Scheduler
-from tests.sim.workload import Workload
+from tests.sim.workload import BASIC_STRATEGIES, Workload
 
 _WEIGHTS: Final = {
     Action.START: 16,
@@ -38,7 +38,7 @@ _WEIGHTS: Final = {
     Action.CONCILIATE: 4,
     Action.END_CLUSTER: 1,
 }
-_STRATEGIES: Final = ("", "", *StartingStrategy)
+_STRATEGIES: Final = ("", "", *BASIC_STRATEGIES)
 _DISRUPTIVE: Final = (
     Action.STOP,
     Action.STOP,

@@ -24,6 +24,10 @@ from tests.core.fixed_rules import FixedRules
 Key = tuple[str, str]
 Autorestart = Literal["never", "unexpected", "always", "random"]
 
+#: The strategies that every seed draws from. Adding one would change what recorded seeds replay.
+BASIC_STRATEGIES: Final = tuple(StartingStrategy)[:3]
+BASIC_FAILURE_STRATEGIES: Final = tuple(RunningFailureStrategy)[:4]
+
 
 @dataclass(frozen=True)
 class Program:
@@ -127,7 +131,7 @@ def random_workload(rng: Random, hosts: tuple[str, ...], *, is_busy: bool) -> Wo
     Args:
         is_busy: crashes, updates and commands come at random, and not only as planned faults.
     """
-    strategies = [*RunningFailureStrategy, _RESTART] if rng.random() < 0.6 else [_RESTART]
+    strategies = [*BASIC_FAILURE_STRATEGIES, _RESTART] if rng.random() < 0.6 else [_RESTART]
 
     def rule(sequence: int, *, wait_exit: bool = False) -> ProcessRule:
         some = tuple(rng.sample(hosts, rng.randint(1, len(hosts))))
@@ -163,12 +167,12 @@ def random_workload(rng: Random, hosts: tuple[str, ...], *, is_busy: bool) -> Wo
             "shop": ApplicationRule(start_sequence=1),
             "office": ApplicationRule(
                 start_sequence=rng.choice([1, 2]),
-                starting_strategy=rng.choice([None, *StartingStrategy]),
+                starting_strategy=rng.choice([None, *BASIC_STRATEGIES]),
             ),
             "lab": ApplicationRule(start_sequence=rng.choice([0, 3])),
             "batch": ApplicationRule(start_sequence=rng.choice([0, 0, 2])),
         },
-        policy=Policy(rng.choice([*StartingStrategy]), conciliation),
+        policy=Policy(rng.choice([*BASIC_STRATEGIES]), conciliation),
         quorum=rng.choice([None, None, None, 1]),
         has_group=rng.choice([0.8, 1.0, 1.0]),
         crashes=noise * rng.choice([0.0, 0.02, 0.1, 0.3]),

@@ -311,7 +311,9 @@ OPTIONS: Final = (
         details=(
             "Among the hosts that can run the process, CONFIG chooses the first in the list, "
             "LESS_LOADED the one with the lowest [loading](glossary.md), and MOST_LOADED the one "
-            "with the highest."
+            "with the highest. LOCAL chooses the host on which the command was given. "
+            "LESS_LOADED_NODE and MOST_LOADED_NODE first compare machines, which can have several "
+            "hosts."
         ),
     ),
     Option(

@@ -79,7 +79,14 @@ def body(*statuses: object) -> list[object]:
                 "auto_fence": False,
                 "starting_strategy": "CONFIG",
                 "conciliation_strategy": "USER",
-                "starting_strategies": ["CONFIG", "LESS_LOADED", "MOST_LOADED"],
+                "starting_strategies": [
+                    "CONFIG",
+                    "LESS_LOADED",
+                    "MOST_LOADED",
+                    "LOCAL",
+                    "LESS_LOADED_NODE",
+                    "MOST_LOADED_NODE",
+                ],
                 "conciliation_strategies": [
                     "SENICIDE",
                     "INFANTICIDE",

@@ -405,15 +405,17 @@ UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()})
             ["FASTEST", "web:web_1", "", True],
             "BAD_ARGUMENTS",
             "unknown starting strategy 'FASTEST'. Hint: choose one of 0 CONFIG, 1 LESS_LOADED, 2 "
-            "MOST_LOADED, or omit it to use the configured strategy",
+            "MOST_LOADED, 3 LOCAL, 4 LESS_LOADED_NODE, 5 MOST_LOADED_NODE, or omit it to use the "
+            "configured strategy",
         ),
         (
             CONTEXT,
             "start_application",
-            [3, "web", True],
+            [6, "web", True],
             "BAD_ARGUMENTS",
-            "unknown starting strategy '3'. Hint: choose one of 0 CONFIG, 1 LESS_LOADED, 2 "
-            "MOST_LOADED, or omit it to use the configured strategy",
+            "unknown starting strategy '6'. Hint: choose one of 0 CONFIG, 1 LESS_LOADED, 2 "
+            "MOST_LOADED, 3 LOCAL, 4 LESS_LOADED_NODE, 5 MOST_LOADED_NODE, or omit it to use the "
+            "configured strategy",
         ),
         (
             CONTEXT,

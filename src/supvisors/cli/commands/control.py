@@ -29,6 +29,7 @@ from supvisors.cli.remote.own_agent import control_agent, is_own_agent
 from supvisors.cli.remote.targets import connected, expand, resolve
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
+from supvisors.model import StartingStrategy
 
 _GET_RULES_METHOD: Final = "get_process_rules"
 _METHODS: Final = {
@@ -44,8 +45,10 @@ StrategyOption = Annotated[
         help="How to choose the host: CONFIG (0) takes the first suitable host that the rules "
         "file lists for the program. LESS_LOADED (1) takes the least loaded host, and "
         "MOST_LOADED (2) the most loaded. A host's load is the total expected_loading of its "
-        "programs. The default is the configured starting_strategy.",
-        autocompletion=lambda: ["CONFIG", "LESS_LOADED", "MOST_LOADED"],
+        "programs. LOCAL (3) takes this host. LESS_LOADED_NODE (4) and MOST_LOADED_NODE (5) first "
+        "compare machines, which can have several hosts. The default is the configured "
+        "starting_strategy.",
+        autocompletion=lambda: [strategy.name for strategy in StartingStrategy],
     ),
 ]
 HereOption = Annotated[
