@@ -339,7 +339,7 @@ class Check:
     Attributes:
         target: `HOST:PORT` for TCP, the URL for HTTP, the name of a `[supvisors_check:NAME]`
             section for EXEC, the text for LOG, and otherwise ''. For TCP and HTTP it can contain
-            `%(process_num)d` and `%(host)s`.
+            `%(process_num)d` and `%(host)s`, and is a valid format string for the `%` operator.
         period_s: the time from the end of one attempt to the next. For WATCHDOG, the interval at
             which the process must send `WATCHDOG=1`.
         timeout_s: an attempt fails after this time.
@@ -368,6 +368,7 @@ class ApplicationRule:
         distribution: unless it is ALL_INSTANCES, the application is *colocated*. The parser then
             copies the application's `addresses` into the rule of each of its processes.
         operational_status: a formula that defines when the application is operational, or ''.
+        requires: the entries that the parser has added to the rule of each of its processes.
     """
 
     start_sequence: int = 0
@@ -378,6 +379,7 @@ class ApplicationRule:
     self_fence: int = 0
     distribution: Distribution = Distribution.ALL_INSTANCES
     operational_status: str = ""
+    requires: tuple[str, ...] = ()
 
     @property
     def stop_rank(self) -> int:

@@ -57,7 +57,7 @@ ALLOWED = {
     "runs": _allow(standard=PURE),
     "shared": _allow("runs"),
     "config": _allow("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
-    "rules": _allow("model config runs", "lxml", PURE | {"hashlib", "importlib"}),
+    "rules": _allow("model config runs", "lxml", PURE | {"hashlib", "importlib", "urllib"}),
     "core.records": _core(""),
     "core.messages": _core("model core.records"),
     "core.reconciler": _core("model core.records"),

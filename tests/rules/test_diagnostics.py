@@ -13,7 +13,7 @@ RANK = "Use a whole number from -9999 to 9999, for example: <start_sequence>1</s
 PROGRAM_ELEMENTS = (
     "addresses, instances, required, start_sequence, stop_sequence, wait_exit, expected_loading, "
     "loading, starting_failure_strategy, running_failure_strategy, extra_args, "
-    "self_fence, reference"
+    "self_fence, memory_limit, requires, reference, readiness, liveness"
 )
 ADDRESSES_CURE = (
     "Use host names or aliases separated by commas, * for all hosts, or # to select the host by "

@@ -10,6 +10,7 @@ import pytest
 from supvisors.model import (
     AddressMarker,
     ApplicationRule,
+    Distribution,
     ExtraArgs,
     ProcessRule,
     RunningFailureStrategy,
@@ -50,6 +51,9 @@ OF_A_PROGRAM = [
     ],
     *[("extra_args", each.value, "extra_args", each) for each in ExtraArgs],
     ("self_fence", "3600", "self_fence", 3600),
+    ("memory_limit", "512MB", "memory_limit_bytes", 512 * 1024**2),
+    ("memory_limit", "2GB", "memory_limit_bytes", 2 * 1024**3),
+    ("requires", "store,\n mail:queue , :init,store", "requires", ("store", "mail:queue", ":init")),
 ]
 OF_AN_APPLICATION = [
     ("start_sequence", "2", "start_sequence", 2),
@@ -58,6 +62,9 @@ OF_AN_APPLICATION = [
     ("starting_failure_strategy", "STOP", "starting_failure_strategy", "STOP"),
     ("running_failure_strategy", "RESTART_PROCESS", "running_failure_strategy", "RESTART_PROCESS"),
     ("self_fence", "30", "self_fence", 30),
+    *[("distribution", each.name, "distribution", each) for each in Distribution],
+    ("operational_status", "'db' or 'web'", "operational_status", "'db' or 'web'"),
+    ("requires", "store", "requires", ("store",)),
 ]
 
 #: Invalid values for each element.
@@ -86,6 +93,10 @@ BAD = {
     "running_failure_strategy": ["", "ABORT", "RESTART PROCESS"],
     "extra_args": ["", "ALL", "remote"],
     "self_fence": ["", "-1", "3601", "30s"],
+    "distribution": ["", "single_node", "true"],
+    "operational_status": [""],
+    "memory_limit": ["", "512", "0MB", "1.5GB", "2gb", "2 GB", "100KB", "-1MB"],
+    "requires": ["", "store,", "a b", "a:", "a:b:c", "shop:*", ":"],
     "reference": ["", "small", "two words", "a:b"],
 }
 
@@ -136,7 +147,7 @@ def test_every_hint_shows_a_valid_example_value(row: Any) -> None:
 )
 def test_parser_and_schema_reject_the_same_values(element: str, text: str) -> None:
     """Each element is in a valid position, so only its value can be rejected."""
-    wrap = in_application if element == "starting_strategy" else in_program
+    wrap = in_application if element in {row.name for row in APPLICATION_ELEMENTS} else in_program
     document = parse(wrap(f"<{element}>{text}</{element}>").encode(), FILE)
     rows = {row.name: row for row in (*APPLICATION_ELEMENTS, *PROGRAM_ELEMENTS)}
     if text not in ("alpha\u3000beta", "small"):  # unknown names, which other tests are about

@@ -7,7 +7,9 @@ from collections.abc import Iterator
 from enum import Enum
 
 from supvisors.model import AddressMarker, ApplicationRule, ExtraArgs, ProcessRule
+from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
+from supvisors.rules.table import size_text
 
 _Rule = ApplicationRule | ProcessRule
 
@@ -53,6 +55,15 @@ def _elements(rule: _Rule) -> dict[str, str]:
     if isinstance(rule, ProcessRule):
         del elements["single"]
         elements["instances"] = "one" if rule.single else "each"
+        del elements["memory_limit_bytes"]
+        limit_bytes = rule.memory_limit_bytes
+        elements["memory_limit"] = size_text(limit_bytes) if limit_bytes else "none"
+        for name in CHECK_ELEMENTS:
+            check = getattr(rule, name)
+            attributes = attributes_of(check, name).items() if check else ()
+            elements[name] = (
+                " ".join(f"{key}={_text(value)}" for key, value in attributes) or "none"
+            )
     return elements
 
 
@@ -60,7 +71,9 @@ def _text(value: object) -> str:
     if value is None:
         return "default"
     if isinstance(value, tuple):
-        return ",".join(value)
+        return ",".join(value) or "none"
+    if type(value) is str:
+        return value or "none"
     if isinstance(value, AddressMarker | ExtraArgs):
         return str(value.value)
     return value.name if isinstance(value, Enum) else str(value).lower()

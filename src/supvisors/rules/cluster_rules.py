@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
-from supvisors.model import ApplicationRule, ProcessRule
+from supvisors.model import ApplicationRule, Check, ProcessRule
 
 HEX_DIGITS: Final = 12
 _NO_APPLICATION_RULE: Final = ApplicationRule()
@@ -136,4 +136,4 @@ def _differences(
     for each in sorted(each.name for each in dataclasses.fields(rule)):
         value = getattr(rule, each)
         if value != getattr(default, each):
-            yield each, value
+            yield each, dataclasses.astuple(value) if isinstance(value, Check) else value

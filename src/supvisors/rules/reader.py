@@ -9,7 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from supvisors.model import AddressMarker
+from supvisors.model import AddressMarker, CheckKind
+from supvisors.rules.checks import CHECK_ELEMENTS, read_check
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.document import Element
 from supvisors.rules.table import (
@@ -188,24 +189,28 @@ class _Reader:
         names = ("name", "pattern") if kind == "program" else ("name",)
         name, path = self._name(element, path, names)
         rows = _ROWS[kind]
-        self._check(element, path, names, (*rows, *other_children))
+        checks = {} if kind == "application" else CHECK_ELEMENTS
+        self._check(element, path, names, (*rows, *checks, *other_children))
         values: dict[str, Any] = {}
         lines: dict[str, int] = {}
         for child in element.children:
             row = rows.get(child.tag)
-            if row is None:
+            if row is None and child.tag not in checks:
                 continue
             own = join(path, child.tag)
-            self._check(child, own, (), ())
-            if row.field in lines:
-                self._reject_duplicate(child.line, own, lines[row.field])
+            key = row.field if row else child.tag
+            self._check(child, own, () if row else (*CheckKind, *checks[key].numbers), ())
+            if key in lines:
+                self._reject_duplicate(child.line, own, lines[key])
                 continue
-            lines[row.field] = child.line
-            value = self._value(row, child, own)
-            if row.field == "addresses" and value is not None:
+            lines[key] = child.line
+            value = (
+                self._value(row, child, own) if row else read_check(child, own, self.diagnostics)
+            )
+            if key == "addresses" and value is not None:
                 value = self._addresses(child, own, value)
             if value is not None:
-                values[row.field] = value
+                values[key] = value
         return Declaration(name, "pattern" in element.attributes, path, element.line, values, lines)
 
     def _addresses(
@@ -238,6 +243,8 @@ class _Reader:
         for child in element.children:
             if child.tag not in children:
                 hint = _misplaced_hint(child.tag, children, "elements")
+                if child.tag == "after":
+                    hint = "Use <requires> to wait for it, or <start_sequence> for ordering only"
                 problem = "this element is not allowed here"
                 self.diagnostics.add_error(
                     child.line, join(path, child.tag), problem, hint, child.text

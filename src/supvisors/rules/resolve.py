@@ -16,6 +16,7 @@ from supvisors.rules.reader import Declaration, Declarations
 
 #: The fields that a program inherits from its application unless it sets them.
 _INHERITED = ("starting_failure_strategy", "running_failure_strategy", "self_fence")
+_CHECKS = ("readiness", "liveness", "memory_limit")
 
 
 def resolve(declarations: Declarations, file: str, diagnostics: Diagnostics) -> ClusterRules:
@@ -36,11 +37,12 @@ def _application(
     inherited = {
         name: declaration.values[name] for name in _INHERITED if name in declaration.values
     }
+    inherited["requires"] = declaration.values.get("requires", ())
     programs = tuple(
         Program(
             program.name,
             program.is_pattern,
-            _process_rule(program, {**inherited, **_merged(program, declarations)}, diagnostics),
+            _process_rule(program, inherited, _merged(program, declarations), diagnostics),
             program.line,
             program.path,
         )
@@ -57,9 +59,22 @@ def _application(
 
 
 def _process_rule(
-    program: Declaration, values: Mapping[str, Any], diagnostics: Diagnostics
+    program: Declaration,
+    inherited: Mapping[str, Any],
+    values: Mapping[str, Any],
+    diagnostics: Diagnostics,
 ) -> ProcessRule:
-    fields = dict(values)
+    fields = {**inherited, **values}
+    fields["requires"] = tuple(dict.fromkeys((*fields["requires"], *inherited["requires"])))
+    for name in _CHECKS if fields.get("wait_exit") else ():
+        if fields.pop(name, None):
+            diagnostics.add_warning(
+                program.lines.get(name, program.line),
+                join(program.path, name),
+                "this check is ignored, because a program with wait_exit is meant to exit",
+                f"Remove <{name}> or <wait_exit>",
+            )
+    fields["memory_limit_bytes"] = fields.pop("memory_limit", 0)
     fields.pop("reference", None)
     if "instances" in fields:
         fields["single"] = fields.pop("instances") == "one"

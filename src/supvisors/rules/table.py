@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from supvisors.model import (
     AddressMarker,
+    Distribution,
     ExtraArgs,
     RunningFailureStrategy,
     StartingFailureStrategy,
@@ -24,6 +25,8 @@ from supvisors.runs import SELF_FENCE_MAX_S
 BYTES_MAX: Final = 1024 * 1024
 SEQUENCE_MAX: Final = 9999
 PERCENT_MAX: Final = 100
+#: The units of `memory_limit`, which are those of Supervisor's own sizes.
+_UNIT_BYTES: Final = {"GB": 1024**3, "MB": 1024**2}
 
 #: Names of groups and processes, as Supervisor allows them.
 NAME: Final = re.compile(r"[^ \t\r\n:/]+")
@@ -72,7 +75,9 @@ class ElementRow:
 # --- Kinds of values -----------------------------------------------------------------------
 
 
-def _integer(low: int, high: int, example: int) -> ElementKind:
+def integer(low: int, high: int, example: int) -> ElementKind:
+    """Return the kind of a whole number from `low` to `high`."""
+
     def read(text: str) -> int:
         match = re.fullmatch(r"([+-]?)0*([0-9]{1,9})", text)
         if match is None and not re.fullmatch(r"[+-]?[0-9]+", text):
@@ -123,9 +128,38 @@ def _read_name(text: str) -> str:
     return text
 
 
-_SEQUENCE = _integer(-SEQUENCE_MAX, SEQUENCE_MAX, 1)
-_PERCENT = _integer(0, PERCENT_MAX, 25)
-_SELF_FENCE = _integer(0, SELF_FENCE_MAX_S, 30)
+def _read_size(text: str) -> int:
+    match = re.fullmatch(r"0*([1-9][0-9]{0,8})(MB|GB)", text)
+    if match is None:
+        raise ValueError("not a whole number above 0 with the unit MB or GB")
+    return int(match[1]) * _UNIT_BYTES[match[2]]
+
+
+def size_text(size_bytes: int) -> str:
+    """Return a memory limit as it is written in a rules file, such as `512MB`."""
+    unit = "MB" if size_bytes % _UNIT_BYTES["GB"] else "GB"
+    return f"{size_bytes // _UNIT_BYTES[unit]}{unit}"
+
+
+def _read_requires(text: str) -> tuple[str, ...]:
+    entries = [entry.strip(" \t\r\n") for entry in text.split(",")]
+    for entry in entries:
+        if not entry:
+            raise ValueError("the list has an empty entry")
+        if not re.fullmatch(r"([^ \t\r\n:/*]*:)?[^ \t\r\n:/*]+", entry):
+            raise ValueError(f"{entry!r} is not the name of one application or process")
+    return tuple(dict.fromkeys(entries))
+
+
+def _read_formula(text: str) -> str:
+    if not text:
+        raise ValueError("the value is empty")
+    return text
+
+
+_SEQUENCE = integer(-SEQUENCE_MAX, SEQUENCE_MAX, 1)
+_PERCENT = integer(0, PERCENT_MAX, 25)
+_SELF_FENCE = integer(0, SELF_FENCE_MAX_S, 30)
 _BOOLEAN = _one_of({"true": True, "false": False}, "true")
 _INSTANCES = _one_of({"one": "one", "each": "each"}, "each")
 _EXTRA_ARGS = _one_of({each.value: each for each in ExtraArgs}, "none")
@@ -140,6 +174,19 @@ _REFERENCE = ElementKind(_read_name, "the name of a <model> element", "small")
 _STARTING = _member_of(StartingStrategy, StartingStrategy.LESS_LOADED)
 _STARTING_FAILURE = _member_of(StartingFailureStrategy, StartingFailureStrategy.STOP)
 _RUNNING_FAILURE = _member_of(RunningFailureStrategy, RunningFailureStrategy.RESTART_PROCESS)
+_DISTRIBUTION = _member_of(Distribution, Distribution.SINGLE_INSTANCE)
+_SIZE = ElementKind(_read_size, "a whole number directly followed by MB or GB", "512MB")
+_REQUIRES = ElementKind(
+    _read_requires,
+    "entries separated by commas: an application, a process as group:name, or :name for a process "
+    "of the same application",
+    "store, mail:queue, :init",
+)
+_FORMULA = ElementKind(
+    _read_formula,
+    "quoted process names or patterns, combined with all(…), any(…), not, and, or and parentheses",
+    "'db' and any('web_.*')",
+)
 
 # --- The table -----------------------------------------------------------------------------
 
@@ -150,8 +197,11 @@ APPLICATION_ELEMENTS: Final = (
     ElementRow("starting_failure_strategy", _STARTING_FAILURE),
     ElementRow("running_failure_strategy", _RUNNING_FAILURE),
     ElementRow("self_fence", _SELF_FENCE),
+    ElementRow("distribution", _DISTRIBUTION),
+    ElementRow("operational_status", _FORMULA),
+    ElementRow("requires", _REQUIRES),
 )
-#: The children of `<program>` and of `<model>`.
+#: The children of `<program>` and of `<model>`, apart from those in `checks.CHECK_ELEMENTS`.
 PROGRAM_ELEMENTS: Final = (
     ElementRow("addresses", _ADDRESSES),
     ElementRow("instances", _INSTANCES),
@@ -165,6 +215,8 @@ PROGRAM_ELEMENTS: Final = (
     ElementRow("running_failure_strategy", _RUNNING_FAILURE),
     ElementRow("extra_args", _EXTRA_ARGS),
     ElementRow("self_fence", _SELF_FENCE),
+    ElementRow("memory_limit", _SIZE),
+    ElementRow("requires", _REQUIRES),
     ElementRow("reference", _REFERENCE),
 )
 #: The content of an `<alias>` element.

@@ -1,0 +1,188 @@
+"""Reads the `<readiness>` and `<liveness>` elements, whose values are in their attributes."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import urlsplit
+
+from supvisors.model import Check, CheckKind
+from supvisors.rules.diagnostics import Diagnostics, join
+from supvisors.rules.table import ElementKind, integer
+
+if TYPE_CHECKING:
+    from supvisors.rules.document import Element
+
+_PORT_MAX: Final = 65535
+_TEXT_MAX: Final = 1000
+#: The width is limited, so that an expansion cannot produce a huge text.
+_EXPANSION: Final = re.compile(r"%%|%\(host\)s|%\(process_num\)0?[0-9]?(\.[0-9])?[dis]")
+
+
+@dataclass(frozen=True, slots=True)
+class _Syntax:
+    """The attributes that one of the two elements allows, and its default period."""
+
+    kinds: tuple[CheckKind, ...]
+    numbers: tuple[str, ...]
+    period_s: int
+
+    @property
+    def attributes(self) -> tuple[str, ...]:
+        return (*self.kinds, *self.numbers)
+
+
+_PROBES: Final = (CheckKind.TCP, CheckKind.HTTP, CheckKind.EXEC)
+CHECK_ELEMENTS: Final = {
+    "readiness": _Syntax(
+        (*_PROBES, CheckKind.LOG, CheckKind.NOTIFY), ("period", "timeout", "within"), period_s=1
+    ),
+    "liveness": _Syntax(
+        (*_PROBES, CheckKind.WATCHDOG), ("period", "timeout", "failures"), period_s=10
+    ),
+}
+#: The field of `Check` that each numeric attribute sets.
+_FIELDS: Final = {
+    "period": "period_s",
+    "timeout": "timeout_s",
+    "within": "within_s",
+    "failures": "failures",
+}
+
+
+def read_check(element: Element, path: str, diagnostics: Diagnostics) -> Check | None:
+    """Return the check that an element defines, or None after reporting its errors."""
+    syntax = CHECK_ELEMENTS[element.tag]
+    errors_before = len(diagnostics.problems)
+    kinds = [kind for kind in CheckKind if kind in element.attributes]
+    if len(kinds) != 1 or kinds[0] not in syntax.kinds:
+        problem = (
+            f"this element needs exactly one of the check types {', '.join(syntax.kinds)}, but it "
+            f"has {' and '.join(kinds) or 'none'}"
+        )
+        hint = f'Give one of these attributes, for example: <{element.tag} tcp="5432"/>'
+        diagnostics.add_error(element.line, path, problem, hint, element.text)
+    elif element.text:
+        problem = "this element has only attributes, and no text"
+        diagnostics.add_error(element.line, path, problem, "Remove the text", element.text)
+    values: dict[str, Any] = {}
+    for name, text in element.attributes.items():
+        if name in syntax.attributes:
+            kind = _ATTRIBUTES[name]
+            try:
+                values[name] = kind.read(text if name == CheckKind.LOG else text.strip(" \t\r\n"))
+            except ValueError as error:
+                hint = f'Use {kind.allowed}, for example: {name}="{kind.example}"'
+                diagnostics.add_error(element.line, join(path, name), str(error), hint, text)
+    if len(diagnostics.problems) > errors_before:
+        return None
+    if kinds[0] is CheckKind.WATCHDOG:
+        for name in (name for name in syntax.numbers if name in values):
+            problem = "this attribute is ignored, because one missed watchdog fails liveness"
+            diagnostics.add_warning(
+                element.line, join(path, name), problem, "Remove it", element.attributes[name]
+            )
+        return Check(CheckKind.WATCHDOG, period_s=values[CheckKind.WATCHDOG])
+    numbers = {_FIELDS[name]: values[name] for name in syntax.numbers if name in values}
+    return Check(kinds[0], values[kinds[0]], **{"period_s": syntax.period_s, **numbers})
+
+
+def _read_tcp(text: str) -> str:
+    target = _template(text if ":" in text else f"127.0.0.1:{text}")
+    host, _, port = _sample(target).rpartition(":")
+    _check_own_host(host.removeprefix("[").removesuffix("]"))
+    _check_port(port)
+    return target
+
+
+def _read_http(text: str) -> str:
+    target = _template(text)
+    if not re.fullmatch(r"(?i:https?)://[!-~]+", target):
+        raise ValueError("not an http or https URL of ASCII characters without spaces")
+    url = urlsplit(_sample(target))
+    _check_own_host(url.hostname or "")
+    if "@" in url.netloc:
+        raise ValueError("a check cannot send a user name or password")
+    _, colon, port = url.netloc.rpartition("]")[2].partition(":")
+    if colon:
+        _check_port(port)
+    return target
+
+
+def _template(text: str) -> str:
+    """Return a text as a format string for `%`, in which a URL's `%20` is written `%%20`."""
+    if len(text) > _TEXT_MAX:
+        raise ValueError(f"longer than {_TEXT_MAX} characters")
+    if "%(" in _EXPANSION.sub("", text):
+        raise ValueError("only %(process_num)d and %(host)s can be expanded")
+    return re.sub(f"{_EXPANSION.pattern}|%", lambda m: "%%" if m[0] == "%" else m[0], text)
+
+
+def _sample(template: str) -> str:
+    return template % {"process_num": 1, "host": "localhost"}
+
+
+def _check_own_host(host: str) -> None:
+    try:
+        is_own = host.lower() == "localhost" or ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        is_own = False
+    if not is_own:
+        raise ValueError(
+            "a check can query only its own host, and this is neither a loopback address nor "
+            "%(host)s"
+        )
+
+
+def _check_port(text: str) -> None:
+    if not re.fullmatch("[0-9]{1,5}", text) or not 1 <= int(text) <= _PORT_MAX:
+        raise ValueError(f"the port is not a number from 1 to {_PORT_MAX}")
+
+
+def _read_section_name(text: str) -> str:
+    if not re.fullmatch(r"\w[\w.-]*", text):
+        raise ValueError("not a single name. The rules never contain a command")
+    return text
+
+
+def _read_log_text(text: str) -> str:
+    if not 0 < len(text) <= _TEXT_MAX:
+        raise ValueError(f"not a text of 1 to {_TEXT_MAX} characters")
+    return text
+
+
+def _read_notify(text: str) -> str:
+    if text not in ("true", "1"):
+        raise ValueError("not an allowed value")
+    return ""
+
+
+_OWN_HOST: Final = "with the host localhost, 127.0.0.1, [::1] or %(host)s"
+_ATTRIBUTES: Final[Mapping[str, ElementKind]] = {
+    "tcp": ElementKind(_read_tcp, f"PORT, or HOST:PORT {_OWN_HOST}", "5432"),
+    "http": ElementKind(_read_http, f"a URL {_OWN_HOST}", "http://localhost:8080/health"),
+    "exec": ElementKind(
+        _read_section_name,
+        "only a NAME here, and put the command in a [supvisors_check:NAME] section of the "
+        "Supervisor configuration",
+        "db_ping",
+    ),
+    "log": ElementKind(_read_log_text, "a text that the program writes when it is ready", "ready"),
+    "notify": ElementKind(_read_notify, "true", "true"),
+    "watchdog": integer(1, 3600, 30),
+    "period": integer(1, 3600, 10),
+    "timeout": integer(1, 3600, 5),
+    "within": integer(1, 86400, 60),
+    "failures": integer(1, 100, 3),
+}
+
+
+def attributes_of(check: Check, element: str) -> dict[str, str | int | bool]:
+    """Return the attributes that define a check in a `readiness` or `liveness` element."""
+    if check.kind is CheckKind.WATCHDOG:
+        return {check.kind.value: check.period_s}
+    numbers = {name: getattr(check, _FIELDS[name]) for name in CHECK_ELEMENTS[element].numbers}
+    return {check.kind.value: check.kind is CheckKind.NOTIFY or check.target, **numbers}
