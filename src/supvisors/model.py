@@ -10,6 +10,9 @@ from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Final
 
+# The plugin needs this type and cannot import this module. Clients import all states from here.
+from supvisors.runs import HealthState as HealthState
+
 
 class SupvisorsState(IntEnum):
     """State of the whole cluster, as published in the `supvisors` status."""
@@ -69,6 +72,8 @@ PRESENT_STATES: Final = frozenset(
 #: States in which the `event` message carries a pid (specification, "Process event").
 PID_STATES: Final = frozenset({ProcessState.RUNNING, ProcessState.STOPPING})
 
+#: The health states that count as a failure of the application, and that operators are warned of.
+FAILED_HEALTH: Final = frozenset({HealthState.LATE, HealthState.UNHEALTHY})
 
 #: Maximum length of a process's cause, reason or error, in characters. Longer texts are truncated.
 TEXT_LENGTH_MAX: Final = 1_000
@@ -503,6 +508,21 @@ class ProcessEvent:
     now_s: int
     pid: int
     address: str
+
+
+@dataclass(frozen=True, slots=True)
+class HealthStatus:
+    """Body of a `health` message: the result of the health checks of one process on one host.
+
+    Attributes:
+        reason: why the process is WAITING, LATE or UNHEALTHY, otherwise ''.
+    """
+
+    application_name: str
+    process_name: str
+    address: str
+    state: HealthState
+    reason: str = ""
 
 
 #: Any message of the event interface.

@@ -53,8 +53,8 @@ _CORE_BASE = (
 #: longest name that matches a module applies to it. A row may only refer to earlier rows.
 ALLOWED = {
     "utils": _allow(standard=frozenset({"typing"})),
-    "model": _allow(standard=frozenset({"__future__", "dataclasses", "enum", "typing"})),
     "runs": _allow(standard=PURE),
+    "model": _allow("runs", standard=frozenset({"__future__", "dataclasses", "enum", "typing"})),
     "shared": _allow("runs"),
     "config": _allow("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
     "rules": _allow("model config runs", "lxml", PURE | {"hashlib", "importlib", "urllib"}),

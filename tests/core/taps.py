@@ -32,6 +32,7 @@ from supvisors.model import (
     BY_COMMAND,
     Body,
     ExitFacts,
+    HealthState,
     ProcessInfo,
     ProcessRule,
     ProcessState,
@@ -92,6 +93,13 @@ class Tap:
         """Return a record for the reports that no other record has carried, if there are any."""
         reports = self.runs.take_changes()
         return ReportsChanged(self.address, self.boot, self.next(), reports) if reports else None
+
+    def health(self, namespec: str, state: HealthState, reason: str = "") -> ReportsChanged:
+        """Return the record for a new result of the health checks of a program."""
+        run = self.runs.run(namespec)
+        assert run is not None
+        self.runs.adopt(namespec, replace(run, health=state, health_reason=reason))
+        return ReportsChanged(self.address, self.boot, self.next(), self.runs.take_changes())
 
     def track(self, info: ProcessInfo) -> None:
         """Report the new state of a process to the tracker."""

@@ -156,7 +156,7 @@ class ProcessChanged:
 class ReportsChanged:
     """A host's reports on its programs have changed, although no process changed state.
 
-    Clients receive no event for this.
+    Clients receive no `event` for this, but the health of a process may have changed.
     """
 
     address: str

@@ -101,13 +101,14 @@ class StatusPublisher:
         """Publish a changed or removed process; return whether its application needs a refresh."""
         before = process.status
         after = self._processes.refresh(process)
+        health = self._processes.refresh_health(process)
         self._note_conflict(process)
         if after != before:
             self._outbox.emit(Publish(after, facts=_facts_of(process), gone=not process.infos))
-        elif process.infos:
-            return False
-        else:
+        elif not process.infos:
             self._outbox.emit(PublishRemoval(after))
+        elif not health:
+            return False
         self._count(process)
         return True
 
@@ -116,7 +117,9 @@ class StatusPublisher:
         share = None
         if process.status is not None and process.infos:
             progress = self._progress.get(process.namespec, NO_PROGRESS)
-            share = share_of(process.status, process.rule, progress)
+            share = share_of(
+                process.status, process.rule, progress, has_failed_check=process.failed_checks > 0
+            )
         self._applications.count(process.group, process.counted, share)
         process.counted = share
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from supvisors.core.clock import Clock
 from supvisors.core.outbox import Outbox
@@ -21,4 +21,7 @@ class Shared:
     publisher: StatusPublisher
     outbox: Outbox
     clock: Clock
-    reports: Reports = field(default_factory=Reports)
+
+    @property
+    def reports(self) -> Reports:
+        return self.processes.reports

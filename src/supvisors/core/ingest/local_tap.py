@@ -87,7 +87,7 @@ class LocalTap:
         self._reports.apply(local, input_)
         match input_:
             case ReportsChanged():
-                pass
+                self._changes.update_health(local, input_)
             case ProcessChanged():
                 self._changes.change(local, input_)
             case GroupAdded() | GroupRemoved():

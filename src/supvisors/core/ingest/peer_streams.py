@@ -270,7 +270,7 @@ class PeerStreams:
         self._reports.apply(peer, record)
         match record:
             case ReportsChanged():
-                pass
+                self._changes.update_health(peer, record)
             case ProcessChanged():
                 self._changes.change(peer, record)
             case GroupAdded() | GroupRemoved() | GroupsReset():

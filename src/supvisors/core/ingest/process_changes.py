@@ -15,6 +15,7 @@ from supvisors.core.inputs import (
     GroupRemoved,
     GroupsReset,
     ProcessChanged,
+    ReportsChanged,
     SupervisordLeaving,
 )
 from supvisors.core.outputs import LogValue
@@ -101,6 +102,11 @@ class ProcessChangeHandler:
         self._outbox.note(reason, *facts, ("seq", record.seq), ("changed", len(touched)))
         self._publisher.processes(touched)
         self._publisher.loading(address)
+
+    def update_health(self, address: Address, record: ReportsChanged) -> None:
+        """Publish the health changes in reports that came without a change of process state."""
+        named = self._processes.find_all(report.namespec for report in record.reports)
+        self._publisher.processes([p for p in named if self._processes.check_health(address, p)])
 
     def leaving(self, address: Address, record: SupervisordLeaving) -> None:
         """Log that a supervisord has begun to stop all its programs."""

@@ -76,12 +76,24 @@ class Share(NamedTuple):
 _share: Final = cache(Share)
 
 
-def share_of(status: ProcessStatus, rule: ProcessRule, progress: Progress = NO_PROGRESS) -> Share:
-    """Return the state and failure flags that a process contributes to its application."""
+def share_of(
+    status: ProcessStatus,
+    rule: ProcessRule,
+    progress: Progress = NO_PROGRESS,
+    *,
+    has_failed_check: bool = False,
+) -> Share:
+    """Return the state and failure flags that a process contributes to its application.
+
+    Args:
+        has_failed_check: the process is LATE or UNHEALTHY on some host.
+    """
     is_excused = progress.ordered is not None or (
         progress.has_completed and status.state is ProcessState.STOPPED
     )
-    fails = progress.lacks_replica or (not is_excused and is_missing(status, rule))
+    fails = (
+        has_failed_check or progress.lacks_replica or (not is_excused and is_missing(status, rule))
+    )
     state = _COUNTED_AS[status.state]
     return _share(state, progress.ordered, fails and rule.required, fails and not rule.required)
 

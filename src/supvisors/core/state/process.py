@@ -20,7 +20,10 @@ from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.application_table import Share
 from supvisors.model import (
     DEFAULT_TIMING,
+    FAILED_HEALTH,
     PRESENT_STATES,
+    HealthState,
+    HealthStatus,
     ProcessInfo,
     ProcessRule,
     ProcessState,
@@ -46,6 +49,7 @@ _COUNT_BITS: Final = 20
 _UNITS: Final = {state: 1 << _COUNT_BITS * place for place, state in enumerate(_PRECEDENCE)}
 _NOWHERE: Final[frozenset[Address]] = frozenset()
 _NOT_FORCED: Final[Mapping[Address, LostHostState]] = {}
+_NO_HEALTH: Final[dict[Address, HealthStatus]] = {}
 _NO_RULE: Final = ProcessRule()
 _INDEX: Final = attrgetter("index")
 
@@ -121,6 +125,9 @@ class Process:
         decided: an override that applies while the process runs nowhere.
         history: its last state changes, oldest first.
         status: the last published status, or None before the first.
+        health: the last published health on each address where it is not NONE. Change it only with
+            `put_health`.
+        failed_checks: the number of addresses where it is LATE or UNHEALTHY.
         counted: its current share in its application's counters, or None if it has none.
     """
 
@@ -140,6 +147,8 @@ class Process:
     decided: Override | None = None
     history: tuple[Transition, ...] = ()
     status: ProcessStatus | None = None
+    health: dict[Address, HealthStatus] = field(init=False, default_factory=lambda: _NO_HEALTH)
+    failed_checks: int = field(init=False, default=0)
     counted: Share | None = None
 
     @property
@@ -170,6 +179,15 @@ class Process:
         Active means STARTING, RUNNING, BACKOFF or STOPPING.
         """
         return _is_present(self.infos.get(address)) or address in self.returning
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the process is RUNNING on some host, and is READY there if it has checks."""
+        return any(
+            self.infos[address].state is ProcessState.RUNNING
+            and (address not in self.health or self.health[address].state is HealthState.READY)
+            for address in self.present
+        )
 
     @property
     def awake(self) -> list[Address]:
@@ -241,6 +259,17 @@ class Process:
             dates = [(other.event_ns, a) for a, other in self.infos.items()]
             self.newest_ns, self.newest = max(dates, default=(NEVER_NS, None))
         return now - was
+
+    def put_health(self, address: Address, health: HealthStatus | None) -> None:
+        """Store the health of the process on a host, or remove it if `health` is None."""
+        if self.health is _NO_HEALTH:
+            self.health = {}
+        before = self.health.pop(address, None)
+        if before is not None:
+            self.failed_checks -= before.state in FAILED_HEALTH
+        if health is not None:
+            self.failed_checks += health.state in FAILED_HEALTH
+            self.health[address] = health
 
     def _is_newest(self, address: Address, info: ProcessInfo) -> bool:
         """Return whether `info` is the newest state of this process reported by any host.

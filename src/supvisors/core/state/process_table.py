@@ -2,6 +2,9 @@
 
 The table also maintains the loading of each address, which is the sum over the processes present
 there, and the set of conflicts. Both depend only on the current infos and rules.
+
+The health of a process on a host is that of the run in the host's report, as long as the process is
+alive there. It is NONE otherwise, for example after the host was lost or the program was removed.
 """
 
 from __future__ import annotations
@@ -25,8 +28,11 @@ from supvisors.core.state.process import (
     ProcessOnAddress,
     info_after,
 )
+from supvisors.core.state.reports import Reports
 from supvisors.model import (
     ApplicationRule,
+    HealthState,
+    HealthStatus,
     ProcessInfo,
     ProcessRule,
     ProcessState,
@@ -57,6 +63,8 @@ class ProcessTable:
 
     Attributes:
         conflicts: the processes that run on more hosts than their rule allows.
+        reports: the hosts' reports. A change must be applied to them before it is applied to the
+            table.
     """
 
     def __init__(self, addresses: AddressTable, rules: RuleBook) -> None:
@@ -68,6 +76,8 @@ class ProcessTable:
         self._known: defaultdict[Address, dict[Process, None]] = defaultdict(dict)
         self._feeds: list[ChangeFeed] = []
         self._listed: dict[tuple[Address, str], None] = {}
+        self._health_changes: dict[Process, dict[Address, None]] = {}
+        self.reports = Reports()
         self.conflicts: set[Process] = set()
         #: Only processes that have crashed recently have an entry.
         self.crashes: dict[tuple[Process, Address], crash_loop.Crashes] = {}
@@ -188,8 +198,8 @@ class ProcessTable:
         """Replace the states of all processes on a host, or only of those in one group.
 
         Returns:
-            the processes whose info changed, in the order of `infos`, followed by those that the
-            address no longer has, sorted by application and name.
+            the processes whose info or health changed, in the order of `infos`, followed by those
+            that the address no longer has, sorted by application and name.
         """
         touched = []
         kept = set()
@@ -198,6 +208,8 @@ class ProcessTable:
             if address in process.forced or process.infos.get(address) != info:
                 self._put(address, process, info)
                 self._track_crashes(address, process, crash_loop.after_snapshot, info)
+                touched.append(process)
+            elif self.check_health(address, process):
                 touched.append(process)
             kept.add(process)
         for process in in_order(self._known[address].keys() - kept):
@@ -269,6 +281,39 @@ class ProcessTable:
                 del self._groups[process.group]
         return process.status
 
+    def check_health(self, address: Address, process: Process) -> bool:
+        """Return whether a process's health on a host differs from the published one.
+
+        If it does, the next `refresh_health` returns the new health.
+        """
+        if self._health_at(address, process) == process.health.get(address):
+            return False
+        self._health_changes.setdefault(process, {})[address] = None
+        return True
+
+    def refresh_health(self, process: Process) -> list[HealthStatus]:
+        """Update the health of a process, and return a status for each host where it changed."""
+        changed = []
+        for address in self._health_changes.pop(process, ()):
+            health = self._health_at(address, process)
+            if health != process.health.get(address):
+                process.put_health(address, health)
+                changed.append(
+                    health
+                    or HealthStatus(process.group, process.name, address.name, HealthState.NONE)
+                )
+        return changed
+
+    def _health_at(self, address: Address, process: Process) -> HealthStatus | None:
+        """Return the current health of a process on a host, or None if it is NONE."""
+        report = self.reports.of_host(address.name).get(process.namespec)
+        run = report.run if report is not None else None
+        if run is None or run.health is HealthState.NONE or not process.is_alive_at(address):
+            return None
+        return HealthStatus(
+            process.group, process.name, address.name, run.health, run.health_reason
+        )
+
     def _find_or_create(self, group: str, name: str) -> Process:
         members = self._groups.get(group)
         if members is None:
@@ -289,6 +334,7 @@ class ProcessTable:
             self._known[address].pop(process, None)
         else:
             self._known[address][process] = None
+        self.check_health(address, process)
         if process.managed:
             self._update_conflict(process)
             self._touch(process)
