@@ -73,6 +73,21 @@ class HealthState(IntEnum):
     UNHEALTHY = 4
 
 
+class CheckOutcome(StrEnum):
+    """A change in the result of a process's checks, which the agent reports to the plugin."""
+
+    #: The readiness check has not passed yet, for a new reason.
+    PENDING = "pending"
+    #: The readiness check has not passed in time.
+    LATE = "late"
+    #: The readiness check has passed.
+    PASSED = "passed"
+    #: The liveness check or the memory limit has failed.
+    FAILED = "failed"
+    #: The liveness check and the memory limit are satisfied again.
+    RECOVERED = "recovered"
+
+
 #: The phases of a run that has not begun to end.
 ACTIVE_PHASES: Final = frozenset({Phase.PENDING, Phase.STARTING, Phase.RUNNING})
 #: The phases that only the master infers.
@@ -101,8 +116,15 @@ class Run:
         error: for START_FAILED, Supervisor's explanation. It is only displayed.
         self_fence_s: that of the start command. It never changes, so that the host and every master
             agree on it whatever rules they have.
-        health: that of the current process. It is WAITING again after each automatic restart.
+        health: that of the current process. It is WAITING again after each automatic restart, and
+            NONE between two processes and once the run begins to end. It is also NONE until the
+            plugin has learned of the checks, so NONE never shows that `readiness` has passed.
         health_reason: why it is WAITING, LATE or UNHEALTHY, otherwise ''. It is only displayed.
+        execution: identifies the current process within the run. It increases with each spawn of
+            a program that has checks.
+        has_passed: the current process has passed its readiness check.
+        health_restarts: how often this host has stopped the program for being UNHEALTHY. The count
+            continues from the program's previous run.
     """
 
     incarnation: str
@@ -118,6 +140,22 @@ class Run:
     self_fence_s: int = 0
     health: HealthState = HealthState.NONE
     health_reason: str = ""
+    execution: int = 0
+    has_passed: bool = False
+    health_restarts: int = 0
+
+    @property
+    def execution_id(self) -> ExecutionId:
+        return ExecutionId(self.incarnation, self.run_id, self.execution)
+
+
+@dataclass(frozen=True, slots=True)
+class ExecutionId:
+    """Identifies one process of a program, so that a result never applies to its successor."""
+
+    incarnation: str
+    run_id: int
+    execution: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,6 +218,11 @@ class Instruction:
         is_managed: the rules manage the program. Only then is its last run saved for the next
             incarnation, and only then does a local stop prevent a later `autostart`.
         self_fence_s: the rule's `self_fence`. Above 0, only the master may start the program.
+        has_checks: it has a readiness check, a liveness check or a memory limit.
+        readiness: the type and target of its readiness check, such as `tcp 127.0.0.1:5432`, or ''.
+            The plugin only compares and displays it.
+        awaits_notify: the readiness check is `READY=1` on the notify socket.
+        watchdog_s: the interval of its `watchdog` check, or 0.
     """
 
     namespec: str
@@ -192,6 +235,10 @@ class Instruction:
     is_managed: bool = False
     self_fence_s: int = 0
     is_excluded: bool = False
+    has_checks: bool = False
+    readiness: str = ""
+    awaits_notify: bool = False
+    watchdog_s: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,9 +252,12 @@ class Instructions:
         programs: those whose instruction differs from the default.
         unchecked_groups: on a member, the managed groups. A member receives only the stops of the
             programs that it has, so `autostart` skips a program of these that has no instruction.
+        rules_digest: identifies the active rules, so that the plugin can recognise a reload of the
+            rules. It is '' if they are unknown.
     """
 
     timestamp: int = 0
     may_override_stops: bool = True
     programs: tuple[Instruction, ...] = ()
     unchecked_groups: tuple[str, ...] = ()
+    rules_digest: str = ""

@@ -112,15 +112,19 @@ class Tap:
         match info.state:
             case ProcessState.STARTING:
                 runs.respawn(name)
+                runs.spawned(name)
             case ProcessState.RUNNING:
                 runs.running(name)
-            case ProcessState.STOPPING | ProcessState.STOPPED:
+            case ProcessState.STOPPING | ProcessState.STOPPED if not runs.is_health_restarting(
+                name
+            ):
                 runs.stop_locally(name)
             case ProcessState.EXITED:
                 runs.exited(name, is_expected=info.expected, autorestarts=info.again)
             case ProcessState.FATAL:
                 runs.gave_up(name, info.exit.spawn_error if info.exit else "")
         if info.state not in SPAWNED:
+            runs.reaped(name)
             runs.gone(name)
 
     def next(self) -> int:

@@ -531,11 +531,14 @@ def _check_run(run: Run) -> None:
     check_names("the incarnation of a run", run.incarnation)
     check_range(run.run_id, run.generation, run.round, run.stopped_at)
     check_range(run.self_fence_s, maximum=SELF_FENCE_MAX_S)
-    check_texts(run.error)
+    check_range(run.execution, run.health_restarts)
+    check_texts(run.error, run.health_reason)
     if run.phase in CONCLUDED_PHASES:
         raise InvalidValueError(f"a host reports a run as {run.phase}, which only the master may")
     if run.phase in ACTIVE_PHASES and not run.is_alive:
         raise InvalidValueError(f"a run is reported as {run.phase}, but not as alive")
+    if run.health and run.phase not in ACTIVE_PHASES:
+        raise InvalidValueError(f"a run is reported as {run.phase}, but also as {run.health.name}")
 
 
 def _check_processes(processes: Iterable[ProcessInfo]) -> None:

@@ -101,7 +101,9 @@ class Orchestrator:
         self.rules = rules
         self.desired = DesiredStates(shared, self._table, policy.extra_args)
         self._exchange = DesiredExchange(shared, coordinator, self.desired, self._table)
-        self._instructions = HostInstructions(shared, coordinator, self.desired)
+        self._instructions = HostInstructions(
+            shared, coordinator, self.desired, lambda: rules.digest
+        )
         self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
         self._leases = HostLeases(shared, coordinator, self._hosts)
         hosts = self._hosts.by_name

@@ -239,7 +239,8 @@ def _replace_file(path: str, data: bytes | None) -> None:
 
 
 def _parse_instructions(content: dict[str, Any]) -> Instructions:
-    return instructions_from_json(content[INSTRUCTIONS][0])
+    # Rules that were changed while supervisord was down have not been reloaded under any process.
+    return replace(instructions_from_json(content[INSTRUCTIONS][0]), rules_digest="")
 
 
 def _parse_stops(content: dict[str, Any]) -> frozenset[str]:

@@ -7,6 +7,8 @@ from typing import Any, Final, TypeVar
 
 from supvisors.runs import (
     CONCLUDED_PHASES,
+    ExecutionId,
+    HealthState,
     Instruction,
     Instructions,
     Origin,
@@ -16,7 +18,7 @@ from supvisors.runs import (
     RunCommand,
 )
 
-T = TypeVar("T", Run, RunCommand, Instruction, Instructions)
+T = TypeVar("T", Run, RunCommand, ExecutionId, Instruction, Instructions)
 
 #: Leaves room for higher numbers within the 63 bits that agents accept.
 _NUMBER_MAX: Final = 2**63 - 2**32
@@ -45,12 +47,18 @@ def run_from_json(content: Any) -> Run:
     phase = Phase(content.get("phase", ""))
     if phase in CONCLUDED_PHASES or not content.get("incarnation"):
         raise ValueError("a run has an invalid phase or no incarnation")
-    return _build(Run, content, origin=origin, phase=phase)
+    health = HealthState(content.get("health", 0))
+    return _build(Run, content, origin=origin, phase=phase, health=health)
 
 
 def command_from_json(content: Any) -> RunCommand:
     """Parse the run ID that accompanies a start or stop command; raise ValueError if invalid."""
     return _build(RunCommand, _object(content))
+
+
+def execution_from_json(content: Any) -> ExecutionId:
+    """Parse the ID of the process that a health action refers to; raise ValueError if invalid."""
+    return _build(ExecutionId, _object(content))
 
 
 def instructions_from_json(content: Any) -> Instructions:

@@ -19,6 +19,9 @@ from typing import Any, Final, Literal
 
 from supvisors.runs import (
     ACTIVE_PHASES,
+    CheckOutcome,
+    ExecutionId,
+    HealthState,
     Instruction,
     Instructions,
     Origin,
@@ -29,6 +32,9 @@ from supvisors.runs import (
 )
 
 ERROR_LENGTH_MAX: Final = 200
+#: The delay before each restart of an unhealthy process. There are no more within the window.
+HEALTH_RESTART_DELAYS_S: Final = (0, 1, 2, 4, 8)
+HEALTH_RESTART_WINDOW_S: Final = 600
 
 _NO_INSTRUCTION: Final = Instruction("")
 _LEAVING_PHASES: Final = {"shutdown": Phase.SUPERVISORD_EXITED, "reload": Phase.STOPPED_BY_UPDATE}
@@ -97,6 +103,14 @@ class RunTracker:
         #: The `self_fence_s` of each active run that has one.
         self._leased: dict[str, int] = {}
         self._fenced: list[str] = []
+        self._rules_digest = ""
+        #: The active runs that have a process, and whether that process is RUNNING.
+        self._processes: dict[str, bool] = {}
+        #: When each program last became UNHEALTHY, and when it was last restarted for that.
+        self._unhealthy_s: dict[str, float] = {}
+        self._health_restarts_s: dict[str, list[float]] = {}
+        #: The runs whose unhealthy process is being stopped, and will then be spawned again.
+        self._health_restarting: set[str] = set()
 
     # --- reports ---------------------------------------------------------------------------
 
@@ -140,11 +154,20 @@ class RunTracker:
         # A new program gets its first instruction before the member has fetched its stops.
         names = (each.namespec for each in instructions.programs)
         self._autostart_handled.update(filter(self._is_unchecked, names))
+        previous = self._instructions
         self._instructions = {each.namespec: each for each in instructions.programs}
         self._may_override_stops = instructions.may_override_stops
         self._unchecked_groups = instructions.unchecked_groups
         self._managed_stops = None
         self._observe(instructions.timestamp, *(each.stopped_at for each in instructions.programs))
+        is_reload = self._rules_digest not in ("", instructions.rules_digest)
+        self._rules_digest = instructions.rules_digest
+        for namespec in self._processes:
+            readiness = self.instruction(namespec).readiness
+            before = previous.get(namespec, _NO_INSTRUCTION).readiness
+            if is_reload and readiness not in ("", before):
+                self._update(namespec, has_passed=True)
+            self._refresh_health(namespec)
 
     def instruction(self, namespec: str) -> Instruction:
         """Return the desired state that the agent has set for the program.
@@ -232,6 +255,9 @@ class RunTracker:
         """
         self._fence_expired()
         phase = self._restarting.pop(namespec, None)
+        if namespec in self._health_restarting:
+            self._health_restarting.remove(namespec)
+            phase = Phase.CRASHED
         if phase is not None and self.instruction(namespec).is_disabled:
             self._end(namespec, phase)
         return self.is_active(namespec)
@@ -339,11 +365,31 @@ class RunTracker:
 
     # --- what happens to the process -------------------------------------------------------
 
+    def spawned(self, namespec: str) -> None:
+        """Record that the run has a new process, which is STARTING."""
+        run = self.run(namespec)
+        if run is None or run.phase not in ACTIVE_PHASES:
+            return
+        self.reaped(namespec)
+        self._processes[namespec] = False
+        if self.instruction(namespec).has_checks or run.has_passed:
+            self._update(namespec, execution=run.execution + 1, has_passed=False)
+            self._refresh_health(namespec)
+
     def running(self, namespec: str) -> None:
         """Record that the process has become RUNNING."""
         run = self.run(namespec)
-        if run is not None and run.phase is Phase.STARTING:
+        if run is None or run.phase not in ACTIVE_PHASES:
+            return
+        if run.phase is Phase.STARTING:
             self._update(namespec, phase=Phase.RUNNING, has_started=True)
+        self._processes[namespec] = True
+        self._refresh_health(namespec)
+
+    def reaped(self, namespec: str) -> None:
+        """Record that the process has exited although its run may continue, as in BACKOFF."""
+        self._processes.pop(namespec, None)
+        self._set_health(namespec, HealthState.NONE)
 
     def exited(self, namespec: str, *, is_expected: bool, autorestarts: bool) -> bool:
         """Record that a RUNNING process has exited; return whether the run continues.
@@ -352,6 +398,7 @@ class RunTracker:
             autorestarts: the program's `autorestart` option asks for a restart after this exit.
         """
         self.running(namespec)
+        self.reaped(namespec)
         instruction = self.instruction(namespec)
         phase = Phase.COMPLETED if is_expected else Phase.CRASHED
         is_reported = not is_expected and instruction.reports_crashes and self._is_connected()
@@ -377,6 +424,107 @@ class RunTracker:
         if run is not None and run.is_alive and run.phase not in ACTIVE_PHASES:
             self._update(namespec, is_alive=False)
 
+    # --- health ----------------------------------------------------------------------------
+
+    def record_check(
+        self, namespec: str, execution: ExecutionId, outcome: CheckOutcome, reason: str = ""
+    ) -> None:
+        """Apply a result of the checks to the process that was checked, if it is still current."""
+        run = self._checked_run(namespec, execution)
+        if run is None:
+            return
+        reason = reason[:ERROR_LENGTH_MAX]
+        health = run.health
+        is_waiting = health is not HealthState.UNHEALTHY and not self._has_passed(namespec, run)
+        match outcome:
+            case CheckOutcome.PASSED if not run.has_passed:
+                self._update(namespec, has_passed=True)
+            case CheckOutcome.PENDING if is_waiting and health is HealthState.WAITING:
+                self._set_health(namespec, HealthState.WAITING, reason)
+            case CheckOutcome.LATE if is_waiting:
+                self._set_health(namespec, HealthState.LATE, reason)
+            case CheckOutcome.FAILED if health in (HealthState.READY, HealthState.LATE):
+                self._unhealthy_s[namespec] = self._monotonic_s()
+                self._set_health(namespec, HealthState.UNHEALTHY, reason)
+            case CheckOutcome.RECOVERED if health is HealthState.UNHEALTHY:
+                self._set_health(namespec, HealthState.LATE, self._not_passed_reason(namespec))
+        self._refresh_health(namespec)
+
+    def health_restart_delay_s(self, namespec: str, execution: ExecutionId) -> float | None:
+        """Return how long until an UNHEALTHY process may be restarted, or None if it may not."""
+        run = self._checked_run(namespec, execution)
+        if run is None or run.health is not HealthState.UNHEALTHY:
+            return None
+        if self.leaving is not None or self.instruction(namespec).is_disabled:
+            return None
+        recent_s = self._recent_health_restarts_s(namespec)
+        if len(recent_s) < len(HEALTH_RESTART_DELAYS_S):
+            due_s = self._unhealthy_s.get(namespec, 0.0) + HEALTH_RESTART_DELAYS_S[len(recent_s)]
+        else:
+            due_s = recent_s[0] + HEALTH_RESTART_WINDOW_S
+        return max(0.0, due_s - self._monotonic_s())
+
+    def restart_unhealthy(self, namespec: str, execution: ExecutionId) -> bool:
+        """Begin to restart an UNHEALTHY process if that is due; return whether to stop it.
+
+        If `is_health_restarting` is still True when the process has stopped, the caller must call
+        `reaped` and `respawn`, and spawn it again. A failure strategy that must act on a crash
+        ends the run instead.
+        """
+        run = self.run(namespec)
+        if run is None or self.health_restart_delay_s(namespec, execution) != 0:
+            return False
+        recent_s = self._recent_health_restarts_s(namespec)
+        self._health_restarts_s[namespec] = [*recent_s, self._monotonic_s()]
+        self._update(namespec, health_restarts=run.health_restarts + 1)
+        if self.instruction(namespec).reports_crashes:
+            self._end(namespec, Phase.CRASHED)
+        else:
+            self._health_restarting.add(namespec)
+        return True
+
+    def is_health_restarting(self, namespec: str) -> bool:
+        """Return whether the process is being stopped only in order to be spawned again.
+
+        The caller must not pass that stop to `stop_locally`. Any real stop cancels the restart.
+        """
+        return namespec in self._health_restarting
+
+    def _checked_run(self, namespec: str, execution: ExecutionId) -> Run | None:
+        run = self.run(namespec)
+        is_current = run is not None and run.health and run.execution_id == execution
+        return run if is_current and namespec not in self._health_restarting else None
+
+    def _recent_health_restarts_s(self, namespec: str) -> list[float]:
+        since_s = self._monotonic_s() - HEALTH_RESTART_WINDOW_S
+        return [each for each in self._health_restarts_s.get(namespec, ()) if each > since_s]
+
+    def _has_passed(self, namespec: str, run: Run) -> bool:
+        return run.has_passed or not self.instruction(namespec).readiness
+
+    def _not_passed_reason(self, namespec: str) -> str:
+        return f"readiness {self.instruction(namespec).readiness} has not passed"[:ERROR_LENGTH_MAX]
+
+    def _refresh_health(self, namespec: str) -> None:
+        """Derive the health of an existing process from its state, its checks and their results."""
+        run = self.run(namespec)
+        if run is None or not self.instruction(namespec).has_checks:
+            self._set_health(namespec, HealthState.NONE)
+        elif run.health is HealthState.UNHEALTHY:
+            pass
+        elif not self._has_passed(namespec, run):
+            if run.health not in (HealthState.WAITING, HealthState.LATE):
+                self._set_health(namespec, HealthState.WAITING, self._not_passed_reason(namespec))
+        elif self._processes.get(namespec):
+            self._set_health(namespec, HealthState.READY)
+        else:
+            self._set_health(namespec, HealthState.WAITING, "the process is not RUNNING yet")
+
+    def _set_health(self, namespec: str, health: HealthState, reason: str = "") -> None:
+        run = self.run(namespec)
+        if run is not None and (run.health is not health or run.health_reason != reason):
+            self._update(namespec, health=health, health_reason=reason)
+
     # --- what happens to supervisord -------------------------------------------------------
 
     def remove(self, namespecs: Iterable[str], caller: Hashable = None) -> None:
@@ -395,7 +543,7 @@ class RunTracker:
                 self._forget_local_stop(namespec)
             elif run.phase not in (*ACTIVE_PHASES, Phase.CRASHED, Phase.START_FAILED):
                 continue
-            self._restarting.pop(namespec, None)
+            self._forget_process(namespec)
             self._update(namespec, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0, error="")
 
     def leave(self, mode: Literal["shutdown", "reload"]) -> list[str]:
@@ -406,7 +554,7 @@ class RunTracker:
         """
         self.leaving = mode
         waiting = list(self._restarting)
-        for namespec in waiting:
+        for namespec in (*waiting, *sorted(self._health_restarting)):
             self._end(namespec, _LEAVING_PHASES[mode])
         return waiting
 
@@ -461,6 +609,8 @@ class RunTracker:
         self._learn(namespec, run)
         own_id = run.run_id if run.incarnation == self.incarnation else 0
         self._put(ProgramReport(namespec, max(own_id, self.report(namespec).highest_run_id), run))
+        if run.phase not in ACTIVE_PHASES:
+            self._forget_process(namespec)
 
     # --- helpers ---------------------------------------------------------------------------
 
@@ -483,6 +633,8 @@ class RunTracker:
         self._autostart_handled.add(namespec)
         self._forget_local_stop(namespec)
         self._learn(namespec, run)
+        if (previous := self.run(namespec)) is not None and previous.health_restarts:
+            run = replace(run, health_restarts=previous.health_restarts)
         self._put(ProgramReport(namespec, run.run_id, run))
 
     def _holds_autostart(self, namespec: str) -> bool:
@@ -504,9 +656,15 @@ class RunTracker:
         """Set an active run to the final `phase`; return False if the program has no active run."""
         if not self.is_active(namespec):
             return False
-        self._restarting.pop(namespec, None)
+        self._forget_process(namespec)
         self._update(namespec, phase=phase, **fields)
         return True
+
+    def _forget_process(self, namespec: str) -> None:
+        """Drop the health and the pending restart of a run that ends."""
+        self._restarting.pop(namespec, None)
+        self._health_restarting.discard(namespec)
+        self.reaped(namespec)
 
     def _unless_leaving(self, phase: Phase) -> Phase:
         return phase if self.leaving is None else _LEAVING_PHASES[self.leaving]

@@ -7,6 +7,7 @@ operator has stopped. The master stops whole applications, because it follows th
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -19,7 +20,7 @@ from supvisors.core.outputs import InstructPlugin
 from supvisors.core.records import Cause
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.shared import Shared
-from supvisors.model import RunningFailureStrategy
+from supvisors.model import CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.runs import ACTIVE_PHASES, Instruction, Instructions, Run, RunCommand
 
 #: The group of the agent's own program, without which nothing could end a stop again.
@@ -34,10 +35,32 @@ _APPLICATION_STRATEGIES: Final = frozenset(
 )
 
 
+def with_checks(instruction: Instruction, rule: ProcessRule) -> Instruction:
+    """Add what the plugin must know about a program's health checks. An init job has none."""
+    readiness = rule.readiness
+    liveness = rule.liveness
+    if rule.wait_exit or not (readiness or liveness or rule.memory_limit_bytes):
+        return instruction
+    return replace(
+        instruction,
+        has_checks=True,
+        readiness=f"{readiness.kind} {readiness.target}".rstrip() if readiness else "",
+        awaits_notify=readiness is not None and readiness.kind is CheckKind.NOTIFY,
+        watchdog_s=liveness.period_s if liveness and liveness.kind is CheckKind.WATCHDOG else 0,
+    )
+
+
 class HostInstructions:
     """Sends the plugin the programs that may not start, and stops those that must not run."""
 
-    def __init__(self, shared: Shared, coordinator: Coordinator, desired: DesiredStates) -> None:
+    def __init__(
+        self,
+        shared: Shared,
+        coordinator: Coordinator,
+        desired: DesiredStates,
+        rules_digest: Callable[[], str] = lambda: "",
+    ) -> None:
+        self._rules_digest = rules_digest
         self._local = shared.addresses.local
         self._processes = shared.processes
         self._reports = shared.reports
@@ -82,7 +105,9 @@ class HostInstructions:
             is_trusted = self._directors.is_trusted(self._local.name)
             programs = tuple(self._instructions.values())
             groups = tuple(self._processes.rules.applications) if self._directors.is_member else ()
-            self._outbox.emit(InstructPlugin(Instructions(timestamp, is_trusted, programs, groups)))
+            digest = self._rules_digest() or "none"
+            instructions = Instructions(timestamp, is_trusted, programs, groups, digest)
+            self._outbox.emit(InstructPlugin(instructions))
         self._stop_runs()
 
     def _take_outdated(self) -> set[str]:
@@ -182,7 +207,7 @@ class HostInstructions:
         )
         is_excluded = isinstance(rule.addresses, tuple) and self._local.name not in rule.addresses
         return replace(
-            instruction,
+            with_checks(instruction, rule),
             reports_crashes=reports_crashes,
             self_fence_s=rule.self_fence,
             is_excluded=is_excluded,

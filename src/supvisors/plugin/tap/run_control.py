@@ -330,6 +330,10 @@ class RunControl:
         if is_agent(hooks.process):
             return restarts and tracker.leaving is None
         match state:
+            case ProcessStates.STARTING:
+                tracker.spawned(namespec)
+            case ProcessStates.BACKOFF:
+                tracker.reaped(namespec)
             case ProcessStates.RUNNING:
                 tracker.running(namespec)
             case ProcessStates.STOPPING | ProcessStates.STOPPED:
