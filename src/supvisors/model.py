@@ -6,6 +6,7 @@ State codes are part of the protocol: new ones may be added, but existing ones n
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Final
@@ -80,6 +81,8 @@ TEXT_LENGTH_MAX: Final = 1_000
 
 #: Maximum number of digits of a process index. A longer numeric suffix is not treated as an index.
 INDEX_DIGITS_MAX: Final = 9
+#: The index of an application whose name has none. `#` and `@` select no host for it.
+NO_INDEX: Final = -1
 
 
 def namespec(group: str, name: str) -> str:
@@ -87,10 +90,23 @@ def namespec(group: str, name: str) -> str:
     return f"{group}:{name}"
 
 
-def own_index(name: str) -> int | None:
-    """Return the number at the end of a process name (3 for `web_03`), or None if there is none."""
+def process_index(name: str, number: int | None = None) -> int:
+    """Return the index of a process, which `#` and `@` use to select its host.
+
+    Args:
+        number: `process_num` minus `numprocs_start`, or None if the name of the process does not
+            use `process_num`. The index is then the number at the end of the name, or 0.
+    """
+    if number is not None:
+        return number
     digits = name[len(name.rstrip("0123456789")) :]
-    return int(digits) if 0 < len(digits) <= INDEX_DIGITS_MAX else None
+    return int(digits) if 0 < len(digits) <= INDEX_DIGITS_MAX else 0
+
+
+def application_index(name: str) -> int:
+    """Return N - 1 for a name that ends in `_N` or `-N` with N >= 1, and otherwise `NO_INDEX`."""
+    has_separator = name.rstrip("0123456789").endswith(("_", "-"))
+    return process_index(name) - 1 if has_separator else NO_INDEX
 
 
 # --- Process reports from Supervisor -------------------------------------------------------
@@ -307,13 +323,20 @@ class ExtraArgs(StrEnum):
     NONE = "none"
 
 
-class AddressMarker(StrEnum):
-    """A special value that a rule can have instead of a list of addresses."""
+#: The `addresses` of a rule, with aliases expanded and without duplicates. It is `ALL_ADDRESSES`,
+#: or a list of host names and labels (`@NAME`) that can begin with one of the `SELECTORS`.
+Addresses = tuple[str, ...]
+ALL_ADDRESSES: Final[Addresses] = ("*",)
+#: Both select one host by an index, from the rest of the list or else from all hosts. Past the end
+#: of the list, `#` begins again with the first host, and `@` selects none.
+WRAPPING_SELECTOR: Final = "#"
+SELECTORS: Final = (WRAPPING_SELECTOR, "@")
+LABEL_PREFIX: Final = "@"
 
-    #: Every address of the address list.
-    ALL = "*"
-    #: The address whose index in the address list is the `own_index` of the process.
-    OWN_INDEX = "#"
+
+def is_label(entry: str) -> bool:
+    """Return whether an entry of `Addresses` is a label."""
+    return entry.startswith(LABEL_PREFIX) and entry not in SELECTORS
 
 
 class Distribution(StrEnum):
@@ -373,6 +396,7 @@ class ApplicationRule:
         distribution: unless it is ALL_INSTANCES, the application is *colocated*. The parser then
             copies the application's `addresses` into the rule of each of its processes.
         operational_status: a formula that defines when the application is operational, or ''.
+        addresses: the hosts on which a colocated application may run.
         requires: the entries that the parser has added to the rule of each of its processes.
     """
 
@@ -384,6 +408,7 @@ class ApplicationRule:
     self_fence: int = 0
     distribution: Distribution = Distribution.ALL_INSTANCES
     operational_status: str = ""
+    addresses: Addresses = ALL_ADDRESSES
     requires: tuple[str, ...] = ()
 
     @property
@@ -401,7 +426,7 @@ class ProcessRule:
         start_sequence: its position in the automatic start order; 0 or less for no automatic start.
         expected_loading: the load that it puts on its host, in percent.
         single: more than one running copy is a conflict (`instances = one`).
-        addresses: the hosts on which it may run, in order of preference, or a marker.
+        addresses: the hosts on which it may run, in order of preference; see `allowed_hosts`.
         stop_sequence: its position in the stop order; None to use `start_sequence`.
         wait_exit: its start is complete only when it has exited with an expected code.
         starting_failure_strategy, running_failure_strategy: inherited from the application if
@@ -413,13 +438,15 @@ class ProcessRule:
         memory_limit_bytes: its host restarts it when it uses more resident memory; 0 for no limit.
         requires: what must be ready before the master starts it: application names, namespecs, and
             `:name` for a process of the same application. It includes the application's entries.
+        address_index: if `addresses` comes from a colocated application and has `#` or `@`, the
+            `application_index`. Otherwise None, and the index of the process applies.
     """
 
     required: bool = False
     start_sequence: int = 0
     expected_loading: int = 0
     single: bool = True
-    addresses: tuple[str, ...] | AddressMarker = AddressMarker.ALL
+    addresses: Addresses = ALL_ADDRESSES
     stop_sequence: int | None = None
     wait_exit: bool = False
     starting_failure_strategy: StartingFailureStrategy = StartingFailureStrategy.ABORT
@@ -430,11 +457,45 @@ class ProcessRule:
     liveness: Check | None = None
     memory_limit_bytes: int = 0
     requires: tuple[str, ...] = ()
+    address_index: int | None = None
 
     @property
     def stop_rank(self) -> int:
         """The effective stop sequence, which defaults to the start sequence."""
         return self.start_sequence if self.stop_sequence is None else self.stop_sequence
+
+    @property
+    def is_by_index(self) -> bool:
+        """Whether `#` or `@` selects a single host from `addresses`."""
+        return any(entry in SELECTORS for entry in self.addresses[:1])
+
+    def allowed_hosts(
+        self, index: int, hosts: Sequence[str], labelled: Mapping[str, Sequence[str]]
+    ) -> tuple[str, ...]:
+        """Return the hosts on which a process with this rule may run, the preferred first.
+
+        Args:
+            index: the `process_index` of the process.
+            hosts: all hosts of the cluster, in roster order.
+            labelled: for each label, without its `@`, the hosts that have it, in roster order.
+        """
+        entries = self.addresses[1:] if self.is_by_index else self.addresses
+        if self.addresses != ALL_ADDRESSES and (entries or not self.is_by_index):
+            named: list[str] = []
+            for entry in entries:
+                if is_label(entry):
+                    named += labelled.get(entry[1:], ())
+                elif entry in hosts:
+                    named.append(entry)
+            hosts = tuple(dict.fromkeys(named))
+        if not self.is_by_index:
+            return tuple(hosts)
+        position = index if self.address_index is None else self.address_index
+        if position == NO_INDEX or not hosts:
+            return ()
+        if self.addresses[0] == WRAPPING_SELECTOR:
+            position %= len(hosts)
+        return tuple(hosts[position : position + 1])
 
 
 # --- Bodies of the event interface ---------------------------------------------------------

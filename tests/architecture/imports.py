@@ -40,7 +40,9 @@ def _allow(
 
 
 def _core(internal: str) -> Allowed:
-    return _allow(f"{internal} runs", standard=PURE - {"contextlib", "ipaddress", "json", "re"})
+    return _allow(
+        f"{internal} patterns runs", standard=PURE - {"contextlib", "ipaddress", "json", "re"}
+    )
 
 
 #: The modules that all decision-making packages of the core may import.
@@ -54,10 +56,15 @@ _CORE_BASE = (
 ALLOWED = {
     "utils": _allow(standard=frozenset({"typing"})),
     "runs": _allow(standard=PURE),
-    "model": _allow("runs", standard=frozenset({"__future__", "dataclasses", "enum", "typing"})),
+    "model": _allow(
+        "runs", standard=frozenset("__future__ collections dataclasses enum typing".split())
+    ),
+    "patterns": _allow(standard=PURE | {"warnings"}),
     "shared": _allow("runs"),
     "config": _allow("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
-    "rules": _allow("model config runs", "lxml", PURE | {"hashlib", "importlib", "urllib"}),
+    "rules": _allow(
+        "model config patterns runs", "lxml", PURE | {"graphlib", "hashlib", "importlib", "urllib"}
+    ),
     "core.records": _core(""),
     "core.messages": _core("model core.records"),
     "core.reconciler": _core("model core.records"),
@@ -104,7 +111,7 @@ ALLOWED = {
     "publisher": _allow(
         "bus.zmq.curve core.messages core.outputs journal keys model system utils wire", "zmq"
     ),
-    "agent.handlers": _allow("api core dump journal model wire", "msgspec"),
+    "agent.handlers": _allow("api core dump journal model patterns wire", "msgspec"),
     "plugin": _allow("runs shared", "supervisor"),
     "supervisorctl": _allow("shared", "supervisor"),
     "agent": _allow(

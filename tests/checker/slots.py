@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from supvisors.model import AddressMarker, ProcessRule, own_index
+from supvisors.model import ProcessRule
 from tests.checker.desired import RULE, Switch, Write
 from tests.checker.history import (
     NEVER,
@@ -305,9 +305,8 @@ def _applies(command: Command, slot: Slot) -> bool:
 
 
 def _allowed_hosts(program: str, rule: ProcessRule, hosts: tuple[str, ...]) -> tuple[str, ...]:
-    if rule.addresses is AddressMarker.ALL:
+    if rule.addresses == ("*",):
         return hosts
-    if rule.addresses is AddressMarker.OWN_INDEX:
-        index = own_index(program)
-        return () if index is None else hosts[index : index + 1]
+    if rule.addresses == ("#",):
+        return (hosts[int(program[len(program.rstrip("0123456789")) :] or 0) % len(hosts)],)
     return tuple(host for host in hosts if host in rule.addresses)

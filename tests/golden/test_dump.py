@@ -7,11 +7,11 @@ import pytest
 from supvisors.core.reconciler.model import Application, Cluster, Host, Slot
 from supvisors.core.records import ApplicationRecord, Cause, CauseKind, DesiredState
 from supvisors.dump import Dump, DumpError, read_dump, write_dump
-from supvisors.model import AddressMarker, ApplicationRule, ProcessRule
+from supvisors.model import ApplicationRule, ProcessRule
 
 
 def dump_of(desired: DesiredState, host: str = "alpha") -> Dump:
-    rules = ProcessRule(addresses=(host,)), ProcessRule(addresses=AddressMarker.OWN_INDEX)
+    rules = ProcessRule(addresses=(host,)), ProcessRule(addresses=("#",))
     slots = tuple(Slot(desired.name, "", rule, desired, (host,)) for rule in rules)
     applications = (
         Application(ApplicationRecord("shop"), ApplicationRule(), slots),

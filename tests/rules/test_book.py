@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.rulebook import RuleBook as Contract
-from supvisors.model import AddressMarker, ProcessRule, own_index
+from supvisors.model import ProcessRule, process_index
 from supvisors.rules import ClusterRules
 from tests.rules.harness import book, in_application, in_program
 
@@ -101,15 +101,15 @@ def test_parsed_rules_implement_the_interface_of_the_core() -> None:
         ("web_07", 7),
         ("web12", 12),
         ("3", 3),
-        ("web", None),
-        ("web_1a", None),
-        ("", None),
-        ("web_" + "1" * 10, None),
-        ("web_\u0661", None),
+        ("web", 0),
+        ("web_1a", 0),
+        ("", 0),
+        ("web_" + "1" * 10, 0),
+        ("web_\u0661", 0),
     ],
 )
-def test_own_index_extracts_the_number_from_a_process_name(name: str, index: int | None) -> None:
-    assert own_index(name) == index
+def test_the_index_defaults_to_the_number_at_the_end_of_a_name(name: str, index: int) -> None:
+    assert process_index(name) == index
 
 
 # --- the digest ------------------------------------------------------------------------------
@@ -173,4 +173,4 @@ def test_different_rules_have_different_digests(text: str) -> None:
 
 def test_a_hash_sign_is_parsed_as_a_marker_and_not_as_a_host_name() -> None:
     rule = book(SHOP.replace("alpha, beta", "#")).process("shop", "web")
-    assert rule.addresses is AddressMarker.OWN_INDEX
+    assert rule.addresses == ("#",)

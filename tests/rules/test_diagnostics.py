@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.config import ConfigError
+from supvisors.patterns import HINT
 from supvisors.rules import load_rules, parse_rules
 from tests.rules.harness import ADDRESSES, errors_of, in_application, in_program
 
@@ -16,8 +17,8 @@ PROGRAM_ELEMENTS = (
     "self_fence, memory_limit, requires, reference, readiness, liveness"
 )
 ADDRESSES_CURE = (
-    "Use host names or aliases separated by commas, * for all hosts, or # to select the host by "
-    "the number at the end of the process name, for example: <addresses>alpha, beta</addresses>."
+    "Use hosts, aliases or @labels separated by commas, or * for all hosts; add either # or @ to "
+    "select one of them by index, for example: <addresses>alpha, beta</addresses>."
 )
 
 #: Each rules file, with all its expected errors.
@@ -35,15 +36,15 @@ INVALID_RULES = {
         "LESS_LOADED, MOST_LOADED, LOCAL, LESS_LOADED_NODE or MOST_LOADED_NODE, for example: "
         "<starting_strategy>LESS_LOADED</starting_strategy>."
     ],
-    in_program("<addresses>alpha, </addresses>"): [
-        f"4: {PROGRAM}, addresses = 'alpha,': the list has an empty entry. {ADDRESSES_CURE}"
+    in_program("<addresses>, ,</addresses>"): [
+        f"4: {PROGRAM}, addresses = ', ,': the list has no entry. {ADDRESSES_CURE}"
     ],
-    in_program("<addresses>alpha, alpha</addresses>"): [
-        f"4: {PROGRAM}, addresses = 'alpha, alpha': alpha is listed twice. {ADDRESSES_CURE}"
+    in_program("<addresses>#, alpha, @</addresses>"): [
+        f"4: {PROGRAM}, addresses = '#, alpha, @': # and @ cannot be used in the same list. "
+        f"{ADDRESSES_CURE}"
     ],
-    in_program("<addresses>alpha, *</addresses>"): [
-        f"4: {PROGRAM}, addresses = 'alpha, *': * and # are allowed only as the entire value of "
-        f"<addresses>. {ADDRESSES_CURE}"
+    in_program("<addresses>alpha*</addresses>"): [
+        f"4: {PROGRAM}, addresses = 'alpha*': * and # cannot be part of a name. {ADDRESSES_CURE}"
     ],
     in_program("<addresses>alpha beta</addresses>"): [
         f"4: {PROGRAM}, addresses = 'alpha beta': a comma is missing between two names. "
@@ -57,14 +58,22 @@ INVALID_RULES = {
         "you meant gamma, correct the spelling.",
     ],
     '<root><alias name="disks">alpha, bet</alias>\n<alias name="x">disks</alias></root>': [
-        "1: alias disks = 'alpha, bet': bet is not a host of this cluster. If you meant beta, "
-        "correct the spelling.",
-        "2: alias x = 'disks': disks is not a host of this cluster. Use one of the known names: "
-        "alpha, beta, gamma.",
+        "1: alias disks = 'alpha, bet': bet is not a host of this cluster or an alias. If you "
+        "meant beta, correct the spelling.",
     ],
-    '<root><alias name="disks">*</alias></root>': [
-        "1: alias disks = '*': * and # are allowed only as the entire value of <addresses>. Use "
-        "host names separated by commas, for example: <alias>alpha, beta</alias>."
+    '<root><alias name="a">b</alias>\n<alias name="b">alpha, c</alias><alias name="c">a</alias>\n'
+    '<alias name="d">d, a</alias></root>': [
+        "1: alias a = 'b': these aliases form a cycle: a -> b -> c -> a. Remove b from this alias.",
+        "3: alias d = 'd, a': these aliases form a cycle: d -> d. Remove d from this alias.",
+    ],
+    '<root><alias name="a">@, beta</alias><model name="m"><addresses>#, a</addresses></model>'
+    "</root>": [
+        "1: model m, addresses = '#, a': # and @ cannot be used in the same list. Remove one of "
+        "them, from this list or from the aliases that it uses."
+    ],
+    '<root><alias name="@a">beta</alias></root>': [
+        "1: alias @a: *, #, @ and names that begin with @ have a meaning of their own. Rename the "
+        "alias."
     ],
     '<root><alias name="alpha">beta</alias></root>': [
         "1: alias alpha: a host already has this name. Rename the alias."
@@ -75,7 +84,8 @@ INVALID_RULES = {
         "an alias. If you meant disks, correct the spelling."
     ],
     "<root><application/>\n<model/>\n<alias>alpha</alias></root>": [
-        '1: application: the name attribute is missing. Use this form: <application name="…">.',
+        "1: application: the name or pattern attribute is missing. Use this form: <application "
+        'name="…">.',
         '2: model: the name attribute is missing. Use this form: <model name="…">.',
         '3: alias: the name attribute is missing. Use this form: <alias name="…">.',
     ],
@@ -87,11 +97,11 @@ INVALID_RULES = {
         f"3: {PROGRAM}: name and pattern cannot be used together. Use this form: "
         '<program name="…">.'
     ],
-    in_application('<program name="shop:web"/><program pattern=""/>'): [
+    in_application('<program name="shop:web"/><program pattern="(a+)+"/>'): [
         "3: application shop, program, name = 'shop:web': not a valid name. Use a name without "
         "spaces, colons or slashes.",
-        "3: application shop, program, pattern: not a valid name. Use a name without spaces, "
-        "colons or slashes.",
+        "3: application shop, program, pattern = '(a+)+': matching could be too slow, because the "
+        f"regular expression has a repeated group. {HINT}.",
     ],
     '<root><application name="supvisors"/></root>': [
         "1: application supvisors: this group is the Supvisors agent, which rules cannot "

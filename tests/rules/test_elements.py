@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from supvisors.model import (
-    AddressMarker,
     ApplicationRule,
     Distribution,
     ExtraArgs,
@@ -25,8 +24,8 @@ from tests.rules.harness import FILE, book, in_application, in_program
 OF_A_PROGRAM = [
     ("addresses", "beta", "addresses", ("beta",)),
     ("addresses", " gamma ,\n alpha ", "addresses", ("gamma", "alpha")),
-    ("addresses", "*", "addresses", AddressMarker.ALL),
-    ("addresses", " # ", "addresses", AddressMarker.OWN_INDEX),
+    ("addresses", "*", "addresses", ("*",)),
+    ("addresses", " # ", "addresses", ("#",)),
     ("instances", "one", "single", True),
     ("instances", "each", "single", False),
     ("required", "false", "required", False),
@@ -69,7 +68,7 @@ OF_AN_APPLICATION = [
 
 #: Invalid values for each element.
 BAD = {
-    "addresses": ["", ",", "alpha,", "*, alpha", "#alpha", "alpha beta", "alpha\u3000beta", "**"],
+    "addresses": ["", ",", "#alpha", "alpha beta", "alpha\u3000beta", "**"],
     "instances": ["", "ONE", "two", "one one"],
     "required": ["", "TRUE", "yes", "1"],
     "start_sequence": [

@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.model import AddressMarker
 from supvisors.rules import lint_rules, load_rules
 from tests.rules.harness import ADDRESSES, FILE, book, in_application
 
@@ -50,11 +49,6 @@ MISFITS = {
         "3: application shop, program pattern web: this rule is never used, because every "
         "matching process has a more specific rule. Remove the rule, or correct its pattern."
     ],
-    '<program pattern="web_"><addresses>#</addresses></program>'
-    '\n<program name="db"><addresses>#</addresses></program>': [
-        "4: application shop, program db, addresses = '#': db does not end in a number, so # in "
-        "<addresses> selects no host for it. List the hosts by name, or rename the process.",
-    ],
     f"\n{RANK}<program name='db'/>": [
         "2: application shop, start_sequence = '1': none of its programs has a start_sequence, "
         "so none starts automatically. Give its programs a start_sequence above 0, or remove "
@@ -76,11 +70,11 @@ def test_warns_about_a_rule_that_does_not_fit_the_configuration(
 
 
 def test_warns_about_a_process_index_beyond_the_address_list() -> None:
-    text = in_application('<program pattern="web_"><addresses>#</addresses></program>')
+    text = in_application('<program pattern="web_"><addresses>@</addresses></program>')
     assert lint_warnings(text, shop=["web_2", "web_3"]) == [
-        "3: application shop, program pattern web_, addresses = '#': web_3 selects host number "
-        "3, but the hosts are numbered from 0 to 2. List the hosts by name, or rename the "
-        "process."
+        "3: application shop, program pattern web_, addresses = '@': web_3 selects host number "
+        "3, but the hosts are numbered from 0 to 2. Add a host, or use # to begin again with the "
+        "first host."
     ]
 
 
@@ -110,7 +104,7 @@ def test_the_example_rules_match_their_comments() -> None:
     assert (database.required, database.expected_loading) == (True, 40)
     assert database.addresses == ("alpha", "beta")
     assert rules.process("storage", "loader").wait_exit
-    assert rules.process("ingest", "decoder_1").addresses is AddressMarker.OWN_INDEX
+    assert rules.process("ingest", "decoder_1").addresses == ("#",)
     assert not rules.process("watch", "collector").single
     assert rules.process("shop", "web_2").start_sequence == 2
     assert rules.process("shop", "web_admin").start_sequence == 0

@@ -11,7 +11,6 @@ from typing import Final, Literal
 from supvisors.core import Policy
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import (
-    AddressMarker,
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,
@@ -139,7 +138,7 @@ def random_workload(rng: Random, hosts: tuple[str, ...], *, is_busy: bool) -> Wo
             required=sequence > 0 and rng.random() < 0.5,
             start_sequence=sequence,
             expected_loading=rng.choice([0, 5, 5, 20, 60]),
-            addresses=AddressMarker.ALL if rng.random() < 0.7 else some,
+            addresses=("*",) if rng.random() < 0.7 else some,
             stop_sequence=rng.choice([None, None, None, 1, 2]),
             wait_exit=wait_exit,
             starting_failure_strategy=rng.choice([*StartingFailureStrategy]),

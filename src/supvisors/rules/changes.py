@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Iterator
 from enum import Enum
 
-from supvisors.model import AddressMarker, ApplicationRule, ExtraArgs, ProcessRule
+from supvisors.model import ApplicationRule, ExtraArgs, ProcessRule
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 from supvisors.rules.table import size_text
@@ -16,9 +16,11 @@ _Rule = ApplicationRule | ProcessRule
 
 def changes(old: ClusterRules, new: ClusterRules) -> Iterator[str]:
     """Yield one line for each application and program that is added, removed or changed."""
-    for name in sorted({*old.applications, *new.applications}):
-        before = old.applications.get(name)
-        after = new.applications.get(name)
+    old_applications = {_name(each): each for each in old.declared}
+    new_applications = {_name(each): each for each in new.declared}
+    for name in sorted(old_applications | new_applications):
+        before = old_applications.get(name)
+        after = new_applications.get(name)
         if after is None:
             yield f"- application {name}"
             continue
@@ -32,9 +34,14 @@ def changes(old: ClusterRules, new: ClusterRules) -> Iterator[str]:
                 yield f"- {label}"
 
 
+def _name(application: ManagedApplication) -> str:
+    return f"/{application.name}/" if application.is_pattern else application.name
+
+
 def _programs(application: ManagedApplication) -> dict[str, ProcessRule]:
+    name = _name(application)
     return {
-        f"{'pattern' if each.is_pattern else 'program'} {application.name}:{each.text}": each.rule
+        f"{'pattern' if each.is_pattern else 'program'} {name}:{each.text}": each.rule
         for each in application.programs
     }
 
@@ -74,6 +81,6 @@ def _text(value: object) -> str:
         return ",".join(value) or "none"
     if type(value) is str:
         return value or "none"
-    if isinstance(value, AddressMarker | ExtraArgs):
+    if isinstance(value, ExtraArgs):
         return str(value.value)
     return value.name if isinstance(value, Enum) else str(value).lower()

@@ -11,22 +11,63 @@ import hashlib
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import cached_property
-from typing import Final
+from functools import cached_property, lru_cache
+from typing import Final, Generic, TypeVar
 
-from supvisors.model import ApplicationRule, Check, ProcessRule
+from supvisors.model import (
+    ApplicationRule,
+    Check,
+    Distribution,
+    ProcessRule,
+    application_index,
+)
+from supvisors.patterns import compile_pattern
+from supvisors.rules.addresses import is_name
 
 HEX_DIGITS: Final = 12
+#: The process groups of Supvisors itself, which only supervisord manages.
+OWN_GROUPS: Final = {
+    "supvisors": "the Supvisors agent",
+    "supvisors_http": "the HTTP server of Supvisors",
+}
+#: The most names whose best pattern is remembered. Other hosts can report any number of names.
+CACHED_NAMES_MAX: Final = 50_000
 _NO_APPLICATION_RULE: Final = ApplicationRule()
 _NO_PROCESS_RULE: Final = ProcessRule()
+_Value = TypeVar("_Value")
+
+
+class _Matcher(Generic[_Value]):
+    """Finds the pattern that matches the longest text in a name, and caches the result.
+
+    Of patterns that match equally long texts, the first in alphabetical order wins.
+    """
+
+    def __init__(self, values: Mapping[str, _Value]) -> None:
+        self._patterns = [(compile_pattern(text), values[text]) for text in sorted(values)]
+        self._cached = lru_cache(maxsize=CACHED_NAMES_MAX)(self._search)
+
+    def find(self, name: str) -> _Value | None:
+        """Return the value of the best pattern for a name, or None if no pattern matches."""
+        return self._cached(name) if self._patterns else None
+
+    def _search(self, name: str) -> _Value | None:
+        best = None
+        longest = -1
+        for pattern, value in self._patterns:
+            length = pattern.matched_length(name)
+            if length is not None and length > longest:
+                best = value
+                longest = length
+        return best
 
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """A `<program>` rule, which matches a process by its exact name or by a substring.
+    """A `<program>` rule, which matches a process by its exact name or by a regular expression.
 
     Attributes:
-        text: the name, or the substring if `is_pattern` is true.
+        text: the name, or the regular expression if `is_pattern` is true.
         line, path: the location of the element, for messages.
     """
 
@@ -37,19 +78,15 @@ class Program:
     path: str
 
     def matches(self, name: str) -> bool:
-        return self.text in name if self.is_pattern else self.text == name
-
-    @property
-    def precedence(self) -> tuple[bool, int]:
-        """The sort key among matching rules: an exact name wins, then the longest pattern."""
-        return not self.is_pattern, len(self.text)
+        return compile_pattern(self.text).matches(name) if self.is_pattern else self.text == name
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ManagedApplication:
-    """An application that has an `<application>` element.
+    """An `<application>` rule, which matches a group by its exact name or by a regular expression.
 
     Attributes:
+        name: the name, or the regular expression if `is_pattern` is true.
         default_process_rule: the rule for its processes that match none of `programs`.
         line, path: the location of the element, for messages.
     """
@@ -60,46 +97,77 @@ class ManagedApplication:
     programs: tuple[Program, ...]
     line: int
     path: str
+    is_pattern: bool = False
 
     def program_of(self, name: str) -> Program | None:
-        """Return the program rule for a process name, or None if no rule matches.
+        """Return the program rule for a process name, or None. A name wins over all patterns."""
+        return self._named.get(name) or self._matcher.find(name)
 
-        An exact name wins, then the longest pattern, then the alphabetically first pattern.
-        """
-        matching = sorted(
-            (program for program in self.programs if program.matches(name)),
-            key=lambda program: program.text,
-        )
-        return max(matching, key=lambda program: program.precedence, default=None)
+    @cached_property
+    def _named(self) -> dict[str, Program]:
+        return {each.text: each for each in self.programs if not each.is_pattern}
+
+    @cached_property
+    def _matcher(self) -> _Matcher[Program]:
+        return _Matcher({each.text: each for each in self.programs if each.is_pattern})
 
 
 @dataclass(frozen=True)
 class ClusterRules:
-    """All rules of one file. The default instance has no file and manages no application."""
+    """All rules of one file. The default instance has no file and manages no application.
+
+    Attributes:
+        applications: the `<application>` elements that have a name, by that name.
+        patterns: the `<application>` elements that have a pattern, by that pattern.
+    """
 
     file: str = ""
     applications: Mapping[str, ManagedApplication] = field(default_factory=dict)
+    patterns: Mapping[str, ManagedApplication] = field(default_factory=dict)
+
+    @property
+    def declared(self) -> tuple[ManagedApplication, ...]:
+        """All `<application>` elements: those with a name, then those with a pattern."""
+        return (*self.applications.values(), *self.patterns.values())
+
+    def application_of(self, name: str) -> ManagedApplication | None:
+        """Return the element that applies to a group, or None. A name wins over all patterns."""
+        if name in OWN_GROUPS:
+            return None
+        return self.applications.get(name) or self._matcher.find(name)
 
     def is_managed(self, application: str) -> bool:
-        return application in self.applications
+        return self.application_of(application) is not None
 
     def application(self, name: str) -> ApplicationRule:
-        managed = self.applications.get(name)
+        managed = self.application_of(name)
         return _NO_APPLICATION_RULE if managed is None else managed.rule
 
     def process(self, application: str, name: str) -> ProcessRule:
-        managed = self.applications.get(application)
+        managed = self.application_of(application)
         if managed is None:
             return _NO_PROCESS_RULE
         program = managed.program_of(name)
-        return managed.default_process_rule if program is None else program.rule
+        rule = managed.default_process_rule if program is None else program.rule
+        if managed.rule.distribution is not Distribution.ALL_INSTANCES and rule.is_by_index:
+            return dataclasses.replace(rule, address_index=application_index(application))
+        return rule
 
     @cached_property
+    def _matcher(self) -> _Matcher[ManagedApplication]:
+        return _Matcher(self.patterns)
+
+    @cached_property
+    def address_entries(self) -> frozenset[str]:
+        """Every entry of the effective `addresses` of all applications and programs."""
+        lists = [managed.rule.addresses for managed in self.declared]
+        lists += [each.rule.addresses for managed in self.declared for each in managed.programs]
+        return frozenset(entry for entries in lists for entry in entries)
+
+    @property
     def host_names(self) -> frozenset[str]:
-        """The hosts that are named in program rules."""
-        rules = (each.rule for managed in self.applications.values() for each in managed.programs)
-        lists = (rule.addresses for rule in rules if isinstance(rule.addresses, tuple))
-        return frozenset(name for names in lists for name in names)
+        """The hosts that the rules name."""
+        return frozenset(filter(is_name, self.address_entries))
 
     @cached_property
     def digest(self) -> str:
@@ -114,12 +182,13 @@ class ClusterRules:
         return hashlib.sha256("\n".join(lines).encode()).hexdigest()[:HEX_DIGITS]
 
     def _lines(self) -> Iterator[list[object]]:
-        for managed in self.applications.values():
-            yield [managed.name, *_differences(managed.rule, _NO_APPLICATION_RULE)]
+        for managed in self.declared:
+            name = ["pattern", managed.name] if managed.is_pattern else managed.name
+            yield [name, *_differences(managed.rule, _NO_APPLICATION_RULE)]
             for program in managed.programs:
                 kind = "pattern" if program.is_pattern else "name"
                 yield [
-                    managed.name,
+                    name,
                     kind,
                     program.text,
                     *_differences(program.rule, _NO_PROCESS_RULE),

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from supvisors.config import ConfigProblem
-from supvisors.model import AddressMarker, own_index
+from supvisors.model import process_index
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 
@@ -23,13 +23,16 @@ def lint_rules(
         address_count: the length of the address list, for checking `#`.
     """
     diagnostics = Diagnostics(rules.file)
-    for managed in rules.applications.values():
-        names = processes.get(managed.name)
-        if names is None:
+    for managed in rules.declared:
+        groups = [group for group in processes if rules.application_of(group) is managed]
+        if not groups:
             problem = "this host's Supervisor configuration has no group or program with this name"
+            if managed.is_pattern:
+                problem = "no group on this host matches this rule and has no more specific one"
             hint = name_hint(managed.name, processes, "groups") + _ELSEWHERE
             diagnostics.add_warning(managed.line, managed.path, problem, hint)
             continue
+        names = list(dict.fromkeys(name for group in groups for name in processes[group]))
         _check_programs(managed, names, address_count, diagnostics)
         _check_start_sequences(managed, names, diagnostics)
     return tuple(sorted(diagnostics.warnings, key=lambda problem: problem.line or 0))
@@ -60,24 +63,19 @@ def _check_programs(
 def _check_indexes(
     program: Program, names: Sequence[str], address_count: int, diagnostics: Diagnostics
 ) -> None:
-    """Warn about processes for which `#` selects no host."""
-    if program.rule.addresses is not AddressMarker.OWN_INDEX:
+    """Warn about processes for which `@` selects no host."""
+    if program.rule.addresses != ("@",):
         return
-    path = join(program.path, "addresses")
     for name in names:
-        index = own_index(name)
-        if index is None:
-            problem = f"{name} does not end in a number, so # in <addresses> selects no host for it"
-        elif index >= address_count:
+        if (index := process_index(name)) >= address_count:
             problem = (
                 f"{name} selects host number {index}, but the hosts are numbered from 0 to "
                 f"{address_count - 1}"
             )
-        else:
-            continue
-        diagnostics.add_warning(
-            program.line, path, problem, "List the hosts by name, or rename the process", "#"
-        )
+            hint = "Add a host, or use # to begin again with the first host"
+            diagnostics.add_warning(
+                program.line, join(program.path, "addresses"), problem, hint, "@"
+            )
 
 
 def _check_start_sequences(

@@ -9,13 +9,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from supvisors.model import AddressMarker, CheckKind
+from supvisors import patterns
+from supvisors.model import SELECTORS, Addresses, CheckKind
+from supvisors.rules.addresses import cycles, expand, is_name, normalize
 from supvisors.rules.checks import CHECK_ELEMENTS, read_check
+from supvisors.rules.cluster_rules import OWN_GROUPS
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.document import Element
 from supvisors.rules.table import (
     ADDRESS_LIST,
     APPLICATION_ELEMENTS,
+    BOTH_SELECTORS_PROBLEM,
     NAME,
     NAME_HINT,
     NAME_PROBLEM,
@@ -23,11 +27,6 @@ from supvisors.rules.table import (
     ElementRow,
 )
 
-#: The process groups of Supvisors itself, which only supervisord manages.
-OWN_GROUPS: Final = {
-    "supvisors": "the Supvisors agent",
-    "supvisors_http": "the HTTP server of Supvisors",
-}
 _ROOT_CHILDREN: Final = ("application", "model", "alias")
 _ROWS: Final = {
     "application": {row.name: row for row in APPLICATION_ELEMENTS},
@@ -98,7 +97,7 @@ class _Reader:
         self._reject_duplicates(models)
         self._reject_duplicates(applications)
         for application in applications:
-            if own := OWN_GROUPS.get(application.name):
+            if not application.is_pattern and (own := OWN_GROUPS.get(application.name)):
                 problem = f"this group is {own}, which rules cannot manage"
                 self.diagnostics.add_error(
                     application.line, application.path, problem, "Remove this rule"
@@ -110,35 +109,40 @@ class _Reader:
     # --- names and addresses ---------------------------------------------------------------
 
     def _read_aliases(self, elements: Sequence[Element]) -> None:
+        lists = []
+        places = {}
         for element in elements:
             name, path = self._name(element, "", ("name",))
             self._check(element, path, ("name",), ())
             words = self._value(ADDRESS_LIST, element, path) or ()
-            self._check_addresses(element, path, words, self.addresses)
+            lists.append((element, path, words))
             if name in self.aliases:
                 self._reject_duplicate(element.line, path)
             elif name in self.addresses:
                 problem = "a host already has this name"
-                hint = "Rename the alias"
-                self.diagnostics.add_error(element.line, path, problem, hint)
-            if name:
+                self.diagnostics.add_error(element.line, path, problem, "Rename the alias")
+            elif not is_name(name):
+                problem = "*, #, @ and names that begin with @ have a meaning of their own"
+                self.diagnostics.add_error(element.line, path, problem, "Rename the alias")
+            elif name:
                 self.aliases[name] = words
+                places[name] = element, path
+        for element, path, words in lists:
+            self._check_addresses(element, path, words)
+        for cycle in cycles(self.aliases):
+            element, path = places[cycle[0]]
+            problem = f"these aliases form a cycle: {' -> '.join(cycle)}"
+            hint = f"Remove {cycle[1]} from this alias"
+            self.diagnostics.add_error(element.line, path, problem, hint, element.text)
 
-    def _check_addresses(
-        self, element: Element, path: str, words: Sequence[str], known: Sequence[str]
-    ) -> None:
-        for word in words if self.knows_addresses else ():
-            if word not in known:
-                hint = name_hint(word, known, "known names")
+    def _check_addresses(self, element: Element, path: str, words: Sequence[str]) -> None:
+        for word in filter(is_name, words) if self.knows_addresses else ():
+            if word not in self.aliases and word not in self.addresses:
+                hint = name_hint(word, (*self.addresses, *self.aliases), "known names")
                 problem = f"{word} is not a host of this cluster"
-                if len(known) > len(self.addresses):
+                if self.aliases:
                     problem += " or an alias"
                 self.diagnostics.add_error(element.line, path, problem, hint, element.text)
-
-    def _expand_aliases(self, words: tuple[str, ...]) -> tuple[str, ...]:
-        """Replace each alias with its hosts, keeping the first occurrence of each host."""
-        each = [address for word in words for address in self.aliases.get(word, (word,))]
-        return tuple(dict.fromkeys(each))
 
     def _name(self, element: Element, path: str, attributes: Sequence[str]) -> tuple[str, str]:
         """Return an element's name ('' if it is missing or invalid) and its path."""
@@ -154,6 +158,12 @@ class _Reader:
                 problem = f"{' and '.join(attributes)} cannot be used together"
             hint = f"Use this form: {example}"
             self.diagnostics.add_error(element.line, own, problem, hint)
+        elif given == ["pattern"]:
+            try:
+                patterns.compile_pattern(text)
+            except patterns.PatternError as error:
+                where = join(path, element.tag, "pattern")
+                self.diagnostics.add_error(element.line, where, str(error), patterns.HINT, text)
         elif not NAME.fullmatch(text):
             problem = NAME_PROBLEM
             self.diagnostics.add_error(
@@ -174,7 +184,7 @@ class _Reader:
         self._reject_duplicates(programs)
         return Declaration(
             application.name,
-            False,
+            application.is_pattern,
             application.path,
             application.line,
             application.values,
@@ -186,7 +196,7 @@ class _Reader:
         self, element: Element, path: str, kind: str, other_children: tuple[str, ...] = ()
     ) -> Declaration:
         """Parse the child elements of an application, program or model."""
-        names = ("name", "pattern") if kind == "program" else ("name",)
+        names = ("name",) if kind == "model" else ("name", "pattern")
         name, path = self._name(element, path, names)
         rows = _ROWS[kind]
         checks = {} if kind == "application" else CHECK_ELEMENTS
@@ -213,13 +223,15 @@ class _Reader:
                 values[key] = value
         return Declaration(name, "pattern" in element.attributes, path, element.line, values, lines)
 
-    def _addresses(
-        self, element: Element, path: str, value: tuple[str, ...] | AddressMarker
-    ) -> tuple[str, ...] | AddressMarker:
-        if isinstance(value, AddressMarker):
-            return value
-        self._check_addresses(element, path, value, (*self.addresses, *self.aliases))
-        return self._expand_aliases(value)
+    def _addresses(self, element: Element, path: str, words: Sequence[str]) -> Addresses:
+        self._check_addresses(element, path, words)
+        entries = expand(words, self.aliases)
+        if all(selector in entries for selector in SELECTORS):
+            hint = "Remove one of them, from this list or from the aliases that it uses"
+            self.diagnostics.add_error(
+                element.line, path, BOTH_SELECTORS_PROBLEM, hint, element.text
+            )
+        return normalize(entries)
 
     def _value(self, row: ElementRow, element: Element, path: str) -> Any:
         try:
@@ -261,7 +273,7 @@ class _Reader:
         first: dict[tuple[str, bool], int] = {}
         for each in declarations:
             key = each.name, each.is_pattern
-            if each.name and key in first:
+            if (each.name or each.is_pattern) and key in first:
                 self._reject_duplicate(each.line, each.path, first[key])
             first.setdefault(key, each.line)
 

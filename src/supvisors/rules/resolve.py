@@ -7,9 +7,10 @@ application (docs/internals/semantics.md, section 9).
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
-from supvisors.model import ApplicationRule, ProcessRule
+from supvisors.model import ALL_ADDRESSES, ApplicationRule, Distribution, ProcessRule
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.reader import Declaration, Declarations
@@ -22,12 +23,11 @@ _CHECKS = ("readiness", "liveness", "memory_limit")
 def resolve(declarations: Declarations, file: str, diagnostics: Diagnostics) -> ClusterRules:
     """Return the rules for a file's declarations, adding errors and warnings to `diagnostics`."""
     _check_references(declarations, diagnostics)
+    managed = [_application(each, declarations, diagnostics) for each in declarations.applications]
     return ClusterRules(
         file,
-        {
-            each.name: _application(each, declarations, diagnostics)
-            for each in declarations.applications
-        },
+        {each.name: each for each in managed if not each.is_pattern},
+        {each.name: each for each in managed if each.is_pattern},
     )
 
 
@@ -38,11 +38,17 @@ def _application(
         name: declaration.values[name] for name in _INHERITED if name in declaration.values
     }
     inherited["requires"] = declaration.values.get("requires", ())
+    rule = _application_rule(declaration, diagnostics)
+    imposed: dict[str, Any] = {}
+    if rule.distribution is not Distribution.ALL_INSTANCES:
+        imposed["addresses"] = rule.addresses
     programs = tuple(
         Program(
             program.name,
             program.is_pattern,
-            _process_rule(program, inherited, _merged(program, declarations), diagnostics),
+            _process_rule(
+                program, inherited, _merged(program, declarations) | imposed, diagnostics
+            ),
             program.line,
             program.path,
         )
@@ -50,12 +56,27 @@ def _application(
     )
     return ManagedApplication(
         declaration.name,
-        ApplicationRule(**declaration.values),
-        ProcessRule(**inherited),
+        rule,
+        ProcessRule(**inherited, **imposed),
         programs,
         declaration.line,
         declaration.path,
+        declaration.is_pattern,
     )
+
+
+def _application_rule(declaration: Declaration, diagnostics: Diagnostics) -> ApplicationRule:
+    rule = ApplicationRule(**declaration.values)
+    if rule.distribution is not Distribution.ALL_INSTANCES or "addresses" not in declaration.values:
+        return rule
+    diagnostics.add_warning(
+        declaration.lines["addresses"],
+        join(declaration.path, "addresses"),
+        "this element has no effect, because the distribution of the application is ALL_INSTANCES",
+        "Set <distribution> to SINGLE_INSTANCE or SINGLE_NODE, or move the element to the programs",
+        ", ".join(rule.addresses),
+    )
+    return replace(rule, addresses=ALL_ADDRESSES)
 
 
 def _process_rule(

@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from supvisors.model import (
-    AddressMarker,
+    SELECTORS,
     Distribution,
     ExtraArgs,
     RunningFailureStrategy,
@@ -32,6 +32,7 @@ _UNIT_BYTES: Final = {"GB": 1024**3, "MB": 1024**2}
 NAME: Final = re.compile(r"[^ \t\r\n:/]+")
 NAME_PROBLEM: Final = "not a valid name"
 NAME_HINT: Final = "Use a name without spaces, colons or slashes"
+BOTH_SELECTORS_PROBLEM: Final = "# and @ cannot be used in the same list"
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,24 +103,19 @@ def _member_of(strategies: type[StrEnum], example: StrEnum) -> ElementKind:
     return _one_of(dict(strategies.__members__), example.name)
 
 
-def _read_list(text: str) -> tuple[str, ...]:
-    words = tuple(re.sub(r"[ \t\r\n]+", " ", word).strip(" ") for word in text.split(","))
-    if "" in words:
-        raise ValueError("the list has an empty entry" if text else "the value is empty")
+def _read_addresses(text: str) -> tuple[str, ...]:
+    """Return the entries of a list of addresses, without empty ones and duplicates."""
+    entries = (re.sub(r"[ \t\r\n]+", " ", word).strip(" ") for word in text.split(","))
+    words = tuple(dict.fromkeys(filter(None, entries)))
+    if not words:
+        raise ValueError("the list has no entry")
     if any(" " in word for word in words):
         raise ValueError("a comma is missing between two names")
-    if any(character in word for word in words for character in "*#"):
-        raise ValueError("* and # are allowed only as the entire value of <addresses>")
-    twice = next((word for word in words if words.count(word) > 1), None)
-    if twice is not None:
-        raise ValueError(f"{twice} is listed twice")
+    if any(len(word) > 1 and ("*" in word or "#" in word) for word in words):
+        raise ValueError("* and # cannot be part of a name")
+    if all(selector in words for selector in SELECTORS):
+        raise ValueError(BOTH_SELECTORS_PROBLEM)
     return words
-
-
-def _read_addresses(text: str) -> tuple[str, ...] | AddressMarker:
-    if text in tuple(AddressMarker):
-        return AddressMarker(text)
-    return _read_list(text)
 
 
 def _read_name(text: str) -> str:
@@ -163,11 +159,10 @@ _SELF_FENCE = integer(0, SELF_FENCE_MAX_S, 30)
 _BOOLEAN = _one_of({"true": True, "false": False}, "true")
 _INSTANCES = _one_of({"one": "one", "each": "each"}, "each")
 _EXTRA_ARGS = _one_of({each.value: each for each in ExtraArgs}, "none")
-_LIST = ElementKind(_read_list, "host names separated by commas", "alpha, beta")
 _ADDRESSES = ElementKind(
     _read_addresses,
-    "host names or aliases separated by commas, * for all hosts, or # to select the host by the "
-    "number at the end of the process name",
+    "hosts, aliases or @labels separated by commas, or * for all hosts; add either # or @ to "
+    "select one of them by index",
     "alpha, beta",
 )
 _REFERENCE = ElementKind(_read_name, "the name of a <model> element", "small")
@@ -197,6 +192,7 @@ APPLICATION_ELEMENTS: Final = (
     ElementRow("starting_failure_strategy", _STARTING_FAILURE),
     ElementRow("running_failure_strategy", _RUNNING_FAILURE),
     ElementRow("self_fence", _SELF_FENCE),
+    ElementRow("addresses", _ADDRESSES),
     ElementRow("distribution", _DISTRIBUTION),
     ElementRow("operational_status", _FORMULA),
     ElementRow("requires", _REQUIRES),
@@ -220,4 +216,4 @@ PROGRAM_ELEMENTS: Final = (
     ElementRow("reference", _REFERENCE),
 )
 #: The content of an `<alias>` element.
-ADDRESS_LIST: Final = ElementRow("alias", _LIST)
+ADDRESS_LIST: Final = ElementRow("alias", _ADDRESSES)

@@ -13,7 +13,6 @@ from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import LostHostState, ProcessOnAddress
 from supvisors.core.view import Intent, ProcessExplanation, SlotStatus
 from supvisors.model import (
-    AddressMarker,
     AddressState,
     ApplicationRule,
     ExitFacts,
@@ -46,7 +45,7 @@ APPLICATION_RULE = ApplicationRule(1, 7, StartingStrategy.LESS_LOADED)
 CONTEXT = context_for(
     VIEW,
     FixedRules(
-        {"web:web_1": RULE, "web:web_2": ProcessRule(addresses=AddressMarker.OWN_INDEX)},
+        {"web:web_1": RULE, "web:web_2": ProcessRule(addresses=("#",))},
         {"web": APPLICATION_RULE},
     ),
 )

@@ -11,7 +11,6 @@ from supvisors.core.outputs import Publish, SendCall
 from supvisors.model import (
     BY_AUTORESTART,
     BY_COMMAND,
-    AddressMarker,
     ApplicationRule,
     ApplicationState,
     ApplicationStatus,
@@ -181,9 +180,7 @@ def test_pending_starts_count_towards_the_loading_of_a_host() -> None:
 
 
 def test_unschedulable_process_is_fatal_with_a_reason_for_each_host() -> None:
-    it = ManagedCluster(
-        {"shop:web_7": ProcessRule(start_sequence=1, addresses=AddressMarker.OWN_INDEX)}
-    )
+    it = ManagedCluster({"shop:web_7": ProcessRule(start_sequence=1, addresses=("@",))})
     assert it.pending() == []
     assert it.status("shop:web_7").state is S.FATAL
     assert "alpha is not among the addresses in its rule" in it.why("shop:web_7").decided

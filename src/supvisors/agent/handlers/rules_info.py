@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, Strategies
-from supvisors.model import AddressMarker, ApplicationRule, ProcessRule, ProcessStatus
+from supvisors.model import ApplicationRule, ProcessRule, ProcessStatus
 
 
 def application_rules(context: CommandContext, name: str) -> object:
@@ -51,9 +51,8 @@ def of_application(rule: ApplicationRule, strategies: Strategies) -> dict[str, o
 
 def of_process(rule: ProcessRule, strategies: Strategies) -> dict[str, object]:
     """Return a process rule as a dict whose keys are the element names of the rules file."""
-    marker = isinstance(rule.addresses, AddressMarker)
     return {
-        "addresses": [str(rule.addresses)] if marker else list(rule.addresses),
+        "addresses": list(rule.addresses),
         "instances": "one" if rule.single else "each",
         "required": rule.required,
         "start_sequence": rule.start_sequence,

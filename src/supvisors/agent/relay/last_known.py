@@ -154,7 +154,7 @@ class PartialView:
 
     def _covers_all_hosts_of(self, process: ProcessStatus) -> bool:
         allowed = self._rules().process(process.application_name, process.process_name).addresses
-        return isinstance(allowed, tuple) and self._covered.issuperset(allowed)
+        return self._covered.issuperset(allowed)
 
     def _application(self, name: str) -> Body | None:
         """Compute an application's status from its processes.

@@ -54,7 +54,7 @@ def check_rules(
         if found.rules is None:
             console.print(Text(f"{file}: {summarize_findings(findings)}", "bold"))
             return FAILURE
-        names = ", ".join(found.rules.applications) or "none"
+        names = ", ".join(each.name for each in found.rules.declared) or "none"
         against = (
             f"checked against {conf_path}"
             if conf_path is not None

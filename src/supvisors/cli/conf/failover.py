@@ -16,11 +16,12 @@ from supvisors.cli.conf.places import problem_at
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem, Settings
 from supvisors.model import (
-    AddressMarker,
+    ALL_ADDRESSES,
     ProcessRule,
     RunningFailureStrategy,
     StartingFailureStrategy,
-    own_index,
+    is_label,
+    process_index,
 )
 from supvisors.plugin.config_hook import SECTION
 from supvisors.rules import ClusterRules
@@ -81,11 +82,11 @@ def failover_gaps(
 ) -> list[FailoverGap]:
     """Return the programs that would not fail over, grouped by cause; cluster-wide causes first."""
     hosts = None if settings.rule_names is None else [entry.name for entry in settings.addresses]
-    autostarted = {group for _, group in reading.autostarted}
     applications = [
-        _Application(managed, reading.processes[name], hosts, has_autostart=name in autostarted)
-        for name, managed in rules.applications.items()
-        if name in reading.processes
+        _Application(rules, managed, name, reading, hosts)
+        for managed in rules.declared
+        for name in reading.processes
+        if rules.application_of(name) is managed
     ]
     services = [f"{each.name}:{name}" for each in applications for name in each.services]
     gaps = []
@@ -178,21 +179,19 @@ class _Application:
 
     def __init__(
         self,
+        rules: ClusterRules,
         managed: ManagedApplication,
-        names: Sequence[str],
+        group: str,
+        reading: ParsedConf,
         hosts: Sequence[str] | None,
-        *,
-        has_autostart: bool,
     ) -> None:
-        self.name = managed.name
+        names = reading.processes[group]
+        self.name = group
         self._managed = managed
         self._hosts = hosts
-        self._has_autostart = has_autostart
+        self._has_autostart = any(each == group for _, each in reading.autostarted)
         self._programs = {name: managed.program_of(name) for name in names}
-        self._rules = {
-            name: managed.default_process_rule if program is None else program.rule
-            for name, program in self._programs.items()
-        }
+        self._rules = {name: rules.process(group, name) for name in names}
         self.services = {name: rule for name, rule in self._rules.items() if not rule.wait_exit}
 
     def loads(self) -> list[tuple[ProcessRule, frozenset[str] | None]]:
@@ -237,7 +236,7 @@ class _Application:
     def _own_causes(self, name: str) -> Iterator[_Cause]:
         rule = self._rules[name]
         if self._is_pinned(name):
-            value = "#" if rule.addresses is AddressMarker.OWN_INDEX else ", ".join(rule.addresses)
+            value = ", ".join(rule.addresses)
             problem = f"<addresses>{value}</addresses> allows no second host"
             fix = "List at least two hosts in <addresses>, or remove the element"
             yield _Cause(Reason.ONE_ALLOWED_HOST, problem, fix)
@@ -281,18 +280,16 @@ class _Application:
 
     def _allowed_hosts(self, name: str) -> frozenset[str] | None:
         """Return the hosts on which a process may run, or None if that is any host or unknown."""
-        addresses = self._rules[name].addresses
-        if isinstance(addresses, tuple):
-            return frozenset(h for h in addresses if self._hosts is None or h in self._hosts)
-        index = own_index(name)
-        if addresses is AddressMarker.ALL or self._hosts is None:
+        rule = self._rules[name]
+        if rule.addresses == ALL_ADDRESSES or any(map(is_label, rule.addresses)):
             return None
-        return frozenset(() if index is None else self._hosts[index : index + 1])
+        if self._hosts is None:
+            return None if rule.is_by_index else frozenset(rule.addresses)
+        return frozenset(rule.allowed_hosts(process_index(name), self._hosts, {}))
 
     def _is_pinned(self, name: str) -> bool:
         allowed = self._allowed_hosts(name)
-        is_by_index = self._rules[name].addresses is AddressMarker.OWN_INDEX
-        return is_by_index or (allowed is not None and len(allowed) < 2)
+        return self._rules[name].is_by_index or (allowed is not None and len(allowed) < 2)
 
     def _lost_with(self, name: str, strategy: RunningFailureStrategy) -> str:
         """Return a program that could be lost together with `name` when a host fails, or ''.

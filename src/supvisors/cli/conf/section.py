@@ -335,7 +335,7 @@ def self_fence_errors(rules: ClusterRules, settings: Settings) -> tuple[ConfigPr
 
 def _self_fence_elements(rules: ClusterRules) -> Iterator[tuple[int, str, int]]:
     """Yield the line number, XML path and timeout of each `self_fence` that is not inherited."""
-    for application in rules.applications.values():
+    for application in rules.declared:
         inherited = application.rule.self_fence
         if inherited:
             yield application.line, join(application.path, "self_fence"), inherited

@@ -27,7 +27,6 @@ from supvisors.core.records import Cause, CauseKind
 from supvisors.model import (
     BY_AUTOSTART,
     BY_COMMAND,
-    AddressMarker,
     ConciliationStrategy,
     ProcessRule,
 )
@@ -358,8 +357,7 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
 
 def is_allowed(cluster: Cluster, slot: Slot, host: str) -> bool:
     """Return whether a program's rule allows it to run on a host."""
-    is_by_index = slot.rule.addresses is AddressMarker.OWN_INDEX
-    hosts = tuple(cluster.hosts) if is_by_index else (host,)
+    hosts = tuple(cluster.hosts) if slot.rule.is_by_index else (host,)
     return host in allowed(slot.rule, slot.namespec.partition(":")[2], hosts)
 
 

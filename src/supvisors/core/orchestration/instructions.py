@@ -205,7 +205,7 @@ class HostInstructions:
             and not rule.wait_exit
             and self._leadership.master is not None
         )
-        is_excluded = isinstance(rule.addresses, tuple) and self._local.name not in rule.addresses
+        is_excluded = not rule.is_by_index and not rule.allowed_hosts(0, [self._local.name], {})
         return replace(
             with_checks(instruction, rule),
             reports_crashes=reports_crashes,

@@ -20,8 +20,8 @@ from supvisors.core.records import (
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
 from supvisors.model import (
+    ALL_ADDRESSES,
     DEFAULT_TIMING,
-    AddressMarker,
     ApplicationRule,
     ConciliationStrategy,
     StartingStrategy,
@@ -176,7 +176,7 @@ class Slots:
             if process is None:
                 return ()
             having = [address.name for address in sorted(process.infos)]
-            if process.rule.addresses is not AddressMarker.ALL:
+            if process.rule.addresses != ALL_ADDRESSES:
                 named = allowed(process.rule, process.name, self._addresses.names)
                 having = [name for name in named if name in having]
             self._candidates[namespec] = tuple(having)
@@ -189,10 +189,8 @@ class Slots:
 
     def _is_allowed(self, namespec: str, host: str) -> bool:
         rule = self._processes.program_rule(namespec)
-        if isinstance(rule.addresses, tuple):
-            return host in rule.addresses
         name = namespec.partition(":")[2]
-        is_any = rule.addresses is AddressMarker.ALL
+        is_any = rule.addresses == ALL_ADDRESSES
         return is_any or host in allowed(rule, name, self._addresses.names)
 
     def accepts_reports(self, namespec: str, host: str) -> bool:

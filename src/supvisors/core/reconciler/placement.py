@@ -8,7 +8,7 @@ from typing import Final
 
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.records import Cause, CauseKind
-from supvisors.model import AddressMarker, ProcessRule, StartingStrategy, own_index
+from supvisors.model import ProcessRule, StartingStrategy, process_index
 from supvisors.runs import Phase
 
 LOADING_MAX: Final = 100
@@ -27,12 +27,7 @@ class Obstacle(StrEnum):
 
 def allowed(rule: ProcessRule, process_name: str, hosts: Sequence[str]) -> tuple[str, ...]:
     """Return those of the cluster's hosts that a rule allows, in its order of preference."""
-    if rule.addresses is AddressMarker.ALL:
-        return tuple(hosts)
-    if rule.addresses is AddressMarker.OWN_INDEX:
-        index = own_index(process_name)
-        return (hosts[index],) if index is not None and index < len(hosts) else ()
-    return tuple(name for name in rule.addresses if name in hosts)
+    return rule.allowed_hosts(process_index(process_name), hosts, {})
 
 
 def obstacle(
