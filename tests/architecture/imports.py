@@ -60,10 +60,13 @@ ALLOWED = {
         "runs", standard=frozenset("__future__ collections dataclasses enum typing".split())
     ),
     "patterns": _allow(standard=PURE | {"warnings"}),
+    "formula": _allow("patterns", standard=PURE),
     "shared": _allow("runs"),
     "config": _allow("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
     "rules": _allow(
-        "model config patterns runs", "lxml", PURE | {"graphlib", "hashlib", "importlib", "urllib"}
+        "model config formula patterns runs",
+        "lxml",
+        PURE | {"graphlib", "hashlib", "importlib", "urllib"},
     ),
     "core.records": _core(""),
     "core.messages": _core("model core.records"),
@@ -75,7 +78,7 @@ ALLOWED = {
     "core.plausibility": _core("core.records core.messages core.clock"),
     "core.rejections": _core("model"),
     "core.outbox": _core("core.outputs"),
-    "core.state": _core("model core.messages core.rulebook core.inputs core.clock"),
+    "core.state": _core("formula model core.messages core.rulebook core.inputs core.clock"),
     "core.view": _core("model core.messages core.reconciler core.state"),
     "core.publication": _core(
         "model core.messages core.rulebook core.outputs core.outbox core.state"
@@ -111,7 +114,9 @@ ALLOWED = {
     "publisher": _allow(
         "bus.zmq.curve core.messages core.outputs journal keys model system utils wire", "zmq"
     ),
-    "agent.handlers": _allow("api core dump journal model patterns wire", "msgspec"),
+    "agent.handlers": _allow(
+        "api core dump journal model patterns rules.checks rules.table wire", "msgspec"
+    ),
     "plugin": _allow("runs shared", "supervisor"),
     "supervisorctl": _allow("shared", "supervisor"),
     "agent": _allow(

@@ -20,6 +20,10 @@ WEB: dict[str, Any] = {
     "starting_strategy": "CONFIG",
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
+    "distribution": "ALL_INSTANCES",
+    "addresses": ["*"],
+    "operational_status": "",
+    "requires": [],
 }
 CRON = {**WEB, "application_name": "cron", "managed": False}
 DB: dict[str, Any] = {
@@ -35,6 +39,10 @@ DB: dict[str, Any] = {
     "expected_loading": 0,
     "extra_args": "all",
     "self_fence": 0,
+    "readiness": {},
+    "liveness": {},
+    "memory_limit": "",
+    "requires": [],
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
 }
@@ -85,6 +93,21 @@ def test_show_prints_the_active_rules(
     with serving(Stub(**STUB), tmp_path) as conf:
         show(name, conf=conf)
     assert [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()] == expected
+
+
+def test_show_prints_checks_dependencies_and_the_formula(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "200")
+    web = {**WEB, "distribution": "SINGLE_NODE", "operational_status": "'db'"}
+    db = {**DB, "readiness": {"log": "Up", "within": 9}, "memory_limit": "2GB", "requires": [":a"]}
+    with serving(
+        Stub(**{**STUB, "get_application_rules": web, "get_process_rules": [db]}), tmp_path
+    ) as conf:
+        show("web", conf=conf)
+    text = " ".join(capsys.readouterr().out.split())
+    assert "web distribution SINGLE_NODE, operational_status 'db' PROCESS" in text
+    assert text.endswith('readiness log="Up" within=9, memory_limit 2GB, requires :a')
 
 
 def test_show_prints_a_message_when_no_application_is_managed(

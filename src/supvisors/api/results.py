@@ -182,16 +182,24 @@ class _RuleBody(TypedDict):
     starting_failure_strategy: str
     running_failure_strategy: str
     self_fence: int
+    requires: list[str]
 
 
 class ApplicationRuleBody(_RuleBody):
     """The rules of an application. The keys are the element names of the rules file."""
 
     starting_strategy: str
+    distribution: str
+    addresses: list[str]
+    operational_status: str
 
 
 class ProcessRuleBody(_RuleBody):
-    """The rules of a process. The keys are the element names of the rules file."""
+    """The rules of a process. The keys are the element names of the rules file.
+
+    `readiness` and `liveness` have the attributes of those elements. They and `memory_limit` are
+    empty if the process has no such check.
+    """
 
     addresses: list[str]
     instances: str
@@ -199,6 +207,9 @@ class ProcessRuleBody(_RuleBody):
     wait_exit: bool
     expected_loading: int
     extra_args: str
+    readiness: dict[str, str | int | bool]
+    liveness: dict[str, str | int | bool]
+    memory_limit: str
 
 
 class NamedApplicationRule(ApplicationRuleBody):

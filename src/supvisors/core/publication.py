@@ -16,7 +16,13 @@ from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import Publish, PublishRemoval
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.address import Address
-from supvisors.core.state.application_table import NO_PROGRESS, ApplicationTable, Progress, share_of
+from supvisors.core.state.application_table import (
+    NO_PROGRESS,
+    ApplicationTable,
+    Progress,
+    has_exited_as_expected,
+    share_of,
+)
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import ProcessTable
 from supvisors.model import ApplicationState, ApplicationStatus, ProcessFacts
@@ -115,12 +121,17 @@ class StatusPublisher:
     def _count(self, process: Process) -> None:
         """Update the contribution of a process to the status of its application."""
         share = None
+        value = None
+        formula = self._processes.rule_of(process.group).operational_status
         if process.status is not None and process.infos:
             progress = self._progress.get(process.namespec, NO_PROGRESS)
             share = share_of(
                 process.status, process.rule, progress, has_failed_check=process.failed_checks > 0
             )
+            if formula:
+                value = process.is_ready or has_exited_as_expected(process.status, progress)
         self._applications.count(process.group, process.counted, share)
+        self._applications.set_operand(process.group, formula, process.name, value)
         process.counted = share
 
     def _note_conflict(self, process: Process) -> None:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from supvisors.formula import parse_formula
 from supvisors.model import (
     SELECTORS,
     Distribution,
@@ -19,6 +20,7 @@ from supvisors.model import (
     StartingFailureStrategy,
     StartingStrategy,
 )
+from supvisors.patterns import PatternError, compile_pattern
 from supvisors.runs import SELF_FENCE_MAX_S
 
 #: Maximum size of a rules file, far more than any cluster needs.
@@ -148,9 +150,12 @@ def _read_requires(text: str) -> tuple[str, ...]:
 
 
 def _read_formula(text: str) -> str:
-    if not text:
-        raise ValueError("the value is empty")
-    return text
+    for operand in parse_formula(text).operands:
+        try:
+            compile_pattern(operand)
+        except PatternError as error:
+            raise ValueError(f"the operand '{operand}' is rejected: {error}") from error
+    return re.sub(r"[ \t\r\n]+", " ", text)
 
 
 _SEQUENCE = integer(-SEQUENCE_MAX, SEQUENCE_MAX, 1)

@@ -15,6 +15,8 @@ from supvisors.core.view import Intent, ProcessExplanation, SlotStatus
 from supvisors.model import (
     AddressState,
     ApplicationRule,
+    Check,
+    CheckKind,
     ExitFacts,
     ProcessInfo,
     ProcessRule,
@@ -24,6 +26,7 @@ from supvisors.model import (
     StartingStrategy,
     Transition,
 )
+from supvisors.rules.checks import CHECK_ELEMENTS
 from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS
 from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, WEB_1, context_for
 from tests.core.fixed_rules import FixedRules
@@ -40,6 +43,10 @@ RULE = ProcessRule(
     starting_failure_strategy=StartingFailureStrategy.STOP,
     running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
     self_fence=30,
+    readiness=Check(CheckKind.NOTIFY, within_s=120),
+    liveness=Check(CheckKind.WATCHDOG, period_s=30),
+    memory_limit_bytes=2 * 1024**3,
+    requires=("store",),
 )
 APPLICATION_RULE = ApplicationRule(1, 7, StartingStrategy.LESS_LOADED)
 CONTEXT = context_for(
@@ -61,6 +68,10 @@ RULE_WORDS = {
     "running_failure_strategy": "RESTART_PROCESS",
     "extra_args": "all",
     "self_fence": 30,
+    "readiness": {"notify": True, "period": 1, "timeout": 5, "within": 120},
+    "liveness": {"watchdog": 30},
+    "memory_limit": "2GB",
+    "requires": ["store"],
 }
 APPLICATION_WORDS = {
     "start_sequence": 1,
@@ -69,6 +80,10 @@ APPLICATION_WORDS = {
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
     "self_fence": 0,
+    "distribution": "ALL_INSTANCES",
+    "addresses": ["*"],
+    "operational_status": "",
+    "requires": [],
 }
 
 
@@ -95,6 +110,10 @@ def test_unmanaged_application_has_the_default_rule() -> None:
         "starting_failure_strategy": "ABORT",
         "running_failure_strategy": "CONTINUE",
         "self_fence": 0,
+        "distribution": "ALL_INSTANCES",
+        "addresses": ["*"],
+        "operational_status": "",
+        "requires": [],
     }
 
 
@@ -112,7 +131,8 @@ def test_get_process_rules_returns_one_rule_per_process_of_a_group() -> None:
 
 def test_rule_keys_match_the_element_names_of_the_rules_file() -> None:
     assert {row.field for row in APPLICATION_ELEMENTS} == set(APPLICATION_WORDS)
-    assert {row.field for row in PROGRAM_ELEMENTS} - {"reference"} == set(RULE_WORDS)
+    elements = {row.field for row in PROGRAM_ELEMENTS}.union(CHECK_ELEMENTS)
+    assert elements - {"reference"} == set(RULE_WORDS)
 
 
 INFOS = (

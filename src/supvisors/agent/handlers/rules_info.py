@@ -9,6 +9,8 @@ from __future__ import annotations
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, Strategies
 from supvisors.model import ApplicationRule, ProcessRule, ProcessStatus
+from supvisors.rules.checks import attributes_of
+from supvisors.rules.table import size_text
 
 
 def application_rules(context: CommandContext, name: str) -> object:
@@ -46,6 +48,10 @@ def of_application(rule: ApplicationRule, strategies: Strategies) -> dict[str, o
         "starting_failure_strategy": rule.starting_failure_strategy.name,
         "running_failure_strategy": rule.running_failure_strategy.name,
         "self_fence": rule.self_fence,
+        "distribution": rule.distribution.name,
+        "addresses": list(rule.addresses),
+        "operational_status": rule.operational_status,
+        "requires": list(rule.requires),
     }
 
 
@@ -63,4 +69,8 @@ def of_process(rule: ProcessRule, strategies: Strategies) -> dict[str, object]:
         "running_failure_strategy": rule.running_failure_strategy.name,
         "extra_args": (rule.extra_args or strategies.extra_args).value,
         "self_fence": rule.self_fence,
+        "readiness": attributes_of(rule.readiness, "readiness") if rule.readiness else {},
+        "liveness": attributes_of(rule.liveness, "liveness") if rule.liveness else {},
+        "memory_limit": size_text(rule.memory_limit_bytes) if rule.memory_limit_bytes else "",
+        "requires": list(rule.requires),
     }

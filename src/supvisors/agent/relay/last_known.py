@@ -14,7 +14,7 @@ from typing import Final
 
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.address import ISOLATED_STATES
-from supvisors.core.state.application_table import Tally, share_of
+from supvisors.core.state.application_table import Tally, has_exited_as_expected, share_of
 from supvisors.core.view import ClusterView
 from supvisors.model import (
     AddressState,
@@ -163,6 +163,7 @@ class PartialView:
         state UNKNOWN.
         """
         tally = Tally()
+        formula = self._rules().application(name).operational_status
         has_changed = False
         has_unknown = False
         for key in self._programs[name]:
@@ -170,6 +171,8 @@ class PartialView:
             has_changed |= _state_of(process) != _state_of(self._known.get(key))
             if isinstance(process, ProcessStatus) and process.state is not ProcessState.UNKNOWN:
                 tally.add(share_of(process, self._rules().process(name, process.process_name)), 1)
+                is_true = process.state is ProcessState.RUNNING or has_exited_as_expected(process)
+                tally.set_operand(formula, process.process_name, is_true)
             else:
                 has_unknown |= process is not None
         if not has_changed:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from typing import Annotated, Any, Final
 
 import typer
@@ -36,6 +37,17 @@ _DEFAULTS: Final = {
     "running_failure_strategy": "CONTINUE",
     "extra_args": "all",
     "self_fence": 0,
+    "readiness": {},
+    "liveness": {},
+    "memory_limit": "",
+    "requires": [],
+}
+#: The elements of an application that have no column, and their default values.
+_APPLICATION_DEFAULTS: Final = {
+    "distribution": "ALL_INSTANCES",
+    "addresses": ["*"],
+    "operational_status": "",
+    "requires": [],
 }
 
 
@@ -125,6 +137,15 @@ def show_rules(console: Console, found: Body) -> None:
     )
     print_table(
         console,
+        ("APPLICATION", "RULE"),
+        (
+            (each["application_name"], text)
+            for each in found["applications"]
+            if (text := _non_default_values(each, _APPLICATION_DEFAULTS))
+        ),
+    )
+    print_table(
+        console,
         ("PROCESS", "START", "STOP", "RULE"),
         (
             (
@@ -169,15 +190,18 @@ def describe_rule(rule: Body) -> str:
     return ", ".join(filter(None, (sequences, _non_default_values(rule))))
 
 
-def _non_default_values(rule: Body) -> str:
-    """Format the values of a process rule that differ from the defaults."""
+def _non_default_values(rule: Body, defaults: Mapping[str, object] = _DEFAULTS) -> str:
+    """Format the values of a rule that differ from the defaults."""
     parts = []
-    for element, default in _DEFAULTS.items():
+    for element, default in defaults.items():
         value = rule[element]
         if value == default:
             continue
         if isinstance(value, bool):
             parts.append(element)
+        elif isinstance(value, dict):
+            attributes = (f"{k}={json.dumps(v, ensure_ascii=False)}" for k, v in value.items())
+            parts.append(" ".join((element, *attributes)))
         else:
             text = " ".join(value) if isinstance(value, list) else str(value)
             parts.append(f"{element} {text}")

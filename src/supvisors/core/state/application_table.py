@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import Final, NamedTuple
 
+from supvisors.formula import FormulaTally
 from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
@@ -70,6 +71,7 @@ class Share(NamedTuple):
     ordered: ApplicationState | None
     is_major_failure: bool
     is_minor_failure: bool
+    is_sequenced_failure: bool
 
 
 #: Instances are reused, because tens of thousands of processes have only a few distinct shares.
@@ -95,7 +97,20 @@ def share_of(
         has_failed_check or progress.lacks_replica or (not is_excused and is_missing(status, rule))
     )
     state = _COUNTED_AS[status.state]
-    return _share(state, progress.ordered, fails and rule.required, fails and not rule.required)
+    return _share(
+        state,
+        progress.ordered,
+        fails and rule.required,
+        fails and not rule.required,
+        fails and rule.start_sequence > 0,
+    )
+
+
+def has_exited_as_expected(status: ProcessStatus, progress: Progress = NO_PROGRESS) -> bool:
+    """Return whether a process has finished its work, which makes it true in a formula."""
+    if status.state is ProcessState.EXITED:
+        return status.expected_exit
+    return progress.has_completed and status.state is ProcessState.STOPPED
 
 
 @dataclass(slots=True, eq=False)
@@ -106,6 +121,8 @@ class Tally:
     ordered: list[int] = field(default_factory=lambda: [0] * len(ApplicationState))
     major_failures: int = 0
     minor_failures: int = 0
+    sequenced_failures: int = 0
+    formula: FormulaTally | None = None
     status: ApplicationStatus | None = None
 
     @property
@@ -119,6 +136,23 @@ class Tally:
             self.ordered[share.ordered] += number
         self.major_failures += number * share.is_major_failure
         self.minor_failures += number * share.is_minor_failure
+        self.sequenced_failures += number * share.is_sequenced_failure
+
+    def set_operand(self, formula: str, process: str, value: bool | None) -> None:
+        """Record the value of a process in the application's `operational_status`.
+
+        After `formula` has changed, this must be called for every process.
+
+        Args:
+            formula: '' if the application has none.
+            value: None if the process no longer exists.
+        """
+        if not formula:
+            self.formula = None
+            return
+        if self.formula is None or self.formula.text != formula:
+            self.formula = FormulaTally(formula)
+        self.formula.set(process, value)
 
     def _state(self) -> ApplicationState:
         """Return the application's state, derived from the number of processes in each state."""
@@ -137,8 +171,13 @@ class Tally:
         """Update the status of the application `name`, and return whether it changed."""
         state = self._state()
         can_fail = state in _CAN_FAIL
-        major = can_fail and self.major_failures > 0
-        minor = can_fail and self.minor_failures > 0
+        if self.formula is None:
+            major = can_fail and self.major_failures > 0
+            minor = can_fail and self.minor_failures > 0
+        else:
+            is_operational = self.formula.is_true
+            major = can_fail and not is_operational and not any(self.ordered)
+            minor = can_fail and is_operational and self.sequenced_failures > 0
         was = self.status
         if was is not None and (was.state, was.major_failure, was.minor_failure) == (
             state,
@@ -170,6 +209,10 @@ class ApplicationTable:
             tally.add(before, -1)
         if after is not None:
             tally.add(after, 1)
+
+    def set_operand(self, name: str, formula: str, process: str, value: bool | None) -> None:
+        """Call `Tally.set_operand` for an application, after `count`."""
+        self._tallies[name].set_operand(formula, process, value)
 
     def refresh(self, name: str) -> ApplicationStatus | None:
         """Return the status of an application if it is new or has changed, otherwise None.
